@@ -158,7 +158,7 @@ impl ElectionPort {
             match opened {
                 // The member with the larger id closes this connection and dials back.
                 Ok(_) if to > port.my_id => debug!("election port: server {to} will dial back"),
-                Ok(stream) => port.run(to, peer, stream, BytesMut::new()).await,
+                Ok((stream, received)) => port.run(to, peer, stream, received).await,
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                     warn!("election port: no connection to server {to}: {error}");
                 }
@@ -168,14 +168,14 @@ impl ElectionPort {
     }
 
     /// Connects and sends the initial message in one segment, because upstream reads the address with a single
-    /// `read`.
-    async fn open(&self, addresses: &[HostPort]) -> io::Result<Stream> {
+    /// `read`. Returns the connection with what the other member has sent already.
+    async fn open(&self, addresses: &[HostPort]) -> io::Result<(Stream, BytesMut)> {
         let mut stream = self.transport.dialer.connect(addresses, self.connect_timeout).await?;
         stream.write_all(&self.hello()).await?;
         stream.flush().await?;
         let host = addresses.first().map_or("", |address| &address.host);
-        sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
-        Ok(stream)
+        let received = sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
+        Ok((stream, received))
     }
 
     async fn accepted(self: Arc<Self>, socket: TcpStream, from: SocketAddr) {

@@ -175,8 +175,9 @@ impl QuorumPort {
     async fn dial(&self, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
         let mut stream = self.transport.dialer.connect(addresses, limit).await?;
         let host = addresses.first().map_or("", |address| &address.host);
-        sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
-        Ok(stream)
+        let received = sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
+        // A leader sends nothing before the first packet of the learner.
+        if received.is_empty() { Ok(stream) } else { Err(io::Error::other("it sent unexpected data")) }
     }
 
     fn addresses(&self, to: ServerId, port: Port) -> io::Result<Vec<HostPort>> {

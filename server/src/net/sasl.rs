@@ -19,12 +19,17 @@ use crate::login::{Login, MemberLogin};
 /// How long an exchange may take.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Logs in to the server at `host` if the configuration says so.
+/// Logs in to the server at `host` if the configuration says so. Returns the bytes that the server sent after the login:
+/// the other side of an election port sends its vote at once.
 ///
 /// # Errors
 /// The server refuses the login, or does not prove its own identity.
-pub(super) async fn log_in(login: Option<&MemberLogin>, stream: &mut Stream, host: &str) -> io::Result<()> {
-    let Some(learner) = login.and_then(|login| login.learner.as_ref()) else { return Ok(()) };
+pub(super) async fn log_in(
+    login: Option<&MemberLogin>,
+    stream: &mut Stream,
+    host: &str,
+) -> io::Result<BytesMut> {
+    let Some(learner) = login.and_then(|login| login.learner.as_ref()) else { return Ok(BytesMut::new()) };
     let (learner, host) = (learner.clone(), host.to_owned());
     let exchange = async {
         let mut received = BytesMut::new();
@@ -44,13 +49,11 @@ pub(super) async fn log_in(login: Option<&MemberLogin>, stream: &mut Stream, hos
                 }
                 AuthStatus::Success => {
                     client.finish(&answer.token).map_err(io::Error::other)?;
-                    break;
+                    return Ok(received);
                 }
                 AuthStatus::Error => return Err(io::Error::other("the server refuses")),
             }
         }
-        // A server sends nothing before the next packet of the client. Any further bytes would be lost here.
-        if received.is_empty() { Ok(()) } else { Err(io::Error::other("it sent unexpected data")) }
     };
     let done = timeout(LIMIT, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     done.map_err(|error| io::Error::new(error.kind(), format!("SASL authentication failed: {error}")))

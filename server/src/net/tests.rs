@@ -9,9 +9,10 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use zk_core::Input;
 use zk_core::config::Configurations;
 use zk_core::input::LinkId;
+use zk_core::sasl::{Answer, Credentials, Service};
 use zk_core::tree::DataTree;
 use zk_jute::election::{InitialMessage, Notification, PROTOCOL_VERSION_V1, PeerState, frame, try_unframe};
-use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
+use zk_jute::quorum::{AuthPacket, AuthStatus, PacketType, QuorumPacket, SNAP_SIGNATURE};
 use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece};
 use zk_jute::{ServerId, Writer, Zxid};
 
@@ -24,6 +25,7 @@ use super::quorum_port::QuorumPort;
 use super::stream::{Acceptor, Stream};
 use crate::config::{self, Config, HostPort, Membership, NetConfig, Sources};
 use crate::driver::handle::{Handle, Message};
+use crate::login::{ClientLogin, Login, MemberLogin};
 use crate::members::Members;
 
 fn packet(kind: PacketType, zxid: i64, data: &Bytes) -> QuorumPacket {
@@ -172,6 +174,10 @@ struct Second {
 }
 
 async fn second_of_three() -> Second {
+    second_with(plain_transport()).await
+}
+
+async fn second_with(transport: MemberTransport) -> Second {
     let (mine, other, third) = (
         TcpListener::bind("127.0.0.1:0").await.expect("listener"),
         TcpListener::bind("127.0.0.1:0").await.expect("listener"),
@@ -180,13 +186,8 @@ async fn second_of_three() -> Second {
     let (driver, inputs) = Handle::new();
     let known = Configurations::only(ensemble(&[&other, &mine, &third]));
     let members = Members::of(ServerId(2), Some(known), None, None);
-    let port = ElectionPort::new(
-        members,
-        &net_config(),
-        plain_transport(),
-        driver,
-        tokio::runtime::Handle::current(),
-    );
+    let port =
+        ElectionPort::new(members, &net_config(), transport, driver, tokio::runtime::Handle::current());
     let address = mine.local_addr().expect("address");
     tokio::spawn(port.clone().serve(mine));
     Second { port, address, other, third, inputs }
@@ -242,6 +243,45 @@ async fn a_larger_id_keeps_the_connection_it_opened_and_our_own_id_is_ignored() 
     kept.write_all(&hello(3)).await.expect("write");
     let mut received = BytesMut::new();
     assert_eq!(read_one(&mut kept, &mut received, unframe).await, vote(2), "what waited for 3 leaves now");
+}
+
+/// Fault: a vote that arrived together with the end of the login was taken for an error. On a busy machine, a member with
+/// `quorum.auth.enableSasl` stayed out of its ensemble for more than half a minute.
+#[tokio::test]
+async fn a_vote_that_follows_a_login_at_once_is_read() {
+    let users = Arc::new(Credentials([("zk".to_owned(), "secret".to_owned())].into()));
+    let server = Login::Digest(Service::Quorum, users.clone());
+    let learner = Some(ClientLogin::Digest(Service::Quorum, users));
+    let login = MemberLogin { server: server.clone(), required: true, learner };
+    let Second { port, other, inputs, .. } =
+        second_with(MemberTransport { login: Some(login), ..plain_transport() }).await;
+    port.send(ServerId(1), &vote(2));
+    let (mut dialled, _) = other.accept().await.expect("dialled");
+    let mut received = BytesMut::new();
+    read_one(&mut dialled, &mut received, initial).await;
+    let mut exchange = server.server();
+    loop {
+        let packet =
+            read_one(&mut dialled, &mut received, |bytes| AuthPacket::try_decode(bytes).expect("packet"));
+        let (status, token) = match exchange.evaluate(&packet.await.token).expect("the right password") {
+            Answer::Challenge(token) => (AuthStatus::InProgress, token),
+            Answer::Done { token, .. } => (AuthStatus::Success, token),
+        };
+        let packet = AuthPacket { status, token: Bytes::copy_from_slice(&token) };
+        let mut answer = Writer::build(|w| packet.encode(w)).to_vec();
+        if status == AuthStatus::Success {
+            frame(&Writer::build(|w| vote(1).encode(w)), &mut answer);
+        }
+        dialled.write_all(&answer).await.expect("write");
+        if status == AuthStatus::Success {
+            break;
+        }
+    }
+    let (heard, _) = next(inputs).await;
+    assert!(
+        matches!(heard, Message::Input(Input::Vote { from: ServerId(1), notification }) if notification == vote(1))
+    );
+    assert_eq!(read_one(&mut dialled, &mut received, unframe).await, vote(2));
 }
 
 /// Fault: a connection that was replaced while its writer was blocked stayed open, and was still read from.
