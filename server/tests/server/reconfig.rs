@@ -229,6 +229,20 @@ fn a_change_that_cannot_be_is_refused_with_the_code_that_clients_get() {
     );
 }
 
+/// Fault: the leader gave up its role, and all clients lost their connections.
+#[test]
+fn a_leader_whose_host_gets_another_name_goes_on() {
+    let mut growing = Growing::new();
+    growing.expect_voters(&[1]);
+    let mut client = Client::connect(growing.member(1).client_port).expect("a session");
+    growing.reconfig(&json!({ "joining": growing.members[0].1.replacen("127.0.0.1", "localhost", 1) }));
+    client.create("/after", b"").expect("the same connection");
+    let second = growing.add();
+    growing.join(second);
+    growing.expect_voters(&[1, 2]);
+    assert_eq!(growing.member(1).facts().expect("facts")["current_epoch"], 1);
+}
+
 /// Fault: the member kept its old port, but clients read the new one in the configuration.
 #[test]
 fn a_client_port_that_is_in_use_is_taken_once_it_is_free() {

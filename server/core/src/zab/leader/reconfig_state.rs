@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_jute::ServerId;
 use zk_jute::txn::LoggedTxn;
 
-use crate::config::{HostPort, Membership};
+use crate::config::{Membership, ServerLine};
 use crate::mutants::mutant;
 use crate::time::Instant;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
@@ -26,8 +26,8 @@ pub(super) enum Stage {
 #[derive(Debug)]
 pub(crate) struct ReconfigState {
     pub(super) stage: Stage,
-    /// The quorum addresses of this leader when it began, at which the learners know it.
-    addresses: Vec<HostPort>,
+    /// The quorum ports of this leader when it began, at which the learners know it.
+    ports: Vec<u16>,
     /// Since when the connected members are a quorum of the old configuration but not of the new one.
     lacks_quorum_since: Option<Instant>,
     /// Voters that asked whether the ensemble works without them, and when. They may set their data aside next. Bound:
@@ -40,7 +40,7 @@ impl ReconfigState {
         let line = ctx.base.members().line(ctx.base.my_id());
         Self {
             stage: Stage::Idle,
-            addresses: line.map_or_else(Vec::new, |line| line.quorum.clone()),
+            ports: line.map_or_else(Vec::new, quorum_ports),
             lacks_quorum_since: None,
             resync_inquiries: BTreeMap::new(),
         }
@@ -110,8 +110,13 @@ impl ReconfigState {
         self.resync_inquiries.get(&sid).is_none_or(|asked| ctx.now.mono.ms_since(*asked) >= limit)
     }
 
-    /// True if the member goes on leading with these members: as a voter, where learners know it.
+    /// True if the member goes on leading with these members: as a voter, on the ports that its learners use. Another name
+    /// of its host ends no connection. Upstream compares the addresses that the names resolve to.
     pub(super) fn leads_in(&self, members: &Membership, my_id: ServerId) -> bool {
-        members.line(my_id).is_some_and(|line| line.voter && line.quorum == self.addresses)
+        members.line(my_id).is_some_and(|line| line.voter && quorum_ports(line) == self.ports)
     }
+}
+
+fn quorum_ports(line: &ServerLine) -> Vec<u16> {
+    line.quorum.iter().map(|address| address.port).collect()
 }
