@@ -4,6 +4,7 @@
 //! All `unsafe` code of the project is in this crate. Each object of the library belongs to one value of this crate,
 //! which frees it.
 
+mod error;
 mod ffi;
 
 use std::ffi::{CStr, CString, c_int};
@@ -11,24 +12,13 @@ use std::fmt;
 use std::ptr;
 use std::sync::Arc;
 
+pub use error::Error;
 use ffi::{Buffer, Functions, Handle, KeyValue, KeyValues, Oid, OidSet, Usage};
 
 /// Texts of one status that are read, at most.
 const STATUS_TEXTS: usize = 8;
 /// Longest name of a keytab in bytes, with `FILE:` and the terminating 0.
 const KEYTAB_NAME_MAX: usize = 4096 + 8;
-
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error(
-        "this machine has no Kerberos library that can be used (MIT's, 1.11 or later; Debian's package libgssapi-krb5-2): {0}"
-    )]
-    Missing(#[source] libloading::Error),
-    #[error("{0} has a character that no name has")]
-    Name(&'static str),
-    #[error("{0}")]
-    Failed(String),
-}
 
 /// The loaded library.
 #[derive(Clone)]

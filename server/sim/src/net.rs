@@ -14,6 +14,7 @@ use bytes::Bytes;
 use zk_core::effect::Port;
 use zk_core::input::LinkId;
 
+pub use self::link::Carried;
 use self::link::{End, Link};
 use self::votes::VoteChannel;
 use crate::clock::{MS, Nanos};
@@ -24,21 +25,6 @@ const CONNECT_TIMEOUT: Nanos = 500 * MS;
 
 /// Which end of a link: 0 opened it, 1 accepted it.
 pub type Side = usize;
-
-/// What travels on a link, encoded as it would be on the wire.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Carried {
-    /// The connection request, which becomes `Accepted` or `AcceptedObserver`.
-    Open(Port),
-    /// The answer to it, which becomes `Connected`.
-    Opened,
-    Packet(Bytes),
-    /// A part of a large database, of which both ends learn that it moves.
-    Part,
-    /// A serialized database with its signature.
-    Image(Bytes),
-    Closed(String),
-}
 
 /// Something the network will do later.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -20,6 +20,7 @@ mod history;
 mod install;
 mod log_chain;
 mod log_reader;
+mod log_tail;
 mod log_writer;
 mod marks;
 pub mod mem_disk;

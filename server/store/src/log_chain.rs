@@ -14,9 +14,9 @@ use zk_jute::txn::LoggedTxn;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::log_reader::{Damage, Intact, LogReader, Next, Opened, Rest};
+use crate::log_tail::LogTail;
 use crate::names::Named;
 use crate::repair::Repair;
-use crate::self_check::LogTail;
 
 /// What a walk hands to its visitor.
 pub(crate) enum Seen {

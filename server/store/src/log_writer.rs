@@ -13,8 +13,8 @@ use crate::disk::{Disk, DiskFile, is_no_space};
 use crate::error::StoreError;
 use crate::files;
 use crate::log_reader::{HEADER, encode_record, record_len};
+use crate::log_tail::LogTail;
 use crate::names::Layout;
-use crate::self_check::LogTail;
 
 /// Gathered bytes that are written without waiting for a sync: 1 MiB.
 const FLUSH_AT: usize = 1 << 20;

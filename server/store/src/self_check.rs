@@ -4,29 +4,21 @@
 //! The storage thread lists what should be there, which costs it nothing. Another thread checks it, and reads only a
 //! few kilobytes.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
-use zk_jute::{Epoch, Zxid};
+use zk_jute::Epoch;
 
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::log_reader::{LogReader, Next, Opened};
+use crate::log_tail::LogTail;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, parse_snapshot};
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::store::Store;
 
 /// What every section of a snapshot ends with: the string "/".
 const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
-
-/// Where one durable transaction is.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LogTail {
-    pub(crate) file: Arc<Path>,
-    pub(crate) offset: u64,
-    pub(crate) zxid: Zxid,
-}
 
 /// What should be on disk. A check is valid only if the list is the same before and after it.
 #[derive(Clone, PartialEq, Eq, Debug)]

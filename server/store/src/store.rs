@@ -12,9 +12,9 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 use crate::log_reader::zxid_of;
+use crate::log_tail::LogTail;
 use crate::log_writer::LogWriter;
 use crate::names::{CLEAN, Layout, ORIGIN};
-use crate::self_check::LogTail;
 
 /// Whether the store may be used.
 #[derive(Debug)]

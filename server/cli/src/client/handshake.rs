@@ -1,20 +1,18 @@
 //! Connects to a server, and opens or resumes the session there.
 
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{Reader, Writer};
 
 use super::Security;
+use super::frames::{Frames, send};
 use super::login::{self, LoggedIn};
 use super::stream::Stream;
 
-/// The longest frame. A longer one is an error: the names of a million children fit, and so does `jute.maxbuffer`
-/// times 64.
-const FRAME_MAX: usize = 64 << 20;
 const PASSWORD_LEN: usize = 16;
 
 /// What a session needs to resume at another server.
@@ -89,59 +87,4 @@ pub(super) fn dial((host, port): &(String, u16), security: &Security, limit: Dur
         }
     }
     Err(last)
-}
-
-/// Sends one frame.
-pub(super) fn send(stream: &mut impl Write, body: &[u8]) -> io::Result<()> {
-    let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-    let mut frame = Vec::with_capacity(body.len() + 4);
-    frame.extend_from_slice(&length.to_be_bytes());
-    frame.extend_from_slice(body);
-    stream.write_all(&frame)
-}
-
-/// Reads frames from a connection. After a timeout within a frame, the next call continues with it.
-pub(super) struct Frames {
-    pub(super) stream: Stream,
-    buffer: BytesMut,
-    chunk: Vec<u8>,
-}
-
-impl Frames {
-    fn new(stream: Stream) -> Self {
-        Self { stream, buffer: BytesMut::new(), chunk: vec![0; 64 << 10] }
-    }
-
-    /// The body of the next frame; `None` if the read timed out.
-    pub(super) fn next(&mut self) -> io::Result<Option<Bytes>> {
-        loop {
-            if let Some(frame) = self.whole()? {
-                return Ok(Some(frame));
-            }
-            match self.stream.read(&mut self.chunk) {
-                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(count) => self.buffer.extend_from_slice(&self.chunk[..count]),
-                Err(error) => match error.kind() {
-                    io::ErrorKind::Interrupted => {}
-                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => return Ok(None),
-                    _ => return Err(error),
-                },
-            }
-        }
-    }
-
-    fn whole(&mut self) -> io::Result<Option<Bytes>> {
-        let Some(header) = self.buffer.first_chunk::<4>() else { return Ok(None) };
-        let length = u32::from_be_bytes(*header) as usize;
-        if length > FRAME_MAX {
-            return Err(io::Error::other(format!(
-                "a frame of {length} bytes, at most {FRAME_MAX} are believed"
-            )));
-        }
-        if self.buffer.len() < 4 + length {
-            return Ok(None);
-        }
-        self.buffer.advance(4);
-        Ok(Some(self.buffer.split_to(length).freeze()))
-    }
 }

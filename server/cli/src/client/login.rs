@@ -7,7 +7,7 @@ use zk_jute::{Reader, Writer};
 use zk_server::login::ClientLogin;
 use zk_server::tls::reverse_dns::name_of;
 
-use super::handshake::{Frames, send};
+use super::frames::{Frames, send};
 
 /// The settings of the login.
 #[derive(Clone, Debug)]

@@ -4,13 +4,17 @@
 //! server if this one fails. Callers send under a lock and wait for their reply. No request is sent twice. One that
 //! was in flight when the connection failed ends in a [`ConnectionLoss`](ErrorCode::ConnectionLoss), as in the client
 //! of upstream, because the client cannot know whether it was carried out.
+//!
+//! This folder imports nothing else of the crate. Every other module may import it.
 
 mod address;
 mod connection;
 mod error;
 mod event;
+mod frames;
 mod handshake;
 mod login;
+mod settings;
 mod shared;
 mod stream;
 mod watches;
@@ -24,33 +28,15 @@ use parking_lot::Mutex;
 use zk_core::tree::path::{PathError, validate_create_path, validate_path};
 use zk_jute::request::{Request, Response};
 use zk_jute::{ErrorCode, OpCode};
-use zk_server::tls::TlsClient;
 
 pub(crate) use address::Servers;
 pub(crate) use error::Refusal;
 pub(crate) use event::Event;
 pub(crate) use login::Login;
+pub(crate) use settings::{Security, Settings};
 use shared::Shared;
 pub(crate) use shared::State;
 pub(crate) use watches::WatcherType;
-
-/// The settings of a session.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    /// The session timeout to propose.
-    pub(crate) timeout: Duration,
-    /// Also accept a read-only server.
-    pub(crate) read_only: bool,
-    pub(crate) security: Security,
-}
-
-/// The TLS and SASL settings of a session. By default there are none.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Security {
-    pub(crate) tls: Option<TlsClient>,
-    /// The SASL login.
-    pub(crate) login: Option<Login>,
-}
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]

@@ -11,7 +11,7 @@ use zk_jute::request::{ReplyHeader, Request, RequestHeader, Response, WatcherEve
 use zk_jute::{ErrorCode, Reader, Writer};
 
 use super::event::{self, Event};
-use super::handshake::send;
+use super::frames::send;
 use super::login::LoggedIn;
 use super::stream::StreamWriter;
 use super::watches::{WatcherType, Watches};

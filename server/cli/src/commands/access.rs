@@ -7,8 +7,8 @@ use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::{Request, Response};
 
-use super::nodes::unexpected;
-use super::{Call, Done, walk};
+use super::call::{Call, Done, unexpected};
+use super::walk;
 use crate::failure::Failure;
 use crate::output::complain;
 

@@ -5,8 +5,7 @@ use std::fs;
 use zk_core::config::Membership;
 use zk_jute::request::{Request, Response};
 
-use super::nodes::unexpected;
-use super::{Call, Done};
+use super::call::{Call, Done, unexpected};
 use crate::failure::Failure;
 
 /// The node of the configuration, which no chroot applies to.

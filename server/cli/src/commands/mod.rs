@@ -1,7 +1,10 @@
 //! The table of commands that need a session. Names, options and usage are those of upstream
 //! (`org.apache.zookeeper.cli`).
+//!
+//! The shell and its prompt import this folder. Commands import `call`, never this table.
 
 mod access;
+mod call;
 mod ensemble;
 mod nodes;
 mod quota;
@@ -11,40 +14,12 @@ mod watching;
 
 use std::fmt::Write;
 
+use self::call::Call;
+pub(crate) use self::call::Done;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::getopt::{Arguments, Opt, flag, value};
 use crate::output::Output;
-
-pub(crate) type Done = Result<(), Failure>;
-
-/// A command with its arguments.
-pub(crate) struct Call<'a> {
-    pub(crate) client: &'a Client,
-    pub(crate) arguments: &'a Arguments,
-    pub(crate) out: &'a mut Output,
-}
-
-impl Call<'_> {
-    /// The argument at `index`. The table says how many there are at least.
-    fn word(&self, index: usize) -> &str {
-        self.arguments.words.get(index).map_or("", String::as_str)
-    }
-
-    fn has(&self, option: &str) -> bool {
-        self.arguments.has(option)
-    }
-
-    /// A version to expect, -1 for any.
-    fn version(&self) -> Result<i32, Failure> {
-        number(self.arguments.get("v"), -1, "-v argument must be an int value")
-    }
-}
-
-/// The number of an option, or `default` without the option.
-fn number<T: std::str::FromStr>(text: Option<&str>, default: T, wrong: &str) -> Result<T, Failure> {
-    text.map_or(Ok(default), |text| text.parse().map_err(|_| Failure::Usage(wrong.to_owned())))
-}
 
 /// A command of the table.
 pub(crate) struct Command {

@@ -7,7 +7,8 @@ use zk_core::tree::MAX_TTL_MS;
 use zk_jute::records::Acl;
 use zk_jute::request::{CreateRequest, Request, Response};
 
-use super::{Call, Done, access, number};
+use super::access;
+use super::call::{Call, Done, number, unexpected};
 use crate::client::create_op;
 use crate::failure::Failure;
 use crate::output::{Encoding, complain};
@@ -19,11 +20,6 @@ mod mode {
     pub(super) const CONTAINER: i32 = 4;
     pub(super) const TTL: i32 = 5;
     pub(super) const TTL_SEQUENTIAL: i32 = 6;
-}
-
-/// The error for a reply of the wrong type, which only a faulty server sends.
-pub(super) fn unexpected(response: &Response) -> Failure {
-    Failure::Other(format!("the server answered with something else: {response:?}"))
 }
 
 /// The older syntax of upstream for a watch, which still works.

@@ -10,8 +10,7 @@ use zk_jute::ErrorCode;
 use zk_jute::records::Acl;
 use zk_jute::request::{CreateRequest, Request, Response};
 
-use super::nodes::unexpected;
-use super::{Call, Done};
+use super::call::{Call, Done, unexpected};
 use crate::client::{Client, Refusal, create_op};
 use crate::failure::Failure;
 use crate::output::Output;

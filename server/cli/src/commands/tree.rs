@@ -2,8 +2,9 @@
 
 use zk_jute::request::{MultiResult, Request, Response};
 
-use super::nodes::{unexpected, watches};
-use super::{Call, Done, number, walk};
+use super::call::{Call, Done, number, unexpected};
+use super::nodes::watches;
+use super::walk;
 use crate::failure::Failure;
 use crate::output::complain;
 

@@ -3,7 +3,7 @@
 use zk_jute::ErrorCode;
 use zk_jute::request::{Request, Response};
 
-use super::nodes::unexpected;
+use super::call::unexpected;
 use crate::client::Client;
 use crate::failure::Failure;
 

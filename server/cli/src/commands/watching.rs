@@ -2,7 +2,7 @@
 
 use zk_jute::request::Request;
 
-use super::{Call, Done};
+use super::call::{Call, Done};
 use crate::client::WatcherType;
 use crate::failure::Failure;
 

@@ -2,10 +2,26 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+use zk_core::effect::Port;
 use zk_core::input::LinkId;
 
-use super::Carried;
 use crate::clock::Nanos;
+
+/// What travels on a link, encoded as it would be on the wire.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Carried {
+    /// The connection request, which becomes `Accepted` or `AcceptedObserver`.
+    Open(Port),
+    /// The answer to it, which becomes `Connected`.
+    Opened,
+    Packet(Bytes),
+    /// A part of a large database, of which both ends learn that it moves.
+    Part,
+    /// A serialized database with its signature.
+    Image(Bytes),
+    Closed(String),
+}
 
 /// One end of a link.
 #[derive(Clone, Copy, Debug)]

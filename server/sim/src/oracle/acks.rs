@@ -11,8 +11,8 @@ use zk_jute::election::{Notification, PeerState};
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{Epoch, Zxid};
 
-use super::Violation;
 use super::ledger::Ledger;
+use super::violation::Violation;
 
 /// What a learner was told on one link before NEWLEADER.
 #[derive(Clone, Copy, Debug, Default)]

@@ -9,8 +9,8 @@ use zk_core::config::Membership;
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{OpCode, Zxid};
 
-use super::Violation;
 use super::ledger::{Entry, Ledger, Ledgers};
+use super::violation::Violation;
 
 /// The one history.
 #[derive(Debug, Default)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use zk_jute::Epoch;
 
-use super::Violation;
 use super::ledger::Ledger;
+use super::violation::Violation;
 
 /// Epochs seen on each member's platter.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Violation;
+use super::violation::Violation;
 
 /// Members that have said, or found on their disk at a start, that they are fenced.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use zk_jute::Epoch;
 
-use super::Violation;
 use super::committed::Committed;
 use super::ledger::Ledger;
+use super::violation::Violation;
 
 /// Who was established in which epoch.
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use zk_jute::{Epoch, Zxid};
 
-use super::Violation;
+use super::violation::Violation;
 use crate::trace::fnv;
 
 /// One logged transaction.

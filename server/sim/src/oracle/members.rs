@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zk_core::config::Membership;
 
-use super::Violation;
+use super::violation::Violation;
 
 /// Configurations that came into force.
 #[derive(Debug, Default)]

@@ -2,6 +2,8 @@
 //!
 //! They see what goes into and out of a [`zk_core::Peer`] (disk operations, packets, votes, replies) and never its
 //! state, so that a fault of the core cannot hide itself.
+//!
+//! The world and the scenarios import this folder. It imports neither.
 
 pub mod acks;
 pub mod committed;
@@ -14,6 +16,7 @@ pub mod model;
 pub mod replies;
 pub mod streams;
 pub mod trees;
+mod violation;
 pub mod watches;
 
 use zk_core::config::Membership;
@@ -34,28 +37,8 @@ use self::model::Model;
 use self::replies::Replies;
 use self::streams::Streams;
 use self::trees::Trees;
+pub use self::violation::Violation;
 use self::watches::Watches;
-
-/// A property that did not hold.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Violation {
-    /// Name of the property.
-    pub oracle: &'static str,
-    pub text: String,
-}
-
-impl Violation {
-    /// A violation of `oracle`.
-    pub fn new(oracle: &'static str, text: impl Into<String>) -> Self {
-        Self { oracle, text: text.into() }
-    }
-}
-
-impl std::fmt::Display for Violation {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", self.oracle, self.text)
-    }
-}
 
 /// Which process of which member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{SessionId, Zxid};
 
-use super::Violation;
 use super::ledger::Entry;
+use super::violation::Violation;
 
 /// A node at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]

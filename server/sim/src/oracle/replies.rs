@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use zk_jute::request::{ReplyHeader, Request, Response};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
-use super::Violation;
 use super::model::{Model, NodeState};
+use super::violation::Violation;
 
 /// One answered request.
 #[derive(Debug)]

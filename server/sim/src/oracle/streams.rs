@@ -7,7 +7,7 @@ use zk_core::input::LinkId;
 use zk_jute::Zxid;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 
-use super::Violation;
+use super::violation::Violation;
 
 #[derive(Debug, Default)]
 struct Stream {

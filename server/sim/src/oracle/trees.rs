@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zk_jute::Zxid;
 
-use super::Violation;
+use super::violation::Violation;
 
 /// The digest at each zxid, as its first member had it.
 #[derive(Debug, Default)]

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use zk_jute::request::{Request, WatcherEvent};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
-use super::Violation;
 use super::model::Model;
 use super::replies::Answer;
+use super::violation::Violation;
 
 /// What is watched: the node itself or its children.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

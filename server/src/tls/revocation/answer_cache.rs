@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::UnixTime;
 use x509_cert::der::DateTime;
 
 /// How long an authority may take to answer, as in Java.
-pub(in super::super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// How long the cache returns a failure before it asks again.
 const PAUSE: Duration = Duration::from_secs(1);
 

@@ -15,7 +15,7 @@ use super::super::names;
 const RESPONDER: &str = "1.3.6.1.5.5.7.48.1";
 
 /// A certificate of a chain, with its issuer.
-pub(in super::super) struct ChainLink {
+pub(crate) struct ChainLink {
     /// The subject, for messages.
     pub(super) subject: String,
     /// The encoded serial number, without tag and length.
@@ -30,7 +30,7 @@ pub(in super::super) struct ChainLink {
 }
 
 /// The issuer of a certificate. Name and key are encoded, without tag and length.
-pub(in super::super) struct Issuer {
+pub(crate) struct Issuer {
     pub(super) name: Vec<u8>,
     pub(super) key: Vec<u8>,
     /// It may sign revocation lists.
@@ -39,7 +39,7 @@ pub(in super::super) struct Issuer {
 
 impl Issuer {
     /// An issuer from the trust store.
-    pub(in super::super) fn trusted(name: &[u8], key: &[u8]) -> Self {
+    pub(crate) fn trusted(name: &[u8], key: &[u8]) -> Self {
         Self { name: name.to_vec(), key: key.to_vec(), signs_lists: true }
     }
 
@@ -47,7 +47,7 @@ impl Issuer {
     ///
     /// # Errors
     /// It cannot be parsed.
-    pub(in super::super) fn owner(certificate: &Cert<'_>) -> anyhow::Result<Self> {
+    pub(crate) fn owner(certificate: &Cert<'_>) -> anyhow::Result<Self> {
         let der = certificate.der();
         let key = webpki::anchor_from_trusted_cert(&der)?.subject_public_key_info.to_vec();
         let parsed = CertificateInner::<Raw>::from_der(&der)?;
@@ -60,11 +60,7 @@ impl Issuer {
 impl ChainLink {
     /// # Errors
     /// The certificate cannot be parsed.
-    pub(in super::super) fn new(
-        certificate: &Cert<'_>,
-        authority: bool,
-        issuer: Issuer,
-    ) -> anyhow::Result<Self> {
+    pub(crate) fn new(certificate: &Cert<'_>, authority: bool, issuer: Issuer) -> anyhow::Result<Self> {
         let der: CertificateDer<'_> = certificate.der();
         let parsed = CertificateInner::<Raw>::from_der(&der)?;
         let parsed = parsed.tbs_certificate();

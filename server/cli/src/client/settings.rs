@@ -1,0 +1,25 @@
+//! What the user chooses for a session.
+
+use std::time::Duration;
+
+use zk_server::tls::TlsClient;
+
+use super::login::Login;
+
+/// The settings of a session.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    /// The session timeout to propose.
+    pub(crate) timeout: Duration,
+    /// Also accept a read-only server.
+    pub(crate) read_only: bool,
+    pub(crate) security: Security,
+}
+
+/// The TLS and SASL settings of a session. By default there are none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Security {
+    pub(crate) tls: Option<TlsClient>,
+    /// The SASL login.
+    pub(crate) login: Option<Login>,
+}
