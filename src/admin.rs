@@ -1,7 +1,6 @@
 //! The operator's HTTP port: `/live`, `/ready`, `/metrics`, and the status page at `/`.
 
 mod access;
-mod port;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +14,7 @@ use axum::response::{Html, IntoResponse};
 use axum::routing::get;
 use prometheus_client::encoding::prometheus_text;
 use tokio::net::TcpListener;
+use zk_http::Limits;
 
 pub use self::access::Access;
 use crate::metrics::Metrics;
@@ -23,6 +23,9 @@ use crate::page;
 /// How long the process may go without the end of a pass before `/live` fails. The deadline of each pass is much
 /// shorter.
 const STUCK: Duration = Duration::from_secs(600);
+/// Handlers have no protection, because any caller can make one wait for the review of a token.
+const LIMITS: Limits =
+    Limits { idle: Duration::from_secs(10), lifetime: Duration::from_secs(20), protect_handlers: false };
 
 /// The data that the port serves.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +44,8 @@ pub async fn serve(listener: TcpListener, report: Report) {
     }
     // The probes need no authentication, because the kubelet has no token for them.
     let probes = Router::new().route("/live", get(live)).route("/ready", get(ready));
-    port::serve(listener, probes.merge(shown).with_state(report)).await;
+    let router = probes.merge(shown).with_state(report);
+    zk_http::serve("admin port", listener, router, LIMITS, async |socket, _, _| Ok((socket, ()))).await;
 }
 
 async fn status(State(report): State<Report>) -> Html<String> {

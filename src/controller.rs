@@ -4,11 +4,10 @@
 //! of an ensemble changes, and a timer starts one for changes that only members know of. After failures, the pause
 //! between passes grows. Without the lease, the operator does nothing.
 
-mod invalid;
+mod reconcile;
+mod shared;
 
-use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -16,10 +15,8 @@ use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
-use kube::core::DeserializeGuard;
-use kube::runtime::controller::{Action, Config, Controller};
+use kube::runtime::controller::{Config, Controller};
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::{PredicateConfig, WatchStreamExt as _, watcher};
 use kube::{Client, Resource, ResourceExt as _};
@@ -29,117 +26,26 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use self::reconcile::{Guarded, again, pass};
+use self::shared::Shared;
 use crate::admin::{self, Access, Report};
-use crate::cli::RunArgs;
-use crate::crd::ZkEnsemble;
+use crate::args::RunArgs;
 use crate::kube::lease::Elector;
-use crate::kube::{
-    Cache, Cluster, Error, Memory, Outlook, Turns, drain_overran, ensemble_of, watch_nodes, words,
-};
-use crate::metrics::{Finding, Metrics, Name};
+use crate::kube::{Cache, Cluster, Turns, watch_nodes, words};
+use crate::metrics::{Metrics, Name};
 use crate::plan::was_upgrading;
 
 /// Changes within this time lead to one pass.
 const DEBOUNCE: Duration = Duration::from_millis(200);
-/// First pause after a failed pass. The pause doubles with each failure.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Pause between two attempts to reach a cluster that has the resource's definition.
 const REACH_PAUSE: Duration = Duration::from_secs(5);
 
-/// Longest time for one pass. The API server may accept a request and never answer it. The next pass decides again from
-/// facts.
-const PASS_LIMIT: Duration = Duration::from_secs(120);
 /// Longest time for a request outside of a pass.
 const REQUEST_LIMIT: Duration = Duration::from_secs(15);
 
-/// A resource that this version may be unable to read. Such a resource must not stop the watch.
-type Guarded = DeserializeGuard<ZkEnsemble>;
-
-/// The state that all passes share.
-struct Shared {
-    cluster: Cluster,
-    metrics: Arc<Metrics>,
-    ensembles: Mutex<HashMap<Name, Arc<Known>>>,
-}
-
-/// What is kept of one ensemble between passes.
-struct Known {
-    /// The resource's UID. A new resource with the same name is another ensemble.
-    uid: String,
-    memory: tokio::sync::Mutex<Memory>,
-    /// Consecutive failed passes.
-    failures: AtomicU32,
-    /// The latest pods that were killed before their drain had ended, by name. Its size is limited by the number of pod
-    /// names of the ensemble.
-    overran: Mutex<HashMap<String, Overrun>>,
-}
-
-/// A pod that was killed before its drain had ended.
-struct Overrun {
-    uid: String,
-    /// Whether an event reported it.
-    told: bool,
-}
-
-impl Known {
-    /// Records that a pod was killed. Returns false if that was recorded before, because a killed pod is seen several
-    /// times until it is gone.
-    fn overran(&self, pod: String, uid: String) -> bool {
-        let mut overran = self.overran.lock();
-        let news = overran.get(&pod).is_none_or(|before| before.uid != uid);
-        if news {
-            overran.insert(pod, Overrun { uid, told: false });
-        }
-        news
-    }
-
-    /// The killed pods that no event has reported yet.
-    fn untold(&self) -> Vec<String> {
-        let mut overran = self.overran.lock();
-        let news = |(pod, overrun): (&String, &mut Overrun)| {
-            (!std::mem::replace(&mut overrun.told, true)).then(|| pod.clone())
-        };
-        overran.iter_mut().filter_map(news).collect()
-    }
-}
-
-impl Shared {
-    fn known(&self, name: &Name, uid: &str) -> Arc<Known> {
-        let mut all = self.ensembles.lock();
-        if let Some(known) = all.get(name).filter(|known| known.uid == uid) {
-            return known.clone();
-        }
-        let known = Arc::new(Known {
-            uid: uid.to_owned(),
-            memory: tokio::sync::Mutex::default(),
-            failures: AtomicU32::new(0),
-            overran: Mutex::default(),
-        });
-        all.insert(name.clone(), known.clone());
-        known
-    }
-
-    /// Counts a pod that was killed before its drain had ended. The pass that follows its end reports it.
-    fn note_end(&self, pod: &Pod) {
-        let Some(name) = ensemble_of(pod).filter(|_| drain_overran(pod)) else { return };
-        let known = self.ensembles.lock().get(&name).cloned();
-        if known.is_some_and(|known| known.overran(pod.name_any(), pod.uid().unwrap_or_default())) {
-            warn!(ensemble = name.1, "{} was killed before it had drained", pod.name_any());
-            self.metrics.drain_overran(&name);
-        }
-    }
-
-    fn forget(&self, name: &Name) {
-        self.cluster.turns.forget(name);
-        self.ensembles.lock().remove(name);
-        self.metrics.forget(name);
-    }
-}
-
 /// Manages the ensembles of a cluster until a signal asks the operator to stop.
 ///
+/// # Errors
 /// No cluster is configured, the admin port cannot be used, or the lease was lost. After the loss of the lease this
 /// process must end, because another one may already be active.
 pub async fn run(args: RunArgs) -> anyhow::Result<()> {
@@ -240,7 +146,7 @@ async fn reach(client: &Client, namespaces: &[String]) {
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
                 warn!("the cluster has no definition of ZkEnsemble: kubectl apply -f crds/zkensembles.yaml");
             }
-            Ok(Err(error)) => warn!("the cluster cannot be reached: {}", words(&error)),
+            Ok(Err(error)) => warn!(error = words(&error), "the cluster cannot be reached"),
             Err(_) => warn!("the cluster does not answer"),
         }
         tokio::time::sleep(REACH_PAUSE).await;
@@ -251,8 +157,8 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
     let (nodes, writer) = reflector::store();
     let scopes = scopes(&args.namespaces);
     info!(
-        "looking after ensembles of {}",
-        if args.namespaces.is_empty() { "all namespaces".to_owned() } else { args.namespaces.join(", ") }
+        namespaces = if args.namespaces.is_empty() { "*".to_owned() } else { args.namespaces.join(",") },
+        "looking after ensembles"
     );
     let turns = Arc::new(Turns::new(args.max_concurrent_rollouts));
     // An operator of some namespaces has no permission to read nodes.
@@ -322,8 +228,8 @@ async fn watch_scope(
             match passed {
                 Ok(_) | Err(ReconcilerFailed(..)) => {}
                 Err(ObjectNotFound(gone)) => shared.forget(&(gone.namespace.unwrap_or_default(), gone.name)),
-                Err(QueueError(error)) => warn!("a watch failed and is restarted: {error}"),
-                Err(RunnerError(error)) => error!("{error}"),
+                Err(QueueError(error)) => warn!(%error, "a watch failed and is restarted"),
+                Err(RunnerError(error)) => error!(%error, "the controller failed"),
             }
         })
         .await;
@@ -343,87 +249,9 @@ fn edition(object: &Guarded) -> Option<u64> {
     Some(hasher.finish())
 }
 
-async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Action, Error> {
-    let name = (object.namespace().unwrap_or_default(), object.name_any());
-    let ensemble = match &object.0 {
-        Ok(ensemble) => ensemble,
-        Err(invalid) => return invalid::refuse(&name, invalid, &shared).await,
-    };
-    if ensemble.metadata.deletion_timestamp.is_some() {
-        // Kubernetes deletes the objects that the ensemble owns.
-        shared.forget(&name);
-        return Ok(Action::await_change());
-    }
-    let known = shared.known(&name, ensemble.metadata.uid.as_deref().unwrap_or_default());
-    let counted = shared.metrics.pass();
-    let outcome = within(PASS_LIMIT, async {
-        for pod in known.untold() {
-            shared.cluster.tell_overrun(ensemble, &pod).await;
-        }
-        shared.cluster.pass(ensemble, &mut *known.memory.lock().await).await
-    })
-    .await;
-    counted.ended(outcome.is_ok());
-    let outlook = outcome?;
-    known.failures.store(0, Ordering::Relaxed);
-    let wait = spread(outlook.again);
-    let Outlook { status, facts, steps, again } = outlook;
-    let ensemble = ZkEnsemble { status: Some(status), ..ensemble.clone() };
-    shared.metrics.found(Finding { ensemble, facts, steps, again });
-    Ok(Action::requeue(wait))
-}
-
-/// Cancels a pass after `limit`, so that it cannot occupy its worker forever.
-async fn within<T>(limit: Duration, pass: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    tokio::time::timeout(limit, pass).await.unwrap_or(Err(Error::Overdue(limit)))
-}
-
-/// When a failed pass is retried.
-fn again(object: Arc<Guarded>, error: &Error, shared: Arc<Shared>) -> Action {
-    let name = (object.namespace().unwrap_or_default(), object.name_any());
-    let known = shared.known(&name, object.meta().uid.as_deref().unwrap_or_default());
-    let failures = known.failures.fetch_add(1, Ordering::Relaxed);
-    let pause = spread(FIRST_PAUSE.saturating_mul(1 << failures.min(10)).min(LONGEST_PAUSE));
-    warn!(
-        namespace = name.0,
-        ensemble = name.1,
-        reason = error.reason(),
-        "pass failed, again in {pause:?}: {error}"
-    );
-    Action::requeue(pause)
-}
-
-/// Adds up to a tenth to `time`, so that passes that started at the same time spread out.
-fn spread(time: Duration) -> Duration {
-    let nanos = crate::plan::Timestamp::now().subsec_nanosecond().unsigned_abs();
-    time + time / 10 * (nanos / 1000 % 100) / 100
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Fault: an API server that accepted requests and answered none blocked every worker forever.
-    #[tokio::test]
-    async fn a_pass_ends_although_the_api_server_does_not_answer() {
-        let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let url = format!("http://{}", silent.local_addr().expect("an address"));
-        let config = kube::Config::new(url.parse().expect("a URL"));
-        let (nodes, _) = reflector::store();
-        let cluster = Cluster::new(
-            Client::try_from(config).expect("a client"),
-            nodes,
-            Arc::default(),
-            Arc::new(Turns::new(1)),
-        );
-        let text = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: { name: zoo }\nspec: {}";
-        let ensemble = crate::crd::strict::read(text).expect("a valid ensemble");
-        let mut memory = Memory::default();
-        let limit = Duration::from_millis(300);
-        let ended = within(limit, cluster.pass(&ensemble, &mut memory)).await;
-        assert!(matches!(ended, Err(Error::Overdue(_))), "{ended:?}");
-        drop(silent);
-    }
 
     #[tokio::test]
     async fn every_address_means_ipv4_too() {

@@ -5,6 +5,8 @@
 //! processes on this machine.
 
 pub mod admin;
+pub mod args;
+mod backoff;
 pub mod cli;
 pub mod controller;
 pub mod crd;

@@ -4,6 +4,7 @@
 //! ensembles comes from the last pass and is formatted for each request. So a deleted ensemble leaves no metrics
 //! behind.
 
+mod labels;
 mod resyncs;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
+pub use self::labels::Name;
+use self::labels::{Labels, labels};
 use self::resyncs::Resyncs;
 use crate::crd::{ZkEnsemble, ZkEnsembleStatus};
 use crate::plan::{MemberFacts, MemberId, Phase};
@@ -27,11 +30,6 @@ use crate::watches::Watches;
 
 /// Label of the controller in its own metrics.
 const CONTROLLER: &str = "zkensemble";
-
-type Labels = Vec<(&'static str, String)>;
-
-/// An ensemble's namespace and name.
-pub type Name = (String, String);
 
 /// All metrics of the process.
 #[derive(Debug)]
@@ -77,11 +75,6 @@ struct Known {
     facts: BTreeMap<MemberId, MemberFacts>,
     /// When the next pass is due.
     due: Instant,
-}
-
-fn labels(name: &Name, more: Option<(&'static str, &str)>) -> Labels {
-    let own = [("namespace", name.0.as_str()), ("ensemble", name.1.as_str())];
-    own.into_iter().chain(more).map(|(label, value)| (label, value.to_owned())).collect()
 }
 
 fn controller() -> Labels {

@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use crate::backoff::Backoff;
 use crate::plan::{MemberId, Step};
 
-/// First pause before a refused step is retried. The pause doubles with each refusal.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Pauses before a refused step is retried.
+const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(30) };
 
 /// A step's kind and the member that it is for, if any. The step's reason is not part of the key, because its text may
 /// differ from pass to pass.
@@ -61,7 +60,7 @@ impl Retries {
     pub(crate) fn record(&mut self, step: StepKey, note: &str, refused: bool, now: Instant) -> bool {
         let before = self.0.remove(&step);
         let earlier = before.as_ref().map_or(0, |last| last.refusals);
-        let pause = FIRST_PAUSE.saturating_mul(1 << earlier.min(10)).min(LONGEST_PAUSE);
+        let pause = RETRY.pause(earlier);
         let refusals = if refused { earlier.saturating_add(1) } else { 0 };
         self.0.insert(step, LastResult { note: note.to_owned(), refusals, retry_at: now + pause });
         before.is_none_or(|before| before.note != note)

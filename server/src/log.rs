@@ -3,9 +3,9 @@
 use std::io::Write;
 
 use tracing_subscriber::EnvFilter;
+use zk_plain::{LogFields, OneLine};
 
 use crate::cli::{Exit, LogFormat};
-use zk_plain::OneLine;
 
 /// Sets up the log. `RUST_LOG` selects what is logged, `info` by default.
 pub fn init(format: LogFormat) {
@@ -17,7 +17,7 @@ pub fn init(format: LogFormat) {
         .log_internal_errors(false)
         .with_thread_names(true);
     match format {
-        LogFormat::Text => builder.with_target(false).with_ansi(false).init(),
+        LogFormat::Text => builder.fmt_fields(LogFields).with_target(false).with_ansi(false).init(),
         LogFormat::Json => builder.json().init(),
     }
 }

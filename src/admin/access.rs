@@ -176,7 +176,7 @@ pub(super) async fn check(State(access): State<Arc<Access>>, request: Request, n
                 .into_response()
         }
         Err(error) => {
-            warn!("the API server cannot be asked who may see {path}: {error}");
+            warn!(path, error, "the API server cannot review an access");
             let text = format!("the API server cannot be asked whether you may see this: {error}\n");
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_the_api_server_nobody_is_let_in() {
+    async fn without_the_api_server_every_caller_is_refused() {
         let access = Arc::new(Access::new(Client::new(Router::new(), "default")));
         let layer = axum::middleware::from_fn_with_state(access, check);
         let mut port = Router::new().route("/metrics", get(|| async { "text" })).route_layer(layer);

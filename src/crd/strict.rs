@@ -30,9 +30,7 @@ pub enum ReadError {
 /// All errors of the resource, each with the path of its field.
 pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     // The YAML parser refuses a duplicate key. The JSON types would keep the last value.
-    let yaml: serde_yaml::Value = serde_yaml::from_str(text)?;
-    let mut value: Value =
-        serde_json::to_value(yaml).map_err(<serde_yaml::Error as serde::ser::Error>::custom)?;
+    let mut value: Value = serde_yaml::from_str_with_options(text, core_schema())?;
     let kind = format!("{} and {}", value["apiVersion"], value["kind"]);
     if kind != r#""zkensemble.dev/v1alpha1" and "ZkEnsemble""# {
         return Err(ReadError::OtherKind(kind));
@@ -56,6 +54,17 @@ pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     })?;
     let found = validate(&ensemble);
     if found.is_empty() { Ok(ensemble) } else { Err(ReadError::Invalid(found)) }
+}
+
+/// Words and numbers have the types of YAML 1.2: `on` is a text, and so is `0755`.
+fn core_schema() -> serde_yaml::Options {
+    serde_yaml::options! {
+        strict_booleans: true,
+        leading_zero_numbers_as_strings: true,
+        underscored_numbers_as_strings: true,
+        // The message has the line already.
+        with_snippet: false,
+    }
 }
 
 fn list(violations: &[Violation]) -> String {

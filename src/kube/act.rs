@@ -10,24 +10,14 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use tracing::{info, warn};
 
+use super::context::{Outcome, PassContext};
 use super::events::Happening;
 use super::evict::{Stopped, delete, evict};
-use super::observe::Seen;
-use super::pass::PassContext;
+use super::seen::Seen;
 use super::{Error, templates};
 use crate::plan::objects::{Component, grace_seconds, stateful_set_name};
 use crate::plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
 use crate::probe::{self, Act};
-
-/// The result of a step.
-pub(super) enum Outcome {
-    /// The step was carried out.
-    Done,
-    /// The step is not possible yet. The next pass decides again.
-    Later(String),
-    /// Like `Later`, but only for a moment, so there is no message.
-    Soon,
-}
 
 /// The reason of the event for a step.
 fn event_reason(step: &Step) -> &'static str {
@@ -66,7 +56,7 @@ impl PassContext<'_> {
             }
             Step::Replace { member, uid, .. } => self.replace(seen, *member, uid).await?,
             Step::Expand { member, bytes, .. } => self.expand(seen, *member, *bytes).await?,
-            step => match Act::of(step) {
+            step => match probe::act_for(step) {
                 Some((member, act)) => match self.ask(seen, member, &act).await {
                     Ok(()) => Outcome::Done,
                     // The message does not contain the step's reason, which may contain a time. So the same refusal has
@@ -148,8 +138,9 @@ impl PassContext<'_> {
     /// Asks the leader to hand over before it drains. Without that, the drain hands over too, but writers wait longer.
     /// So a refusal does not stop the restart.
     async fn resign(&self, seen: &Seen, leader: MemberId, successor: Option<MemberId>) {
-        if let Err(error) = self.ask(seen, leader, &Act::Resign { successor }).await {
-            warn!(ensemble = self.ensemble.name(), "the leader drains without having resigned: {error}");
+        if let Err(error) = self.ask(seen, leader, &Act::Resign { successor: successor.map(i64::from) }).await
+        {
+            warn!(ensemble = self.ensemble.name(), %error, "the leader drains without having resigned");
         }
     }
 
@@ -159,7 +150,7 @@ impl PassContext<'_> {
         let tls = self.member_tls(seen, member).await?;
         let answer = probe::act(host, POD_ADMIN_PORT, tls.as_ref(), token, act).await;
         let answer = answer.map_err(|source| Error::Act { member: member.0, source })?;
-        info!(ensemble = self.ensemble.name(), member = member.0, "{}: {answer}", act.name());
+        info!(ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
         Ok(())
     }
 }

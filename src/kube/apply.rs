@@ -17,7 +17,7 @@ use kube::{Client, Resource as _};
 use serde::de::DeserializeOwned;
 
 use super::Error;
-use super::names::NameLocks;
+use super::name_locks::NameLocks;
 use crate::plan::objects::{Kind, MANAGER, Manifest};
 
 type Key = (Kind, String);

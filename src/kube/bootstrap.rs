@@ -1,10 +1,9 @@
 //! The bootstrap of an ensemble, which happens once in its life.
 
 use super::Error;
-use super::act::Outcome;
+use super::context::{Outcome, PassContext};
 use super::events::Happening;
-use super::observe::Seen;
-use super::pass::PassContext;
+use super::seen::Seen;
 use crate::plan::objects::{Blueprint, Record};
 use crate::plan::{
     MemberFacts, MemberId, Membership, Observed, ObservedMember, Past, Plan, Revision, Timestamp, Zxid,

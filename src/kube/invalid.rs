@@ -97,7 +97,8 @@ impl Cluster {
             warn!(
                 namespace,
                 ensemble = name,
-                "{words}; the operator does nothing about it until it can be read"
+                error = %words,
+                "the operator leaves the ensemble alone until it can read the resource"
             );
             let status = json!({ "observedGeneration": found.generation, "conditions": [&ready] });
             let patch =

@@ -80,12 +80,14 @@ impl Elector {
 
     /// Waits until this process holds the lease.
     pub async fn acquire(&mut self) {
-        info!("waiting for lease {}", self.name);
+        info!(lease = self.name, "waiting for lease");
         loop {
             match self.attempt().await {
-                Ok(true) => break info!("{} holds lease {}", self.identity, self.name),
+                Ok(true) => {
+                    break info!(lease = self.name, identity = self.identity, "this process holds lease");
+                }
                 Ok(false) => {}
-                Err(error) => warn!("lease {}: {error}", self.name),
+                Err(error) => warn!(lease = self.name, %error, "cannot acquire lease"),
             }
             tokio::time::sleep(PERIOD).await;
         }
@@ -104,9 +106,11 @@ impl Elector {
             };
             match tokio::time::timeout(left, renewal).await {
                 Ok((began, Ok(true))) => renewed = began,
-                Ok((_, Ok(false))) => return warn!("another process holds lease {}", self.name),
-                Ok((_, Err(error))) => warn!("lease {} cannot be renewed: {error}", self.name),
-                Err(_) => return warn!("lease {} was not renewed for {RENEW_LIMIT:?}", self.name),
+                Ok((_, Ok(false))) => return warn!(lease = self.name, "another process holds lease"),
+                Ok((_, Err(error))) => warn!(lease = self.name, %error, "cannot renew lease"),
+                Err(_) => {
+                    return warn!(lease = self.name, limit = ?RENEW_LIMIT, "lease was not renewed in time");
+                }
             }
         }
     }
@@ -123,9 +127,9 @@ impl Elector {
             Ok::<_, kube::Error>(())
         };
         match tokio::time::timeout(REQUEST_LIMIT, given_back).await {
-            Ok(Ok(())) => info!("lease {} was released", self.name),
-            Ok(Err(error)) => warn!("lease {} cannot be released: {error}", self.name),
-            Err(_) => warn!("lease {} cannot be released: no answer", self.name),
+            Ok(Ok(())) => info!(lease = self.name, "lease was released"),
+            Ok(Err(error)) => warn!(lease = self.name, %error, "cannot release lease"),
+            Err(_) => warn!(lease = self.name, error = "no answer", "cannot release lease"),
         }
     }
 

@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 
 use super::Error;
-use super::observe::Seen;
-use super::pass::PassContext;
+use super::context::PassContext;
+use super::seen::Seen;
 use crate::plan::objects::admin_secret;
 use crate::plan::{AUTHORITY, CERTIFICATE, MemberId};
 use crate::probe::MemberTls;

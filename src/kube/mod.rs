@@ -3,11 +3,17 @@
 //! [`Cluster::pass`] is one pass over one ensemble: it observes, plans, applies objects, carries out steps and
 //! publishes the status. [`Memory`] is kept between passes. If it is lost, that costs only one settle time, because
 //! every pass decides from facts.
+//!
+//! `controller` and `admin` import this folder. `plan` and `crd` must not.
 
 mod act;
 mod apply;
 mod bootstrap;
 mod cache;
+mod claims;
+mod cluster;
+mod context;
+mod error;
 mod events;
 mod evict;
 #[cfg(test)]
@@ -15,6 +21,7 @@ mod fake;
 mod invalid;
 pub mod lease;
 mod member_tls;
+mod name_locks;
 mod names;
 mod nodes;
 mod objects;
@@ -23,122 +30,18 @@ mod pass;
 mod platform;
 mod pods;
 mod publish;
+mod seen;
 mod sparse;
 mod storage;
+mod taken;
 mod templates;
 mod turns;
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::Duration;
-
-use k8s_openapi::api::core::v1::Node;
-use kube::Client;
-use kube::runtime::events::Recorder;
-use kube::runtime::reflector::Store;
-use parking_lot::Mutex;
-use tokio::sync::OnceCell;
-
 pub use self::cache::{Cache, ensemble_of};
-pub use self::names::Taken;
+pub use self::cluster::Cluster;
+pub use self::error::{Error, words};
 pub use self::nodes::watch_nodes;
 pub use self::pass::{Memory, Outlook};
 pub use self::pods::drain_overran;
+pub use self::taken::Taken;
 pub use self::turns::Turns;
-use crate::probe::ProbeError;
-
-/// Why a pass ended early. The operator tries again.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The API server refused, or did not answer.
-    #[error("{}", words(.0))]
-    Kube(#[from] kube::Error),
-    /// The pass took too long and was cancelled.
-    #[error("the pass took more than {} s: the API server does not answer", .0.as_secs())]
-    Overdue(Duration),
-    /// This version cannot read the resource. The status says why.
-    #[error("the resource cannot be read: its condition Ready says why")]
-    Unreadable,
-    /// The text of an object is not valid for its kind.
-    #[error("an object is not what its kind should be: {0}")]
-    Object(#[source] serde_json::Error),
-    /// Another object has a name that the ensemble needs.
-    #[error("{0}")]
-    NameTaken(Taken),
-    /// An object of a deleted resource with the same name still exists.
-    #[error("the {kind} {name} of a deleted resource of this name is not gone yet")]
-    StillLeaving { kind: &'static str, name: String },
-    /// A member refused a request, or did not answer.
-    #[error("member {member}: {source}")]
-    Act { member: u64, source: ProbeError },
-    /// There is no way to check who a member is, so no token is sent to it.
-    #[error("member {member}: Secret {secret}, whose certificate it shows: {detail}")]
-    Certificate { member: u64, secret: String, detail: String },
-    /// A volume cannot be changed.
-    #[error("volume {name}: {}", words(source))]
-    Volume { name: String, source: kube::Error },
-    /// The system has no random data for a token.
-    #[error("no token for the members' acts: {0}")]
-    Random(#[from] std::io::Error),
-    /// The record of the members cannot be read, because it was edited.
-    #[error("ConfigMap {name} holds a record that cannot be read: {source}")]
-    Record { name: String, source: serde_json::Error },
-}
-
-/// The message of the API server, without the rest of its answer.
-#[must_use]
-pub fn words(error: &kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
-        other => other.to_string(),
-    }
-}
-
-impl Error {
-    /// The error's name for events and metrics.
-    #[must_use]
-    pub fn reason(&self) -> &'static str {
-        match self {
-            Self::Kube(_) => "RequestFailed",
-            Self::Overdue(_) => "PassOverdue",
-            Self::Unreadable => "Invalid",
-            Self::Object(_) => "InvalidObject",
-            Self::NameTaken(_) => "NameTaken",
-            Self::StillLeaving { .. } => "StillLeaving",
-            Self::Act { .. } | Self::Certificate { .. } => "ActFailed",
-            Self::Volume { .. } => "VolumeNotChanged",
-            Self::Random(_) => "NoToken",
-            Self::Record { .. } => "InvalidRecord",
-        }
-    }
-}
-
-/// The connection to one cluster.
-#[derive(Clone)]
-pub struct Cluster {
-    client: Client,
-    recorders: Arc<Mutex<HashMap<String, Recorder>>>,
-    nodes: Store<Node>,
-    cache: Arc<Cache>,
-    /// Which ensembles may get the template of a new operator.
-    pub turns: Arc<Turns>,
-    assigned_ids: Arc<OnceCell<bool>>,
-    names: Arc<names::NameLocks>,
-}
-
-impl Cluster {
-    /// Uses `client` for all requests. `nodes` has the cluster's nodes, and `cache` the objects of ensembles, if they
-    /// are watched. `turns` decides which ensembles may get the template of a new operator.
-    #[must_use]
-    pub fn new(client: Client, nodes: Store<Node>, cache: Arc<Cache>, turns: Arc<Turns>) -> Self {
-        Self {
-            client,
-            recorders: Arc::default(),
-            nodes,
-            cache,
-            turns,
-            assigned_ids: Arc::default(),
-            names: Arc::default(),
-        }
-    }
-}

@@ -4,77 +4,19 @@
 //! and an ensemble called `one-observer` needs the same name. The ensemble that has a name keeps it, and the status of
 //! the other one reports the conflict.
 
-use std::fmt::{Display, Formatter};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-
 use k8s_openapi::Resource as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::{Api, ListParams};
-use tokio::sync::{Mutex, MutexGuard};
 
 use super::Error;
 use super::apply::{Applier, controller};
-use super::storage::member_of_claim;
+use super::claims::member_of_claim;
+use super::taken::Taken;
 use crate::crd::{ConditionType, Reason, ZkEnsembleStatus};
 use crate::plan::Timestamp;
 use crate::plan::objects::{INSTANCE, Kind, MANAGED_BY, MANAGER};
-
-/// A name that an ensemble needs and that another object has.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Taken {
-    kind: &'static str,
-    name: String,
-    /// Kind and name of the object's owner, if it has one.
-    owner: Option<(String, String)>,
-    /// The ensemble that needs the name.
-    ensemble: String,
-    /// Whether only the observers need the name.
-    for_observers: bool,
-    /// Whether the ensemble has data. If it has, the user cannot simply create it again.
-    begun: bool,
-}
-
-impl Display for Taken {
-    fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        let Self { kind, name, owner, ensemble, .. } = self;
-        match owner {
-            Some((kind_of_owner, owner)) if kind_of_owner == "ZkEnsemble" => {
-                write!(f, "{kind} {name} belongs to ensemble {owner}")?;
-            }
-            Some((kind_of_owner, owner)) => write!(f, "{kind} {name} belongs to {kind_of_owner} {owner}")?,
-            None => write!(f, "there is a {kind} {name} that belongs to no ensemble")?,
-        }
-        if self.for_observers {
-            write!(
-                f,
-                ", and the observers of ensemble {ensemble} need this name: set spec.observers to 0, or create one of the two with \
-                 another name"
-            )
-        } else if self.begun {
-            write!(f, ", and ensemble {ensemble} needs this name: delete the {kind}, or what owns it")
-        } else if owner.is_some() {
-            write!(f, ": delete ensemble {ensemble} and create it with another name")
-        } else {
-            write!(f, ": delete the {kind}, or create ensemble {ensemble} with another name")
-        }
-    }
-}
-
-/// Lets one ensemble at a time check a name and take it, because two ensembles that are created at the same time may
-/// need the same name.
-#[derive(Debug, Default)]
-pub(super) struct NameLocks([Mutex<()>; 32]);
-
-impl NameLocks {
-    pub(super) async fn lock(&self, namespace: &str, name: &str) -> MutexGuard<'_, ()> {
-        let mut hasher = DefaultHasher::new();
-        (namespace, name).hash(&mut hasher);
-        let place = usize::try_from(hasher.finish() % 32).unwrap_or_default();
-        self.0[place].lock().await
-    }
-}
 
 impl Applier {
     /// Checks that no other owner has the object.

@@ -15,9 +15,9 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
 use tracing::warn;
 
-use super::observe::Seen;
+use super::claims::claims_of;
 use super::pods::waits_for_volume;
-use super::storage::claims_of;
+use super::seen::Seen;
 use super::{Cluster, words};
 use crate::plan::{self, Process, Timestamp};
 use crate::watches::Watches;
@@ -43,9 +43,7 @@ pub async fn watch_nodes(client: Client, nodes: Writer<Node>, watches: Arc<Watch
             if let Err(error) = change
                 && !std::mem::replace(&mut told, true)
             {
-                warn!(
-                    "nodes cannot be watched, so leaders do not leave them before they are drained: {error}"
-                );
+                warn!(%error, "nodes cannot be watched, so leaders do not leave them before they are drained");
             }
             ready(())
         })
@@ -100,8 +98,8 @@ impl Cluster {
                 Err(error) => {
                     warn!(
                         node = name,
-                        "the node of a pod that does not stop cannot be read: {}",
-                        words(&error)
+                        error = words(&error),
+                        "cannot read the node of a pod that does not stop"
                     );
                     overdue >= LONG_OVERDUE
                 }

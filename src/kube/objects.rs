@@ -10,9 +10,9 @@ use serde_json::Value;
 use tracing::{debug, warn};
 
 use super::apply::{Applier, missing};
+use super::context::PassContext;
 use super::events::Happening;
-use super::observe::Seen;
-use super::pass::PassContext;
+use super::seen::Seen;
 use super::{Cluster, Error, templates};
 use crate::crd::ZkEnsemble;
 use crate::plan::objects::{
@@ -44,7 +44,12 @@ impl PassContext<'_> {
     pub(super) async fn apply(&mut self, manifest: &Manifest, seen: &Seen) -> Result<(), Error> {
         let applier = self.applier();
         if applier.apply(manifest, &seen.marks, self.applied).await? {
-            debug!(ensemble = self.ensemble.name(), "applied {} {}", manifest.kind.kind, manifest.name);
+            debug!(
+                ensemble = self.ensemble.name(),
+                kind = manifest.kind.kind,
+                name = manifest.name,
+                "object applied"
+            );
         }
         Ok(())
     }
@@ -151,7 +156,7 @@ impl PassContext<'_> {
         let there = seen.marks.keys().filter(|(kind, _)| OPTIONAL.contains(kind) || *kind == POD_MONITOR);
         for (kind, name) in there {
             if !manifests.iter().any(|manifest| manifest.kind == *kind && manifest.name == *name) {
-                debug!(ensemble = self.ensemble.name(), "removing {} {name}", kind.kind);
+                debug!(ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");
                 self.applier().remove(*kind, name).await?;
                 self.applied.forget(*kind, name);
             }
@@ -170,7 +175,8 @@ impl PassContext<'_> {
         if found.is_none() {
             warn!(
                 ensemble = self.ensemble.name(),
-                "no template of revision {revision} is left: lost members get the one held now"
+                %revision,
+                "no template of this revision is left: lost members get the one held now"
             );
         }
         Ok(found.or_else(|| templates::present(set)))

@@ -8,73 +8,22 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use futures::try_join;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 
 use super::apply::{Applied, Mark, Marks, controller};
 use super::cache::Objects;
+use super::seen::{Seen, address};
 use super::sparse::Sparse;
 use super::{Cluster, Error, nodes, pods};
 use crate::crd::ZkEnsemble;
 use crate::plan::objects::{
-    Component, Kind, PENDING_RESTARTS, POD_MONITOR, Record, has_secure_port, member_of_pod, recorded,
-    selector_text, stateful_set_name,
+    Component, Kind, POD_MONITOR, Record, member_of_pod, recorded, selector_text, stateful_set_name,
 };
-use crate::plan::{History, Layout, MemberId, Observed, PendingRestarts, Process, Timestamp};
+use crate::plan::{History, Layout, MemberId, Observed, Process, Timestamp};
 use crate::probe;
-
-/// Everything that one pass has observed.
-pub(super) struct Seen {
-    /// The input for the planner.
-    pub(super) observed: Observed,
-    /// The pods, by member.
-    pub(super) pods: BTreeMap<MemberId, Pod>,
-    /// The StatefulSets that exist.
-    pub(super) sets: BTreeMap<Component, StatefulSet>,
-    /// Every ConfigMap of the ensemble.
-    pub(super) configs: Vec<ConfigMap>,
-    /// The members' volumes.
-    pub(super) claims: Vec<PersistentVolumeClaim>,
-    /// The recorded membership. None before it was recorded.
-    pub(super) record: Option<Record>,
-    /// The token for requests that change a member. None before it was created.
-    pub(super) token: Option<String>,
-    /// The existing objects that belong to this resource.
-    pub(super) marks: Marks,
-    /// Whether the objects were read from the API server in this pass, and not taken from the watches.
-    pub(super) fresh: bool,
-    /// Whether the cluster assigns the user ids of pods.
-    pub(super) assigned_ids: bool,
-}
-
-impl Seen {
-    /// The address of the member's admin server. None until its pod has one.
-    pub(super) fn host(&self, id: MemberId) -> Option<&str> {
-        address(self.pods.get(&id)?)
-    }
-
-    /// Whether an existing pod, or one that a set may create, has a port for TLS with clients.
-    pub(super) fn secure(&self) -> bool {
-        let pods = self.pods.values().filter_map(|pod| pod.spec.as_ref());
-        let held = self.sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
-        pods.chain(held).any(has_secure_port)
-    }
-
-    /// The restarts for which the set holds its template.
-    pub(super) fn pending_restarts(&self, component: Component) -> PendingRestarts {
-        let annotations = self.sets.get(&component).and_then(|set| set.metadata.annotations.as_ref());
-        annotations
-            .and_then(|all| all.get(PENDING_RESTARTS))
-            .map(|text| PendingRestarts::parse(text))
-            .unwrap_or_default()
-    }
-}
-
-fn address(pod: &Pod) -> Option<&str> {
-    pod.status.as_ref()?.pod_ip.as_deref()
-}
 
 /// Lists the objects of one ensemble.
 struct Lister<'a> {

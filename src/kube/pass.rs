@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use tracing::{debug, info};
 
-use super::act::Outcome;
 use super::apply::Applied;
+use super::claims::{DATA_CLAIM, Rigid};
+use super::context::{Outcome, PassContext};
 use super::events::Happening;
-use super::observe::Seen;
 use super::publish::Published;
+use super::seen::Seen;
 use super::sparse::Sparse;
-use super::storage::{DATA_CLAIM, Rigid};
 use super::{Cluster, Error};
 use crate::crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use crate::plan::objects::{Blueprint, LOG_CLAIM, Record};
@@ -56,16 +56,6 @@ pub struct Outlook {
     pub steps: Vec<&'static str>,
     /// Time until the next pass, unless something changes before.
     pub again: Duration,
-}
-
-/// The context in which one pass applies objects and carries out steps.
-pub(super) struct PassContext<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) ensemble: &'a ZkEnsemble,
-    pub(super) applied: &'a mut Applied,
-    pub(super) rigid: &'a mut Rigid,
-    pub(super) retries: &'a mut Retries,
-    pub(super) unsure: &'a mut bool,
 }
 
 impl Cluster {
@@ -206,7 +196,13 @@ impl<'a> PassContext<'a> {
         for step in &plan.steps {
             match self.step(step, plan, seen).await {
                 Ok(Outcome::Done) => {
-                    info!(ensemble = self.ensemble.name(), "{step}");
+                    info!(
+                        ensemble = self.ensemble.name(),
+                        kind = step.kind(),
+                        member = step.member().map(|id| id.0),
+                        %step,
+                        "step done"
+                    );
                     steps.push(step.kind());
                 }
                 Ok(Outcome::Later(why)) => waits = Some(why),

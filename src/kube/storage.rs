@@ -7,72 +7,25 @@
 //! permission for the whole cluster, which an operator of one namespace does not have.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use serde_json::{Value, json};
 use tracing::info;
 
 use super::Error;
-use super::act::Outcome;
 use super::apply::delete_only;
+use super::claims::{DATA_CLAIM, bytes, claims_of, member_of_claim, requested, size, template_of};
+use super::context::{Outcome, PassContext};
 use super::events::Happening;
-use super::observe::Seen;
-use super::pass::PassContext;
-use crate::crd::{Quantity, in_words};
-use crate::plan::objects::{LOG_CLAIM, MANAGER, OWNER_UID, member_of_pod};
-use crate::plan::{Disk, MemberId, Timestamp, Volume};
+use super::seen::Seen;
+use crate::crd::in_words;
+use crate::plan::objects::{LOG_CLAIM, MANAGER, OWNER_UID};
+use crate::plan::{Disk, MemberId, Timestamp};
 
-/// How long the operator assumes that a class still refuses. The class may have been changed after that.
-const REFUSED: Duration = Duration::from_secs(600);
 /// Why such a volume does not grow.
 const RIGID: &str = "its storage class does not allow it";
-/// The part of a data claim's name before the name of the pod.
-pub(super) const DATA_CLAIM: &str = "data";
-
-/// Claims whose class did not allow them to grow, and when it refused. At most one entry for each claim of the
-/// ensemble.
-#[derive(Debug, Default)]
-pub(super) struct Rigid(BTreeMap<String, Instant>);
-
-impl Rigid {
-    fn refuses(&self, claim: &str) -> bool {
-        self.0.get(claim).is_some_and(|since| since.elapsed() < REFUSED)
-    }
-
-    /// The members' volumes that were created from the claim template `template`.
-    pub(super) fn volumes(
-        &self,
-        ensemble: &str,
-        template: &str,
-        claims: &[PersistentVolumeClaim],
-    ) -> BTreeMap<MemberId, Volume> {
-        let volume = |claim: &PersistentVolumeClaim| {
-            let name = claim.metadata.name.as_deref()?;
-            let id = member_of_pod(ensemble, name.strip_prefix(template)?.strip_prefix('-')?)?;
-            let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
-            let volume = Volume {
-                requested: bytes(requested(claim)?),
-                capacity: capacity.and_then(|capacity| size(&capacity.0)).map_or(0, bytes),
-                expandable: self.refuses(name).then_some(false),
-                created_at: claim
-                    .metadata
-                    .creation_timestamp
-                    .as_ref()
-                    .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
-                fault: ["ControllerResizeError", "NodeResizeError"]
-                    .into_iter()
-                    .find_map(|kind| holds(claim, kind)?.message.clone()),
-                awaits_pod: holds(claim, "FileSystemResizePending")
-                    .and_then(|condition| Some(condition.last_transition_time.as_ref()?.0)),
-            };
-            Some((id, volume))
-        };
-        claims.iter().filter_map(volume).collect()
-    }
-}
 
 impl PassContext<'_> {
     /// Does the work on volumes that belongs to no step: sets the owner of claims, and grows the volumes for logs. It
@@ -217,7 +170,7 @@ impl PassContext<'_> {
         let change = json!({ "spec": { "resources": { "requests": { "storage": in_words(bytes) } } } });
         match self.patch(claim, &change).await {
             Err(Error::Volume { source: kube::Error::Api(status), .. }) if rigid(&status) => {
-                self.rigid.0.insert(claim.to_owned(), Instant::now());
+                self.rigid.record(claim);
                 Ok(false)
             }
             other => other.map(|()| true),
@@ -256,52 +209,13 @@ impl PassContext<'_> {
         let name = set.metadata.name.as_deref().unwrap_or_default();
         info!(
             ensemble = self.ensemble.name(),
-            "creating StatefulSet {name} again for larger volumes; its pods stay"
+            %name,
+            "creating the StatefulSet again for larger volumes; its pods stay"
         );
         let sets: Api<StatefulSet> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         delete_only(&sets, name, set.metadata.uid.as_deref(), DeleteParams::orphan()).await?;
         Ok(())
     }
-}
-
-/// The claims that a StatefulSet created for the pod called `pod`.
-pub(super) fn claims_of<'a>(
-    pod: &str,
-    claims: &'a [PersistentVolumeClaim],
-) -> impl Iterator<Item = &'a PersistentVolumeClaim> + use<'a> {
-    let names = [DATA_CLAIM, LOG_CLAIM].map(|template| format!("{template}-{pod}"));
-    claims.iter().filter(move |claim| claim.metadata.name.as_ref().is_some_and(|name| names.contains(name)))
-}
-
-/// The member of ensemble `name` that uses the claim. None if it belongs to no member.
-pub(super) fn member_of_claim(name: &str, claim: &str) -> Option<MemberId> {
-    let (_, pod) =
-        claim.split_once('-').filter(|(template, _)| [DATA_CLAIM, LOG_CLAIM].contains(template))?;
-    member_of_pod(name, pod)
-}
-
-/// The template from which a claim was created. For a claim template, its own name.
-fn template_of(claim: &str) -> &str {
-    claim.split('-').next().unwrap_or_default()
-}
-
-fn size(text: &str) -> Option<Quantity> {
-    text.parse().ok()
-}
-
-/// The condition `kind` of a claim, if it is true.
-fn holds<'a>(claim: &'a PersistentVolumeClaim, kind: &str) -> Option<&'a PersistentVolumeClaimCondition> {
-    let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
-    conditions.find(|condition| condition.type_ == kind && condition.status == "True")
-}
-
-/// The size that a claim asks for.
-fn requested(claim: &PersistentVolumeClaim) -> Option<Quantity> {
-    size(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
-}
-
-fn bytes(size: Quantity) -> u64 {
-    u64::try_from(size.bytes()).unwrap_or(u64::MAX)
 }
 
 /// Whether the admission plugin `PersistentVolumeClaimResize` refused, and not a missing permission.
@@ -330,9 +244,11 @@ fn adoption(claim: &PersistentVolumeClaim, owner: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::claims::Rigid;
     use super::super::fake::FakeApi;
     use super::super::pass::Memory;
     use super::*;
+    use crate::plan::Volume;
 
     fn claim(name: &str, size: &str, capacity: &str, owner: &str) -> PersistentVolumeClaim {
         let text = json!({
@@ -373,7 +289,8 @@ mod tests {
             claim("log-zoo-0", "1Gi", "1Gi", "u"),
             claim("data-zoo-two-0", "1Gi", "1Gi", "u"),
         ];
-        let rigid = Rigid([("data-zoo-0".to_owned(), Instant::now())].into());
+        let mut rigid = Rigid::default();
+        rigid.record("data-zoo-0");
         let gib = 1 << 30;
         let first = Volume { requested: gib, capacity: gib, expandable: Some(false), ..Volume::default() };
         let second = Volume { requested: 2 * gib, capacity: gib, ..Volume::default() };

@@ -3,6 +3,8 @@
 //! The program talks to the operator and never to a member. It makes requests by annotation, which the operator carries
 //! out when that is safe, and it shows the status. So no command does what the operator would refuse. The exceptions
 //! use only Kubernetes: an eviction, and a program that only reads.
+//!
+//! Only the program `kubectl-zk` imports this folder.
 
 mod check;
 mod cli;

@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
+use crate::backoff::Backoff;
 use crate::exit_codes;
 use crate::plan::{MemberId, Process, Revision, Timestamp};
 
-/// First pause before a process that ended is restarted. The pause doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// Longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Pauses before a process that ended is restarted.
+const RESTART: Backoff = Backoff { first: Duration::from_millis(500), longest: Duration::from_secs(30) };
 /// After a run of this length, the pause starts again with the first one.
 const LONG_RUN: Duration = Duration::from_secs(60);
 /// Longest wait for a killed process to end when the keeper is dropped.
@@ -46,7 +45,8 @@ pub(super) struct Keeper {
     launch: Launch,
     created_at: Timestamp,
     restarts: u32,
-    pause: Duration,
+    /// Failures since the last long run.
+    failures: u32,
     state: State,
 }
 
@@ -89,7 +89,7 @@ impl Keeper {
     /// Starts a new instance. If it cannot be started, that counts as a process that ended at once.
     pub(super) fn start(launch: Launch, now: Timestamp) -> (Self, Event) {
         let state = State::Stopped;
-        let mut keeper = Self { launch, created_at: now, restarts: 0, pause: FIRST_PAUSE, state };
+        let mut keeper = Self { launch, created_at: now, restarts: 0, failures: 0, state };
         let event = keeper.spawn();
         (keeper, event)
     }
@@ -130,9 +130,9 @@ impl Keeper {
 
     fn ended(&mut self, detail: String, ran: Duration) -> Event {
         self.restarts = self.restarts.saturating_add(1);
-        self.pause = if ran >= LONG_RUN { FIRST_PAUSE } else { self.pause };
-        self.state = State::Paused { until: Instant::now() + self.pause, detail: detail.clone() };
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        let earlier = if ran >= LONG_RUN { 0 } else { self.failures };
+        self.state = State::Paused { until: Instant::now() + RESTART.pause(earlier), detail: detail.clone() };
+        self.failures = earlier.saturating_add(1);
         Event::Ended { detail }
     }
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
+use super::banner;
+use super::binary::Binary;
 use super::directory::Root;
 use super::keeper::{Event, Keeper};
 use super::printer::Printer;
 use super::source::{Edit, Source};
-use super::{Binary, PASS, banner};
 use crate::crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use crate::metrics::{Finding, Metrics};
 use crate::plan::{
@@ -22,6 +23,8 @@ use crate::plan::{
 use crate::probe;
 use crate::retries::Retries;
 
+/// Time between two passes.
+pub(super) const PASS: Duration = Duration::from_millis(250);
 /// Longest wait for the members to drain when local mode ends.
 pub(super) const LAST_PATIENCE: Duration = Duration::from_secs(20);
 

@@ -3,8 +3,11 @@
 //! There is one loop and no further task. It checks the file and the child processes, asks the members for facts,
 //! plans, carries out steps and reports. A step that takes time, such as a drain, is a state of the child process,
 //! which the next pass observes. As on a cluster, requests to members go to their admin port, with a token.
+//!
+//! Only `cli` imports this folder.
 
 mod banner;
+mod binary;
 mod directory;
 mod keeper;
 mod machine;
@@ -15,26 +18,24 @@ mod steps;
 mod tests;
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
+use self::binary::Binary;
 use self::directory::Root;
-use self::machine::{LAST_PATIENCE, Machine};
+use self::machine::{LAST_PATIENCE, Machine, PASS};
 use self::source::Source;
 use crate::admin::{self, Report};
-use crate::cli::LocalArgs;
-use crate::crd::{LOCAL_IMAGE, ZkEnsemble};
+use crate::args::LocalArgs;
+use crate::crd::ZkEnsemble;
 use crate::plan::{Layout, Membership};
 
 /// Distance between the base port and the port of the status page, which is the last one in the block of client ports.
 const PAGE_OFFSET: u16 = 99;
-
-/// Time between two passes.
-const PASS: Duration = Duration::from_millis(250);
 
 /// Runs the ensemble that `args.file` describes, until a signal stops it.
 ///
@@ -119,36 +120,6 @@ impl Stop {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
             _ = self.hangup.recv() => {}
-        }
-    }
-}
-
-/// Finds the zk-server for an ensemble.
-struct Binary {
-    /// The program that the command line names.
-    default: Option<PathBuf>,
-    /// The directory for relative paths in the file.
-    beside: PathBuf,
-}
-
-impl Binary {
-    /// The program that `ensemble` should run. It is not checked whether a program that the file names exists. If it
-    /// does not, the first member fails, as with an image that cannot be pulled, and the rollout stalls.
-    fn of(&self, ensemble: &ZkEnsemble) -> anyhow::Result<PathBuf> {
-        let image = ensemble.spec.image.as_deref().unwrap_or_default();
-        if let Some(path) = image.strip_prefix(LOCAL_IMAGE) {
-            return Ok(self.beside.join(path));
-        }
-        if let Some(path) = &self.default {
-            return Ok(path.clone());
-        }
-        let beside = std::env::current_exe().ok().and_then(|own| Some(own.parent()?.join("zk-server")));
-        match beside {
-            Some(path) if path.is_file() => Ok(path),
-            _ => bail!(
-                "no zk-server found beside this binary: build it (cargo build -p zk-server), name one with \
-                 --server-binary, or set spec.image to local:PATH"
-            ),
         }
     }
 }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail};
 use super::keeper::{Keeper, Launch};
 use super::machine::Machine;
 use crate::plan::{MemberId, Membership, Objects, Plan, Step, Timestamp};
-use crate::probe::{self, Act};
+use crate::probe;
 use crate::retries::StepKey;
 
 /// The key for the restart of a member that was stopped.
@@ -68,7 +68,7 @@ impl Machine {
                 Ok(())
             }
             step => {
-                let (member, act) = Act::of(step).context("members of one machine have no volumes")?;
+                let (member, act) = probe::act_for(step).context("members of one machine have no volumes")?;
                 let at = self.layout.address(self.source.ensemble().name(), member);
                 probe::act(&at.host, at.admin_port, None, &self.token, &act).await?;
                 Ok(())

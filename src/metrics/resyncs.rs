@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
-use super::{Labels, Name, labels};
+use super::labels::{Labels, Name, labels};
 use crate::plan::{MemberFacts, MemberId, ResyncPhase};
 
 /// The counter, and the last report of each member.

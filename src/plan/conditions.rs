@@ -5,11 +5,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
 use super::agenda::Decision;
+use super::facts::{MemberFacts, in_resync};
 
 use super::turn::{Concern, Turn};
 
 use super::consistency::Consistency;
-use super::facts::MemberFacts;
 use super::rollout_state::{Phase, Rollout};
 use super::scene::Scene;
 use super::view::{Leadership, Seat, Standing, View};
@@ -186,7 +186,7 @@ fn inconsistency(found: &Consistency) -> Reason {
 /// A member whose resync is under way counts as different until it has the leader's data.
 fn consistent(scene: &Scene<'_>, decision: &Decision) -> Verdict {
     let trouble = scene.found.trouble().map(|text| (inconsistency(scene.found), text));
-    let copying = scene.view.all().find(|seat| seat.facts().is_some_and(MemberFacts::in_resync));
+    let copying = scene.view.all().find(|seat| seat.facts().is_some_and(in_resync));
     let copying =
         copying.map(|seat| (Reason::Resyncing, format!("member {} takes over the leader's data", seat.id)));
     let waits = decision.waits(Concern::Divergence).map(str::to_owned);

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_member_api::Zxid;
+
 use super::ensemble::MemberId;
 use super::history::History;
 use super::view::{Seat, View};
-use super::zxid::Zxid;
 use crate::crd::RESYNC;
 
 /// The result of comparing the members' digests.

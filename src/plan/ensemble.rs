@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use zk_member_api::Zxid;
 
-use super::zxid::Zxid;
 use crate::crd::{MAX_OBSERVERS, MAX_VOTERS, ZkEnsembleSpec};
 
 /// The id of a member: the content of its `myid` file and the `N` of `server.N`.
@@ -35,6 +35,12 @@ pub struct Membership {
 impl std::fmt::Display for MemberId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+impl From<MemberId> for i64 {
+    fn from(id: MemberId) -> Self {
+        id.0.cast_signed()
     }
 }
 

@@ -7,15 +7,15 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
+use zk_member_api::Zxid;
 
 use super::consistency::Consistency;
 use super::ensemble::MemberId;
-use super::facts::MemberFacts;
+use super::facts::in_resync;
 use super::observed::Observed;
 use super::scene::Scene;
 use super::turn::Turn;
 use super::view::{Leadership, Seat, Standing, View};
-use super::zxid::Zxid;
 use crate::crd::ZkEnsemble;
 
 /// Why a gate is closed. The texts contain no number that changes from pass to pass, so that the same situation has the
@@ -119,7 +119,7 @@ pub(super) fn spare(scene: &Scene<'_>, id: MemberId) -> Result<(), Closed> {
 
 /// The same for a member that takes no part already. It waits only for other members that are copying data.
 pub(super) fn spare_idle(scene: &Scene<'_>, id: MemberId) -> Result<(), Closed> {
-    let copies = |seat: &&Seat<'_>| seat.id != id && seat.facts().is_some_and(MemberFacts::in_resync);
+    let copies = |seat: &&Seat<'_>| seat.id != id && seat.facts().is_some_and(in_resync);
     scene.view.seats.iter().find(copies).map_or(Ok(()), |seat| Err(Closed::Held(seat.id)))?;
     confirmed_leader(scene)?;
     quorum_stands(scene, id, scene.view.membership.quorum())

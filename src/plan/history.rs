@@ -9,9 +9,9 @@ mod record;
 use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
+use zk_member_api::Zxid;
 
 use super::ensemble::MemberId;
-use super::zxid::Zxid;
 
 /// How many seconds an ensemble must have had neither leader nor follower before a live member that has not joined may
 /// be restarted without a leader. It is longer than any election: a restart of a voter during an election would only

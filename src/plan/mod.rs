@@ -9,6 +9,8 @@
 //! What the planner guarantees: no step takes a synced quorum below its majority, the operator never takes two members
 //! down at the same time, and the leader is restarted last. `tests/planner/walk.rs` runs random ensembles through
 //! random failures to find a violation.
+//!
+//! Every module but `crd` may import this folder.
 
 mod agenda;
 mod conditions;
@@ -47,13 +49,12 @@ mod turn;
 mod upgrade;
 mod view;
 mod zoo_cfg;
-mod zxid;
 
 use std::collections::BTreeSet;
 
 pub use consistency::Consistency;
 pub use ensemble::{MemberId, Membership};
-pub use facts::{Digest, DiskState, MemberFacts, Past, ResyncFacts, ResyncPhase, Role, SelfCheck};
+pub use facts::MemberFacts;
 pub use gate::Closed;
 pub use held_template::HeldTemplate;
 pub(crate) use history::Disk;
@@ -74,8 +75,8 @@ pub use step::{Change, Step};
 pub use turn::Concern;
 pub use upgrade::{Upgrade, upgrade, was_upgrading};
 pub use view::{Leadership, Seat, Standing, View};
+pub use zk_member_api::{Digest, DiskState, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid};
 pub use zoo_cfg::zoo_cfg;
-pub use zxid::Zxid;
 
 use scene::Scene;
 

@@ -8,15 +8,16 @@
 
 use std::collections::BTreeSet;
 
+use zk_member_api::Zxid;
+
 use super::ensemble::MemberId;
-use super::facts::MemberFacts;
+use super::facts::{MemberFacts, in_resync};
 use super::history::NO_LEADER_GRACE_SECONDS;
 use super::requests;
 use super::scene::Scene;
 use super::step::Step;
 use super::turn::Turn;
 use super::view::{Leadership, Seat, Standing};
-use super::zxid::Zxid;
 
 /// Name of the request in the status.
 pub(super) const REQUEST: &str = "recover";
@@ -49,7 +50,7 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     let kept = own.facts().ok_or_else(|| format!("member {survivor} does not answer"))?;
     let kept = history(kept).ok_or_else(|| format!("member {survivor} has no data either"))?;
     // Data that a member is about to discard does not count, however new it is.
-    let counts = |seat: &&&Seat<'_>| seat.facts().is_some_and(|facts| !facts.in_resync());
+    let counts = |seat: &&&Seat<'_>| seat.facts().is_some_and(|facts| !in_resync(facts));
     let newer = voters.iter().filter(counts).find(|seat| seat.facts().and_then(history) > Some(kept));
     if let Some(newer) = newer {
         return Err(format!("member {} has newer data than member {survivor}: name that one", newer.id));

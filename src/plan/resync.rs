@@ -6,8 +6,10 @@
 //! with the fence, and copies the leader's data. The fence's reason contains the time at which it was set. So an
 //! operator that starts in the middle knows the purpose of the fence, and whether a reported resync came after it.
 
+use zk_member_api::ResyncPhase;
+
 use super::ensemble::MemberId;
-use super::facts::{MemberFacts, RESYNC_FENCE, ResyncPhase};
+use super::facts::{MemberFacts, RESYNC_FENCE, fenced_for_resync, in_resync};
 use super::fencing::leader_first;
 use super::gate::{self, Closed};
 use super::history::Trouble;
@@ -37,7 +39,7 @@ pub(super) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
 
 /// Tells a new server to discard data that it cannot use. It is not a member yet, so the ensemble does not need it.
 pub(super) fn newcomer(guest: &Seat<'_>) -> Option<Step> {
-    let why = guest.facts().filter(|facts| !facts.in_resync())?.data_error.as_ref()?;
+    let why = guest.facts().filter(|facts| !in_resync(facts))?.data_error.as_ref()?;
     Some(Step::Resync {
         member: guest.id,
         reason: format!("it is new here, and its data cannot be used: {why}"),
@@ -53,7 +55,7 @@ pub(super) fn under_way(scene: &Scene<'_>) -> Turn {
 }
 
 fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
-    let (id, fenced) = (seat.id, facts.fenced_for_resync());
+    let (id, fenced) = (seat.id, fenced_for_resync(facts));
     // A resync that began before the fence was set belongs to an earlier fence.
     let since = |ms: u64| scene.now.checked_sub(std::time::Duration::from_millis(ms)).unwrap_or(scene.now);
     let latest = facts.resync.as_ref();
@@ -94,7 +96,7 @@ pub(super) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<
     let seat = scene.view.all().find(|seat| seat.id == request.member);
     let begun = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {
-        Some((_, facts)) if facts.in_resync() => Some((RequestState::UnderWay, String::new())),
+        Some((_, facts)) if in_resync(facts) => Some((RequestState::UnderWay, String::new())),
         Some((seat, facts)) if begun => Some(match failure(seat, facts) {
             Some(error) => (RequestState::UnderWay, error),
             None => (RequestState::Done, String::new()),
@@ -108,7 +110,7 @@ pub(super) fn suspect(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     let faulty =
         |facts: &MemberFacts| facts.self_check.as_ref().is_some_and(|check| !check.faults.is_empty());
     scene.found.divergent.contains(&seat.id)
-        || seat.facts().is_some_and(|facts| facts.in_resync() || facts.no_history || faulty(facts))
+        || seat.facts().is_some_and(|facts| in_resync(facts) || facts.no_history || faulty(facts))
         // The request for a new server takes effect when it is a member.
         || scene.view.seat(seat.id).is_some() && requested(scene) == Some(Ok(seat.id))
 }

@@ -10,9 +10,9 @@
 //! and leaves a member whose process ended to the platform, which restarts it.
 
 use k8s_openapi::jiff::Timestamp;
+use zk_member_api::Role;
 
 use super::ensemble::MemberId;
-use super::facts::Role;
 use super::gate::{self, Closed};
 use super::handover::{Handover, hand_over};
 use super::observed::{Hold, Observed, Process};

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::agenda::Decision;
+use super::facts::{MemberFacts, in_resync};
 
 use super::conditions::conditions;
 use super::ensemble::Membership;
-use super::facts::MemberFacts;
 use super::objects::{Component, selector_text};
 use super::observed::Process;
 use super::rollout_state::Phase;
@@ -153,7 +153,7 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
 
 /// The unusual state of a member that answers, if any.
 fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
-    if facts.in_resync() {
+    if in_resync(facts) {
         Some("taking over the leader's data".to_owned())
     } else if facts.fenced {
         Some("fenced".to_owned())

@@ -1,8 +1,9 @@
 //! The steps that a plan may contain, each with a reason for the user.
 
+use zk_member_api::Zxid;
+
 use super::ensemble::MemberId;
 use super::revision::Revision;
-use super::zxid::Zxid;
 
 /// One step.
 #[derive(Clone, Debug, PartialEq, Eq)]

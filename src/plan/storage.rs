@@ -4,8 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_member_api::DiskState;
+
 use super::ensemble::MemberId;
-use super::facts::{DiskState, MemberFacts};
+use super::facts::MemberFacts;
 use super::fencing::leader_first;
 use super::gate;
 use super::history::Disk;

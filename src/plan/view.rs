@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use zk_member_api::{Role, Zxid};
+
 use super::ensemble::{MemberId, Membership};
-use super::facts::{MemberFacts, Role};
+use super::facts::MemberFacts;
 use super::observed::{Observed, ObservedMember, Process};
 use super::revision::Revision;
-use super::zxid::Zxid;
 use super::{quorum_tls, upgrade};
 use crate::crd::{ConfigurationStatus, ZkEnsemble};
 

@@ -14,7 +14,7 @@ use super::layout::{
 };
 use super::quorum_tls::QuorumTls;
 use super::secrets::{self, client_tls};
-use super::zxid::Zxid;
+use super::Zxid;
 use crate::crd::ZkEnsemble;
 
 /// Settings that a user may override in `spec.config`.

@@ -4,15 +4,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use zk_plain::Plain;
 
 use super::tls::MemberTls;
-use zk_plain::Plain;
 
 /// Longest accepted answer in bytes. Facts have about 1 KiB, and at most 128 digests of 100 bytes add 13 KiB.
 const MAX_ANSWER: usize = 256 * 1024;
@@ -23,12 +21,9 @@ pub enum ProbeError {
     /// No connection was possible.
     #[error("cannot connect to {address}: {source}")]
     Connect { address: String, source: std::io::Error },
-    /// The connection failed during the request.
+    /// The connection failed during the request, or the answer was incomplete or too large.
     #[error("asking {address} failed: {source}")]
-    Exchange { address: String, source: hyper::Error },
-    /// The request could not be created, or the answer was incomplete or too large.
-    #[error("the exchange with {address} failed: {detail}")]
-    Body { address: String, detail: String },
+    Exchange { address: String, source: std::io::Error },
     /// The member answered with an error.
     #[error("{address} answered {status}: {detail}")]
     Status { address: String, status: StatusCode, detail: String },
@@ -72,7 +67,7 @@ impl Question<'_> {
         format!("{open}{}{close}:{}", self.host, self.port)
     }
 
-    fn request(&self, address: &str) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+    fn request(&self, address: &str) -> Result<Request<Bytes>, hyper::http::Error> {
         let mut request = Request::builder().method(&self.method).uri(self.path).header(HOST, address);
         if let Some(token) = self.token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
@@ -80,7 +75,7 @@ impl Question<'_> {
         if !self.body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        request.body(Full::new(self.body.clone()))
+        request.body(self.body.clone())
     }
 
     async fn exchange(&self, address: &str) -> Result<Bytes, ProbeError> {
@@ -97,34 +92,17 @@ impl Question<'_> {
         stream: impl AsyncRead + AsyncWrite + Unpin,
         address: &str,
     ) -> Result<Bytes, ProbeError> {
-        let at = || address.to_owned();
-        let exchange = |source| ProbeError::Exchange { address: at(), source };
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(exchange)?;
-        let request = self
-            .request(address)
-            .map_err(|error| ProbeError::Body { address: at(), detail: error.to_string() })?;
-        let talk = async {
-            let response = sender.send_request(request).await.map_err(exchange)?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
-            let body = body
-                .map(http_body_util::Collected::to_bytes)
-                .map_err(|error| ProbeError::Body { address: at(), detail: error.to_string() })?;
-            if status.is_success() {
-                return Ok(body);
-            }
-            Err(ProbeError::Status { address: at(), status, detail: reason(&body) })
-        };
-        // The connection runs within this function and not in a task of its own, so that it ends with the request.
-        tokio::pin!(talk);
-        let mut connection = std::pin::pin!(connection);
-        let mut closed = false;
-        loop {
-            tokio::select! {
-                answer = &mut talk => break answer,
-                _ = &mut connection, if !closed => closed = true,
-            }
+        let failed = |source| ProbeError::Exchange { address: address.to_owned(), source };
+        let request = self.request(address).map_err(std::io::Error::other).map_err(failed)?;
+        let (response, ()) =
+            zk_http::exchange(stream, request, MAX_ANSWER, async {}).await.map_err(failed)?;
+        match response.status() {
+            status if status.is_success() => Ok(response.into_body()),
+            status => Err(ProbeError::Status {
+                address: address.to_owned(),
+                status,
+                detail: reason(response.body()),
+            }),
         }
     }
 }

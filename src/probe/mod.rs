@@ -1,4 +1,6 @@
 //! Connects to the admin server of one member: asks it for its facts, and sends requests that change it.
+//!
+//! The adapters `kube` and `local` import this folder.
 
 mod acts;
 mod http;
@@ -10,8 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
+pub use zk_member_api::Act;
 
-pub use self::acts::{Act, act};
+pub use self::acts::{act, act_for};
 pub use self::http::ProbeError;
 use self::http::Question;
 pub use self::tls::MemberTls;

@@ -35,5 +35,5 @@ def test_an_ensemble_migrates_to_tls_without_downtime(make_ensemble, tmp_path):
     ensemble[1].stop()
     ensemble[1].config.write_text(plain[ensemble[1]])
     ensemble[1].launch()
-    servers.wait_until(lambda: "is refused: " in ensemble[2].log.read_text(), 30, "the plain member is refused")
+    servers.wait_until(lambda: "connection refused by this member" in ensemble[2].log.read_text(), 30, "the plain member is refused")
     assert ensemble[1].mode() is None

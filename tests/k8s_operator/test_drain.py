@@ -1,4 +1,4 @@
-"""Members that have to go: each hands over, makes everything durable and says so, whoever sent it away."""
+"""Members that have to go: each hands over, makes everything durable and says so, whatever stops it."""
 
 import contextlib
 
@@ -34,14 +34,14 @@ def end_leader(namespace, zoo, zk, end):
     zxid = zk.create("/last", sequence=True, include_data=True)[1].czxid
     with namespace.last_words(name) as log:
         end(pod)
-    assert f"stopped cleanly at {zxid:#x}, after resigning as leader" in log[-1], log[-5:]
+    assert f"stopped cleanly zxid={zxid:#x} resigned=true" in log[-1], log[-5:]
     assert "FailedPreStopHook" not in namespace.reasons(name)
     return pod
 
 
 @pytest.mark.slice
 def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_is_emptied(operator, namespace):
-    """And nobody else can be sent away before it is back."""
+    """And no other member can be sent away before it is back."""
     zoo = ZkEnsemble(namespace, "drained").apply().wait_rolled_out()
     nodes = {name: pod["spec"]["nodeName"] for name, pod in zoo.pods().items()}
     assert len(set(nodes.values())) == 3, nodes

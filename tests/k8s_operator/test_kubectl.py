@@ -39,7 +39,7 @@ def assert_report_keeps_secrets(namespace, folder):
     with tarfile.open(folder / "report.tar.gz") as report:
         files = {entry.name.split("/", 1)[1]: report.extractfile(entry).read().decode() for entry in report if entry.isfile()}
     assert "missing.txt" not in files, files["missing.txt"]
-    assert "in epoch" in files["members/zoo-0/log.txt"] and "MemberRestarting" in files["events.yaml"]
+    assert "serving epoch=" in files["members/zoo-0/log.txt"] and "MemberRestarting" in files["events.yaml"]
     tokens = [b64decode(value).decode() for value in namespace.get("secret", "zoo-acts")["data"].values()]
     assert tokens and not [name for name, text in files.items() for token in tokens if token in text]
 

@@ -34,15 +34,6 @@ fn a_members_answer_is_read_field_by_field_and_unknown_fields_are_ignored() {
 }
 
 #[test]
-fn missing_fields_claim_nothing() {
-    let facts: MemberFacts = serde_json::from_str(r#"{"role":"a role of tomorrow"}"#).expect("mostly empty");
-    assert_eq!((facts.role, facts.synced, facts.current_epoch_disk), (Role::Unknown, false, None));
-    let empty: MemberFacts =
-        serde_json::from_str(r#"{"zxid_logged":"0xffffffffffffffff"}"#).expect("no history");
-    assert_eq!(empty.zxid_logged, Zxid(-1));
-}
-
-#[test]
 fn epoch_files_that_disagree_with_memory_are_trouble() {
     let facts: MemberFacts = serde_json::from_str(ANSWER).expect("the agreed answer");
     let current = MemberFacts { current_epoch_disk: Some(2), ..facts.clone() };
@@ -167,7 +158,7 @@ async fn a_member_that_accepts_and_says_nothing_costs_a_bounded_time() {
 }
 
 /// Fault: a member that still read its disk said `no_history: false`, which was taken for a history, and the ensemble for
-/// one that had begun: nobody was ever told to begin.
+/// one that had begun: no member was ever told to begin.
 #[test]
 fn a_member_that_has_just_started_has_neither_a_history_nor_none() {
     let mut facts = MemberFacts::default();

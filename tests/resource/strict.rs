@@ -19,11 +19,11 @@ fn of_spec(spec: &str) -> String {
 #[test]
 fn a_key_that_is_there_twice_is_refused() {
     let text = of_spec("replicas: 3\n  replicas: 5");
-    assert!(text.contains("duplicate entry") && text.contains("replicas"), "{text}");
+    assert!(text.contains("duplicate") && text.contains("replicas"), "{text}");
     let text = of_spec("config:\n    tickTime: \"500\"\n    tickTime: \"600\"");
-    assert!(text.contains("duplicate entry") && text.contains("tickTime"), "{text}");
+    assert!(text.contains("duplicate") && text.contains("tickTime"), "{text}");
     let text = refusal("metadata: { name: zoo }\nspec: {}\nspec: { replicas: 1 }\n");
-    assert!(text.contains("duplicate entry") && text.contains("spec"), "{text}");
+    assert!(text.contains("duplicate") && text.contains("spec"), "{text}");
 }
 
 /// The fault: `metadata` was not looked at, so a misspelt `annotations` lost its annotations in silence.
@@ -73,4 +73,21 @@ fn a_status_in_the_file_is_dropped() {
         "{HEAD}metadata: {{ name: zoo }}\nspec: {{}}\nstatus: {{ rollout: {{ completedAt: \"2020-01-01T00:00:00Z\" }}, x: 1 }}\n"
     );
     assert_eq!(strict::read(&text).expect("it is valid").status, None);
+}
+
+/// YAML 1.1 would take these for truth values and numbers. The last release did not.
+#[test]
+fn words_and_digits_without_quotes_stay_text() {
+    for value in ["on", "no", "y", "0755", "1_000", "12:30", "2026-01-02", "0.1.0"] {
+        let text = format!("{HEAD}metadata:\n  name: zoo\n  annotations:\n    a: {value}\nspec: {{}}\n");
+        assert_eq!(strict::read(&text).expect(value).annotation("a"), Some(value));
+    }
+}
+
+#[test]
+fn a_file_from_windows_is_read_and_a_second_document_is_refused() {
+    let text = format!("---\n{HEAD}metadata: {{ name: zoo }}\nspec:\n  replicas: 5\n");
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    assert_eq!(strict::read(&windows).expect("valid").spec.replicas, 5);
+    assert!(strict::read(&text.repeat(2)).is_err());
 }

@@ -11,6 +11,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 use crate::acts::{ActId, Done, Mark, Refusal};
 use crate::config::{Configurations, Membership};
 use crate::ids::{ConnId, LinkId};
+use crate::role::Role;
 use crate::tree::DataTree;
 
 pub use crate::ids::IoId;
@@ -157,11 +158,35 @@ pub enum ClientMessage {
     Close,
 }
 
+/// How a learner gets the history that it lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SyncMode {
+    /// Transactions from memory.
+    Diff,
+    /// Transactions from the logs on disk, then those from memory.
+    DiffFromLogs,
+    /// The learner first removes transactions that were never committed.
+    Trunc,
+    /// The whole tree.
+    Snap,
+}
+
+impl std::fmt::Display for SyncMode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Diff => "DIFF",
+            Self::DiffFromLogs => "DIFF (from the logs)",
+            Self::Trunc => "TRUNC",
+            Self::Snap => "SNAP",
+        })
+    }
+}
+
 /// Named facts, shared by logs, metrics and the simulator's transcript.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Observation {
     RoleChanged {
-        role: &'static str,
+        role: Role,
         epoch: Epoch,
     },
     ElectionFinished {
@@ -170,10 +195,10 @@ pub enum Observation {
     },
     EpochAccepted(Epoch),
     EpochCurrent(Epoch),
-    /// A learner is being synchronized; `mode` is DIFF, TRUNC or SNAP.
+    /// A learner is being synchronized.
     Synchronizing {
         peer: ServerId,
-        mode: &'static str,
+        mode: SyncMode,
         from: Zxid,
         to: Zxid,
     },

@@ -5,28 +5,9 @@ use std::sync::Arc;
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::config::Membership;
+pub use crate::role::Role;
 use crate::session::Expiries;
 pub use crate::zab::resync_state::{Resync, ResyncPhase};
-
-/// The part a member plays.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Role {
-    /// Reading its disk.
-    #[default]
-    Loading,
-    Looking,
-    Following,
-    Observing,
-    Leading,
-    Standalone,
-    /// An operator has fenced the member: it takes part in nothing.
-    Fenced,
-    /// The data cannot be used: the member takes part in nothing.
-    Unusable,
-    /// Stopping gracefully.
-    Draining,
-    Halted,
-}
 
 /// A learner as its leader or observer master sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_work_goes_first_and_nobody_starves() {
+    fn what_ends_work_goes_first_and_nothing_starves() {
         assert_eq!(all(filled(), ALL), ["synced", "create", "ACK 1", "ACK 2", "delete", "ACK 3"]);
     }
 

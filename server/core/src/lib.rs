@@ -19,6 +19,7 @@ pub mod mutants;
 pub mod peer;
 pub mod pipeline;
 mod plausible;
+mod role;
 pub mod sasl;
 pub mod session;
 pub mod shared;

@@ -6,7 +6,6 @@
 use std::net::SocketAddr;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::body::{Body, to_bytes};
 use axum::extract::{Extension, Path, State};
@@ -21,6 +20,7 @@ use subtle::ConstantTimeEq;
 use tokio::io::AsyncReadExt;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::warn;
+use zk_http::Progress;
 
 use super::{Act, Failure, Fault, REQUEST_MAX};
 use crate::admin::context::Admin;
@@ -38,12 +38,16 @@ pub(crate) struct Caller {
     /// Set by a drain. The process then exits only after the connection has ended, so that the answer is sent.
     exit_guard: Arc<Mutex<Option<ExitGuard>>>,
     /// Pieces of a database that were sent or received on the connection.
-    moved: Arc<AtomicU64>,
+    progress: Progress,
 }
 
 impl Caller {
-    pub(crate) fn new(address: SocketAddr, certificates: Arc<[CertificateDer<'static>]>) -> Self {
-        Self { address, certificates, exit_guard: Arc::default(), moved: Arc::default() }
+    pub(crate) fn new(
+        address: SocketAddr,
+        certificates: Arc<[CertificateDer<'static>]>,
+        progress: Progress,
+    ) -> Self {
+        Self { address, certificates, exit_guard: Arc::default(), progress }
     }
 
     pub(crate) const fn address(&self) -> SocketAddr {
@@ -56,11 +60,7 @@ impl Caller {
 
     /// Counts one more piece of a database.
     pub(crate) fn moved(&self) {
-        self.moved.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn pieces_moved(&self) -> u64 {
-        self.moved.load(Ordering::Relaxed)
+        self.progress.advance();
     }
 }
 
@@ -77,7 +77,7 @@ async fn act(
     body: Body,
 ) -> Response {
     if let Err(refusal) = authorize(admin.config.admin.acts_token_file.as_ref(), &headers).await {
-        warn!("act {name:?} of {} refused: {}", caller.address, refusal.1);
+        warn!(act = name, caller = %caller.address, error = refusal.1, "act refused");
         return refusal.into_response();
     }
     let act = match to_bytes(body, REQUEST_MAX).await {
@@ -136,6 +136,12 @@ fn answer(status: StatusCode, body: &Value) -> Response {
     (status, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
+/// Whether the request shows the operator's token.
+pub(crate) async fn shows_token(admin: &Admin, headers: &HeaderMap) -> bool {
+    headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"Bearer "))
+        && authorize(admin.config.admin.acts_token_file.as_ref(), headers).await.is_ok()
+}
+
 /// Checks the token. The comparison takes the same time however much of the token is right.
 async fn authorize(file: Option<&PathBuf>, headers: &HeaderMap) -> Result<(), Refused> {
     let Some(file) = file else {
@@ -143,7 +149,7 @@ async fn authorize(file: Option<&PathBuf>, headers: &HeaderMap) -> Result<(), Re
         return Err(Refused(StatusCode::FORBIDDEN, text));
     };
     let token = read_token(file).await.map_err(|error| {
-        warn!("admin.actsTokenFile {}: {error}", file.display());
+        warn!(file = %file.display(), %error, "cannot read admin.actsTokenFile");
         Refused(StatusCode::FORBIDDEN, "the file of admin.actsTokenFile holds no token".to_owned())
     })?;
     let shown = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

@@ -8,12 +8,10 @@
 
 pub mod client;
 pub(crate) mod http;
-mod reconfig;
 pub mod socket;
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinError, spawn_blocking};
@@ -23,9 +21,9 @@ use zk_core::Input;
 use zk_core::acts::{Act as CoreAct, Done, MembersChange, Refusal};
 use zk_core::effect::HaltReason;
 use zk_jute::{ErrorCode, ServerId};
+pub use zk_member_api::{Act, DrainReport, TextOrList, Version};
 use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_for_resync};
 
-pub use self::reconfig::{TextOrList, Version};
 use crate::disk::handle::StorageHandle;
 use crate::driver::handle::{Handle, Message};
 use crate::lifecycle::{ExitGuard, Lifecycle};
@@ -35,62 +33,6 @@ const REQUEST_MAX: usize = 16 << 10;
 /// How long the answer to an act may take. After that the caller gets an error, but the member continues with the
 /// act.
 const ACT_LIMIT: Duration = Duration::from_secs(60);
-
-/// One request, such as `{"act": "fence", "reason": "..."}`. Over HTTP the name is in the path, and the other fields
-/// are in the body.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(tag = "act", rename_all = "snake_case", deny_unknown_fields)]
-pub enum Act {
-    /// Stop after a clean end of the role.
-    Drain {},
-    /// Take part in nothing until unfenced, also after restarts.
-    Fence {
-        #[serde(default)]
-        reason: String,
-    },
-    Unfence {
-        #[serde(default)]
-        reason: String,
-    },
-    /// Begin with an empty history. This is for a new ensemble, once for each member; or, with `beside`, for members
-    /// that lost their data when a majority has, beside the one member whose data counts.
-    Initialize {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        beside: Option<i64>,
-    },
-    /// Hand the leadership over to this member, or to the best candidate.
-    Resign {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        successor: Option<i64>,
-    },
-    /// Set all data aside and copy the data of the leader.
-    Resync {
-        #[serde(default)]
-        reason: String,
-    },
-    /// Remove old logs and snapshots now, or a quarantine of an earlier resync.
-    Purge {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        quarantine: Option<String>,
-    },
-    /// Change the members. Only the leader accepts this, and it answers when the change is in force there. The fields
-    /// are those of the `reconfig` request of a client.
-    Reconfig {
-        /// `server.N=...` lines of members to add or change.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        joining: Option<TextOrList>,
-        /// Ids of members to remove.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        leaving: Option<TextOrList>,
-        /// All lines of a configuration that replaces the present one.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        members: Option<TextOrList>,
-        /// The change applies only if the configuration has this version, as `config_version` shows it. Any version
-        /// by default.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        version: Option<Version>,
-    },
-}
 
 /// Why an act was not done, grouped by what the caller can do about it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -146,35 +88,20 @@ impl From<Refusal> for Failure {
     }
 }
 
-/// The outcome of a drain.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct DrainReport {
-    /// False if the server ended for another reason.
-    pub drained: bool,
-    /// The last durable transaction, in hexadecimal.
-    pub zxid: String,
-    /// True if the member was the leader and handed over.
-    pub resigned: bool,
-    /// Why the server ended, if not because of the drain.
-    pub error: Option<String>,
-}
-
-impl DrainReport {
-    fn of(reason: Option<&HaltReason>) -> Self {
-        let failed = |what: &str| Self {
-            drained: false,
-            zxid: "0x0".into(),
-            resigned: false,
-            error: Some(what.into()),
-        };
-        match reason {
-            None => failed("a bug: the server ended without a reason"),
-            Some(HaltReason::Drained { zxid, resigned }) => {
-                Self { drained: true, zxid: zxid.to_string(), resigned: *resigned, error: None }
-            }
-            Some(HaltReason::DiskFailed(why) | HaltReason::DiskFull(why) | HaltReason::CorruptData(why)) => {
-                failed(why)
-            }
+fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
+    let failed = |what: &str| DrainReport {
+        drained: false,
+        zxid: "0x0".into(),
+        resigned: false,
+        error: Some(what.into()),
+    };
+    match reason {
+        None => failed("a bug: the server ended without a reason"),
+        Some(HaltReason::Drained { zxid, resigned }) => {
+            DrainReport { drained: true, zxid: zxid.to_string(), resigned: *resigned, error: None }
+        }
+        Some(HaltReason::DiskFailed(why) | HaltReason::DiskFull(why) | HaltReason::CorruptData(why)) => {
+            failed(why)
         }
     }
 }
@@ -202,14 +129,14 @@ impl Acts {
     /// Carries out an act and returns its answer.
     pub(crate) async fn carry_out(&self, caller: &str, act: Act) -> Result<Value, Failure> {
         let text = serde_json::to_string(&act).unwrap_or_default();
-        info!("asked by {caller}: {text}");
+        info!(caller, act = text, "act requested");
         let result = match act {
             Act::Drain {} => Ok(self.drain().await),
             other => self.in_turn(other).await,
         };
         match &result {
-            Ok(answer) => info!("done for {caller}: {text}: {answer}"),
-            Err(failure) => warn!("not done for {caller}: {text}: {}", failure.error),
+            Ok(answer) => info!(caller, act = text, %answer, "act done"),
+            Err(failure) => warn!(caller, act = text, error = failure.error, "act failed"),
         }
         result
     }
@@ -217,7 +144,7 @@ impl Acts {
     async fn drain(&self) -> Value {
         self.driver.input(Input::Drain);
         let reason = self.lifecycle.halted().await;
-        serde_json::to_value(DrainReport::of(reason.as_ref())).unwrap_or_default()
+        serde_json::to_value(drain_report(reason.as_ref())).unwrap_or_default()
     }
 
     async fn in_turn(&self, act: Act) -> Result<Value, Failure> {

@@ -30,7 +30,7 @@ pub struct SocketFile(PathBuf);
 impl Drop for SocketFile {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_file(&self.0) {
-            warn!("control socket: {error}");
+            warn!(%error, "cannot remove the control socket");
         }
     }
 }
@@ -73,7 +73,7 @@ pub async fn serve(listener: UnixListener, acts: Arc<Acts>) {
                 let acts = acts.clone();
                 tokio::spawn(async move {
                     if let Err(error) = answer_requests(stream, &acts).await {
-                        warn!("control socket: {error}");
+                        warn!(%error, "a request on the control socket failed");
                     }
                 });
             }

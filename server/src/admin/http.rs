@@ -14,38 +14,24 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
-use tracing::{debug, error};
+use tracing::error;
+use zk_http::Limits;
 
 use super::commands;
-use super::connection_slots::{ConnectionSlot, ConnectionSlots};
 use super::context::Admin;
 use super::json::{Arguments, pretty};
 use super::transfer::{self, Transfer, TransferRequest};
 use super::{exposition, health};
 use crate::acts::http::{self as acts, Caller};
-use crate::net::dial;
 use crate::net::stream::{Acceptor, Stream};
 
 /// Commands that run at a time: the answer of each may hold all watched paths of all sessions.
 static IN_FLIGHT: Semaphore = Semaphore::const_new(8);
 
-/// Connections of one port. Each needs a file descriptor and the buffers of hyper, [`BUFFER_MAX`] for requests and
-/// about as much for answers: 4 MiB in all. When all slots are taken, a new connection replaces the one that has been
-/// silent for longest ([`ConnectionSlots`]).
-const CONNECTIONS_MAX: usize = 64;
-/// Bytes of the head of a request, at most.
-const BUFFER_MAX: usize = 32 << 10;
 /// How long a connection may stay open. After that it closes behind its present answer. This limit and the idle limit
 /// free the slots.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(120);
@@ -70,87 +56,19 @@ async fn serve(
     admin: Arc<Admin>,
     what: &'static str,
 ) {
-    let (idle, counts) = (admin.config.admin.idle_timeout, admin.metrics.clone());
-    let router = router.with_state(admin);
-    let slots = ConnectionSlots::new(CONNECTIONS_MAX);
-    loop {
-        let (socket, address) = dial::accept(&listener, what).await;
-        let slot = Arc::new(slots.take().await);
-        let (router, acceptor, counts) = (router.clone(), acceptor.clone(), counts.clone());
-        tokio::spawn(async move {
-            let opened = tokio::select! {
-                opened = acceptor.accept(socket, Vec::new) => opened,
-                () = slot.evicted() => return,
-            };
-            match opened {
-                Ok(stream) => {
-                    let insecure =
-                        matches!((&acceptor, &stream), (Acceptor::PlainOrTls(_), Stream::Plain(_)));
-                    counts.insecure_admin.add(u64::from(insecure));
-                    let caller = Caller::new(address, stream.peer_certificates().into());
-                    connection(stream, caller, router, idle, slot, what).await;
-                }
-                Err(error) => debug!("{what}: {address}: {error}"),
-            }
-        });
-    }
-}
-
-/// Serves one connection. `idle` limits the wait for the head of each request, and the time that a client may leave
-/// an answer unread. [`CONNECTION_LIMIT`] limits the whole connection.
-async fn connection(
-    stream: Stream,
-    caller: Caller,
-    router: Router,
-    idle: Duration,
-    slot: Arc<ConnectionSlot>,
-    what: &str,
-) {
-    let router = TowerToHyperService::new(router);
-    let moving = caller.clone();
-    let service = service_fn(|mut request: Request<Incoming>| {
-        request.extensions_mut().insert(caller.clone());
-        slot.busy(true);
-        let (answer, slot) = (router.call(request), Arc::clone(&slot));
+    let limits =
+        Limits { idle: admin.config.admin.idle_timeout, lifetime: CONNECTION_LIMIT, protect_handlers: true };
+    let open = |socket, address, progress| {
+        let (acceptor, metrics) = (acceptor.clone(), admin.metrics.clone());
         async move {
-            let answer = answer.await;
-            slot.busy(false);
-            answer
-        }
-    });
-    let serving = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(idle)
-        .max_buf_size(BUFFER_MAX)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut serving = std::pin::pin!(serving);
-    let over = tokio::select! {
-        ended = timeout(CONNECTION_LIMIT, serving.as_mut()) => ended.ok(),
-        () = slot.evicted() => {
-            if moving.pieces_moved() == 0 {
-                return debug!("{what}: closed a silent connection to make room for another");
-            }
-            None
+            let stream = acceptor.accept(socket, Vec::new).await?;
+            let insecure = matches!((&acceptor, &stream), (Acceptor::PlainOrTls(_), Stream::Plain(_)));
+            metrics.insecure_admin.add(u64::from(insecure));
+            let caller = Caller::new(address, stream.peer_certificates().into(), progress);
+            Ok((stream, caller))
         }
     };
-    let ended = match over {
-        Some(ended) => ended,
-        None => {
-            serving.as_mut().graceful_shutdown();
-            // A transfer of a database may go on as long as it makes progress.
-            loop {
-                let moved = moving.pieces_moved();
-                match timeout(idle, serving.as_mut()).await {
-                    Ok(ended) => break ended,
-                    Err(_) if moving.pieces_moved() > moved => {}
-                    Err(_) => break Ok(()),
-                }
-            }
-        }
-    };
-    if let Err(failure) = ended {
-        debug!("{what}: {failure}");
-    }
+    zk_http::serve(what, listener, router.with_state(admin.clone()), limits, open).await;
 }
 
 /// The commands below `admin.commandURL`, and the page that links to them.
@@ -194,7 +112,7 @@ async fn command(
         (status, pretty(&value))
     });
     let (status, text) = answer.await.unwrap_or_else(|failure| {
-        error!("admin port: {failure}");
+        error!(error = %failure, "admin command failed");
         let value = json!({ "command": null, "error": failure.to_string() });
         (StatusCode::INTERNAL_SERVER_ERROR, pretty(&value))
     });

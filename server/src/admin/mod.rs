@@ -8,7 +8,6 @@
 
 mod catalog;
 mod commands;
-mod connection_slots;
 pub(crate) mod context;
 pub(crate) mod disk_view;
 pub(crate) mod environment;

@@ -2,8 +2,8 @@
 //! `RestoreCommand`).
 //!
 //! The caller must authenticate with `Authorization: digest user:password`, `ip` or `x509`, as an identity that has
-//! every permission on the root node. A snapshot is streamed from memory and needs no space on the disk. An uploaded
-//! one is checked completely before it is used.
+//! every permission on the root node, or show the token of `admin.actsTokenFile`. A snapshot is streamed from memory and
+//! needs no space on the disk. An uploaded one is checked completely before it is used.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
@@ -32,7 +32,7 @@ use zk_store::{read_snapshot, stream_snapshot};
 use super::context::Admin;
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, pretty};
-use crate::acts::http::Caller;
+use crate::acts::http::{Caller, shows_token};
 use crate::metrics::Counter;
 use crate::tls::names::subject;
 
@@ -97,7 +97,7 @@ pub(super) async fn run(
         Transfer::Restore => restore(admin, request, body).await,
     };
     done.unwrap_or_else(|Refused(status, why)| {
-        warn!("{name} for {caller}: {why}");
+        warn!(command = name, %caller, error = why, "admin command refused");
         answer(status, &json!({ "command": name, "error": why }))
     })
 }
@@ -106,7 +106,7 @@ fn answer(status: StatusCode, value: &Value) -> Response {
     (status, [(CONTENT_TYPE, "application/json")], pretty(value)).into_response()
 }
 
-/// Checks that the command is enabled and that the caller may use it.
+/// Checks that the command is enabled and that the caller may use it. With the operator's token, it is always enabled.
 async fn admit(
     admin: &Admin,
     request: &TransferRequest,
@@ -121,6 +121,9 @@ async fn admit(
     }
     if !admin.picture().await.facts.serving {
         return Err(Refused::new(StatusCode::OK, NOT_SERVING));
+    }
+    if shows_token(admin, &request.headers).await {
+        return Ok(());
     }
     authorize(admin, &request.caller, &request.headers).await?;
     if !enabled {
@@ -195,7 +198,7 @@ async fn certified(admin: &Admin, caller: &Caller) -> Option<Vec<Id>> {
         None => Err(io::Error::other("this server does not authenticate clients by certificates")),
     };
     if let Err(why) = checked {
-        warn!("x509 for {}: {why}", caller.address());
+        warn!(caller = %caller.address(), error = %why, "x509 login refused");
         return None;
     }
     Some(certificate_ids(&subject(shown.first()?).ok()?, rules))
@@ -237,7 +240,7 @@ async fn stream_out(admin: &Admin, caller: &Caller) -> Result<Response, Refused>
         .await
         .map_err(|e| Refused::failed(&e))?
         .map_err(|e| Refused::failed(&e))?;
-    info!("snapshot at {zxid} of {size} bytes for {}", caller.address());
+    info!(%zxid, bytes = size, caller = %caller.address(), "sending a snapshot");
     let (sender, receiver) = mpsc::channel::<Bytes>(PIECES_MAX);
     let metrics = admin.metrics.clone();
     spawn_blocking(move || {
@@ -252,7 +255,9 @@ async fn stream_out(admin: &Admin, caller: &Caller) -> Result<Response, Refused>
         // Count the snapshot before the last piece is sent: a client that has all of it may read the metrics at once.
         match written {
             Ok(_) => metrics.snapshot_time.record_time(began.elapsed()),
-            Err(failure) => return warn!("the client did not read the whole snapshot at {zxid}: {failure}"),
+            Err(failure) => {
+                return warn!(%zxid, error = %failure, "the client did not read the whole snapshot");
+            }
         }
         let _ = send(last);
     });
@@ -308,7 +313,7 @@ async fn take_in(admin: &Admin, caller: &Caller, body: Body) -> Result<i64, Refu
     let image = reading.await.map_err(|e| Refused::failed(&e))?;
     let image = image.map_err(|why| Refused::failed(&why))?;
     let (zxid, nodes) = (image.last_processed(), image.node_count());
-    info!("restoring a snapshot at {zxid} with {nodes} nodes for {}", caller.address());
+    info!(%zxid, nodes, caller = %caller.address(), "restoring a snapshot");
     let keep_sessions = admin.config.admin.restore_keeps_sessions;
     let restore = Act::Restore { image: Image(Arc::new(image)), keep_sessions };
     match admin.acts.ask_core(restore).await {

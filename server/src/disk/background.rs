@@ -31,7 +31,7 @@ impl Storage {
         };
         let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(write);
         if let Err(failure) = spawned {
-            warn!("no thread for a snapshot: {failure}");
+            warn!(error = %failure, "no thread for a snapshot");
             self.driver.input(Input::SnapshotDone { zxid, result: Err(DiskError::Io(failure.to_string())) });
         }
     }
@@ -49,12 +49,12 @@ impl Storage {
                 if published {
                     *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
                 }
-                info!("snapshot at {zxid} took {} ms", began.elapsed().as_millis());
+                info!(%zxid, took_ms = began.elapsed().as_millis() as u64, "snapshot written");
                 Ok(())
             }
             Err(failure) => {
                 self.metrics.snapshot_errors.add(1);
-                error!("snapshot at {zxid} failed: {failure}");
+                error!(%zxid, error = %failure, "snapshot failed");
                 Err(disk_error(failure))
             }
         };
@@ -69,7 +69,7 @@ impl Storage {
             thread::sleep(interval);
         };
         if let Err(failure) = thread::Builder::new().name("purge".to_owned()).spawn(tick) {
-            error!("no thread for autopurge: {failure}");
+            error!(error = %failure, "no thread for autopurge");
         }
     }
 
@@ -90,7 +90,7 @@ impl Storage {
         };
         match thread::Builder::new().name("purge-verify".to_owned()).spawn(verify) {
             Ok(_) => self.purging = true,
-            Err(failure) => warn!("no thread for a purge: {failure}"),
+            Err(failure) => warn!(error = %failure, "no thread for a purge"),
         }
     }
 
@@ -108,9 +108,9 @@ impl Storage {
         }
         match removed {
             Ok(removed) if removed.is_empty() => {}
-            Ok(removed) => info!("purge: removed {removed:?}"),
+            Ok(removed) => info!(?removed, "purge done"),
             Err(failure) => {
-                warn!("purge: {failure}");
+                warn!(error = %failure, "purge failed");
                 // A failed fsync must end the process, whatever it was for. The core learns of it as of a failed
                 // snapshot.
                 if let DiskError::SyncFailed(text) = disk_error(failure) {

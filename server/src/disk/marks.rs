@@ -31,11 +31,11 @@ impl Storage {
         let config = store_config(&self.config);
         let remove = move || match remove_older(&config) {
             Ok(removed) if removed.is_empty() => {}
-            Ok(removed) => info!("removed {removed:?}, the data of earlier resyncs"),
-            Err(failure) => warn!("data of an earlier resync stays: {failure}"),
+            Ok(removed) => info!(?removed, "removed the data of earlier resyncs"),
+            Err(failure) => warn!(error = %failure, "data of an earlier resync stays"),
         };
         if let Err(failure) = thread::Builder::new().name("purge-quarantine".to_owned()).spawn(remove) {
-            warn!("no thread to remove the data of earlier resyncs: {failure}");
+            warn!(error = %failure, "no thread to remove the data of earlier resyncs");
         }
     }
 }

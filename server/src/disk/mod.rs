@@ -266,8 +266,8 @@ impl Storage {
         if took >= self.config.fsync_warning {
             self.metrics.fsync_threshold_exceeded.add(1);
             warn!(
-                "fsync of the transaction log took {} ms; latency suffers, see fsync.warningthresholdms",
-                took.as_millis()
+                took_ms = took.as_millis() as u64,
+                "fsync of the transaction log was slow; see fsync.warningthresholdms"
             );
         }
         match result {
@@ -288,13 +288,13 @@ impl Storage {
             && let Err(error) = self.store.roll()
         {
             // The store refuses further operations now, and the next one reports that.
-            warn!("the log could not be rolled: {error}");
+            warn!(%error, "the log could not be rolled");
         }
     }
 
     fn report(&mut self, io: IoId, result: Result<Persisted, StoreError>) {
         let result = result.map_err(|error| {
-            error!("disk: {error}");
+            error!(%error, "disk operation failed");
             self.failed = true;
             disk_error(error)
         });
@@ -314,7 +314,7 @@ impl Storage {
             builder.restore(at, log).map_err(|what| format!("{what} ({hint})"))
         })?;
         for repair in &recovered.repairs {
-            warn!("recovery: {repair}");
+            warn!(%repair, "recovery repaired the data directory");
         }
         if let Some(zxid) = recovered.snapshot_zxid {
             *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
@@ -331,12 +331,12 @@ impl Storage {
         self.metrics.startup_snap_load_time.record(millis(recovered.snapshot_took));
         self.metrics.startup_txns_load_time.record(millis(recovered.log_took));
         info!(
-            "loaded {} nodes at {} and {} logged transactions up to {} in {} ms",
-            tree.node_count(),
-            tree.last_processed(),
-            recovered.tail.len(),
-            recovered.last_logged,
-            took.as_millis()
+            nodes = tree.node_count(),
+            snapshot_zxid = %tree.last_processed(),
+            transactions = recovered.tail.len(),
+            zxid = %recovered.last_logged,
+            took_ms = took.as_millis() as u64,
+            "data loaded"
         );
         Ok(Recovery {
             tree,

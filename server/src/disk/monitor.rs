@@ -39,7 +39,7 @@ impl DiskMonitor {
     /// Starts the thread, which ends with the process.
     pub(super) fn start(self) {
         if let Err(failure) = thread::Builder::new().name("disk-watch".to_owned()).spawn(move || self.run()) {
-            error!("no thread to watch the disk: {failure}");
+            error!(error = %failure, "no thread to watch the disk");
         }
     }
 
@@ -72,13 +72,19 @@ impl DiskMonitor {
     fn announce(&self, room: Room, usage: &Usage) {
         let Usage { free, total, .. } = usage;
         match room {
-            Room::Enough => info!("disk: {free} of {total} bytes are free, which is enough again"),
+            Room::Enough => info!(free_bytes = free, total_bytes = total, "the disk has enough space again"),
             Room::Low => {
-                warn!("disk: {free} of {total} bytes are free: old files are removed (see disk.lowBytes)")
+                warn!(
+                    free_bytes = free,
+                    total_bytes = total,
+                    "disk space is below disk.lowBytes: removing old files"
+                )
             }
             Room::Critical => {
                 error!(
-                    "disk: {free} of {total} bytes are free: requests that add data are refused (see disk.criticalBytes)"
+                    free_bytes = free,
+                    total_bytes = total,
+                    "disk space is below disk.criticalBytes: refusing requests that add data"
                 );
             }
         }
@@ -122,7 +128,7 @@ impl DiskMonitor {
         if before != faults {
             match &faults[..] {
                 [] => info!("self-check: the disk holds all data again"),
-                faults => error!("self-check: {}", faults.join("; ")),
+                faults => error!(faults = faults.join("; "), "self-check failed"),
             }
         }
         *last = Some(SelfCheck { at: Instant::now(), faults });

@@ -207,7 +207,7 @@ impl Driver {
         self.peer.handle(now, input, &mut self.sink);
         // Links that failed while effects were carried out: the core takes this input only between two calls.
         while let Some((id, reason)) = self.sink.take_failed_link() {
-            error!("link {} closed: {reason}", id.0);
+            error!(link = id.0, reason, "link closed");
             self.peer.handle(
                 now,
                 Input::Link { link: id, event: LinkEvent::Closed { reason } },

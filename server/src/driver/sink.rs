@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink};
+use zk_core::facts::Role;
 use zk_core::input::{ConnId, LinkId};
 use zk_core::watch::EventKind;
 use zk_jute::quorum::QuorumPacket;
@@ -187,41 +188,44 @@ impl DriverSink {
         self.metrics.observe(&observation);
         match observation {
             Observation::RoleChanged { role, epoch } => {
-                info!("role is now {role}, epoch {epoch}");
+                info!(%role, epoch = epoch.get(), "role changed");
                 if let Some(quorum) = &self.quorum {
-                    quorum.follows.send_replace(role == "following");
+                    quorum.follows.send_replace(role == Role::Following);
                 }
             }
             Observation::ElectionFinished { leader, zxid } => {
-                info!("election finished: server {leader} leads, at {zxid}")
+                info!(leader = leader.0, %zxid, "election finished")
             }
-            Observation::EpochAccepted(epoch) => info!("accepted epoch {epoch}"),
-            Observation::EpochCurrent(epoch) => info!("current epoch {epoch}"),
+            Observation::EpochAccepted(epoch) => info!(epoch = epoch.get(), "acceptedEpoch written"),
+            Observation::EpochCurrent(epoch) => info!(epoch = epoch.get(), "currentEpoch written"),
             Observation::Synchronizing { peer, mode, from, to } => {
-                info!("synchronizing server {peer} by {mode} from {from} to {to}");
+                info!(peer = peer.0, %mode, %from, %to, "synchronizing a learner");
             }
-            Observation::Serving { epoch, zxid } => info!("serving in epoch {epoch} from {zxid}"),
-            Observation::LeftRole { why } => warn!("left role: {why}"),
-            Observation::LinkFault { peer, why } => warn!("link to server {peer}: {why}"),
+            Observation::Serving { epoch, zxid } => info!(epoch = epoch.get(), %zxid, "serving"),
+            Observation::LeftRole { why } => warn!(reason = why, "left role"),
+            Observation::LinkFault { peer, why } => warn!(peer = peer.0, error = why, "link failed"),
             Observation::DigestMismatch { zxid, expected, actual } => {
                 error!(
-                    "digest mismatch at {zxid}: expected {expected:#x}, tree has {actual:#x}; this member may have diverged"
+                    %zxid,
+                    expected = format!("{expected:#x}"),
+                    actual = format!("{actual:#x}"),
+                    "digest mismatch: this member may have diverged"
                 );
             }
-            Observation::DiskFault(why) => error!("disk: {why}"),
-            Observation::SnapshotStarted { zxid } => info!("snapshot at {zxid} started"),
-            Observation::SessionExpired(session) => info!("session {session} expired"),
+            Observation::DiskFault(why) => error!(error = why, "disk fault"),
+            Observation::SnapshotStarted { zxid } => info!(%zxid, "snapshot started"),
+            Observation::SessionExpired(session) => info!(%session, "session expired"),
             Observation::EphemeralsDeleted { session, paths } => audit::ephemerals_deleted(session, &paths),
             Observation::Configured { members } => {
                 info!(
-                    "the members are now, in version {:x}: {}",
-                    members.version,
-                    members.to_file(false).replace('\n', ", ")
+                    version = format!("{:#x}", members.version),
+                    members = members.to_file(false).replace('\n', ", "),
+                    "members changed"
                 );
             }
-            Observation::QuotaExceeded { namespace } => debug!("a quota below /{namespace} refused a write"),
-            Observation::Committed { zxid } => debug!("committed {zxid}"),
-            Observation::Acknowledged { by, zxid } => debug!("server {by} has {zxid}"),
+            Observation::QuotaExceeded { namespace } => debug!(%namespace, "a quota refused a write"),
+            Observation::Committed { zxid } => debug!(%zxid, "committed"),
+            Observation::Acknowledged { by, zxid } => debug!(peer = by.0, %zxid, "acknowledged"),
             Observation::Note(text) => warn!("{text}"),
         }
     }
@@ -274,7 +278,7 @@ impl Sink for DriverSink {
             }
             Effect::Close { link: id, reason } => {
                 if let Some(link) = self.links.remove(&id) {
-                    info!("closing link {}: {reason}", id.0 & !LinkId::ACCEPTED);
+                    info!(link = id.0 & !LinkId::ACCEPTED, %reason, "closing link");
                     link.close();
                 }
             }

@@ -19,7 +19,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use zk_core::effect::Observation;
+use zk_core::effect::{Observation, SyncMode};
+use zk_core::facts::Role;
 use zk_core::tree::path;
 use zk_jute::txn::TxnHeader;
 use zk_jute::{Reader, Zxid};
@@ -30,7 +31,7 @@ pub use handshakes::Handshakes;
 pub use queues::{CoreQueue, DiskQueue};
 pub use sets::{RecentSummaries, SummarySet};
 pub use summary::Summary;
-use transaction_latency::Role;
+use transaction_latency::ServingRole;
 pub use transaction_latency::TransactionLatency;
 
 /// Top nodes with a counter of their own. The limit is needed because clients may create any number of them.
@@ -152,14 +153,14 @@ impl Metrics {
     pub fn observe(&self, observation: &Observation) {
         match observation {
             Observation::Committed { zxid } => self.committed(*zxid),
-            Observation::RoleChanged { role, .. } => self.role_changed(role),
+            Observation::RoleChanged { role, .. } => self.role_changed(*role),
             Observation::ElectionFinished { .. } => {
                 if let Some(began) = self.moments.lock().looking.take() {
                     self.election_time.record(ms_since(began));
                 }
             }
             Observation::Synchronizing { mode, .. } => {
-                if *mode == "SNAP" { &self.snap_count } else { &self.diff_count }.add(1);
+                if *mode == SyncMode::Snap { &self.snap_count } else { &self.diff_count }.add(1);
             }
             Observation::Serving { zxid, .. } => {
                 // Transactions from the synchronization or from the disk were not committed in this role.
@@ -199,9 +200,9 @@ impl Metrics {
             }
         }
         let (mut role, synced) =
-            (if leading { Role::Leader } else { Role::Standalone }, moments.learning.take());
+            (if leading { ServingRole::Leader } else { ServingRole::Standalone }, moments.learning.take());
         if let Some((began, observes)) = synced {
-            role = if observes { Role::Observer } else { Role::Follower };
+            role = if observes { ServingRole::Observer } else { ServingRole::Follower };
             let time = if observes { &self.observer_sync_time } else { &self.follower_sync_time };
             time.record(ms_since(began));
         }
@@ -290,19 +291,19 @@ impl Metrics {
         }
     }
 
-    fn role_changed(&self, role: &str) {
+    fn role_changed(&self, role: Role) {
         let now = Instant::now();
-        let learning = role.eq_ignore_ascii_case("following") || role.eq_ignore_ascii_case("observing");
-        self.leading.store(role.eq_ignore_ascii_case("leading"), Ordering::Relaxed);
+        let learning = role == Role::Following || role == Role::Observing;
+        self.leading.store(role == Role::Leading, Ordering::Relaxed);
         self.learning.store(learning, Ordering::Relaxed);
         let mut moments = self.moments.lock();
-        moments.leading = role.eq_ignore_ascii_case("leading").then_some(now);
-        moments.learning = learning.then(|| (now, role.eq_ignore_ascii_case("observing")));
+        moments.leading = (role == Role::Leading).then_some(now);
+        moments.learning = learning.then_some((now, role == Role::Observing));
         // A standalone server reports that it serves before it reports its role.
-        if !role.eq_ignore_ascii_case("standalone") {
-            self.transaction_latency.begin(Role::NotServing);
+        if role != Role::Standalone {
+            self.transaction_latency.begin(ServingRole::NotServing);
         }
-        if role.eq_ignore_ascii_case("looking") {
+        if role == Role::Looking {
             self.looking_count.add(1);
             moments.looking.get_or_insert(now);
             moments.not_serving.get_or_insert(now);
@@ -439,16 +440,16 @@ mod tests {
         let role = |role| metrics.observe(&Observation::RoleChanged { role, epoch: zk_jute::Epoch::new(1) });
         let serving =
             |raw| metrics.observe(&Observation::Serving { epoch: zk_jute::Epoch::new(1), zxid: Zxid(raw) });
-        role("leading");
+        role(Role::Leading);
         serving(0x1_0000_0900);
         commit(0x1_0000_0903);
         commit(0x1_0000_0904);
         commit(0x2_0000_0005);
         assert_eq!((metrics.commit_count.get(), metrics.learner_commits.get()), (9, 0));
-        role("following");
+        role(Role::Following);
         commit(0x2_0000_0007);
         assert_eq!((metrics.commit_count.get(), metrics.learner_commits.get()), (9, 2));
-        role("standalone");
+        role(Role::Standalone);
         commit(0x2_0000_0009);
         assert_eq!((metrics.commit_count.get(), metrics.learner_commits.get()), (9, 2));
     }
@@ -459,10 +460,10 @@ mod tests {
         let role = |role| metrics.observe(&Observation::RoleChanged { role, epoch: zk_jute::Epoch::new(1) });
         let appended = |bytes: usize| metrics.appended(&vec![0; bytes].into());
         appended(10);
-        role("leading");
+        role(Role::Leading);
         appended(30);
         appended(20);
-        role("observing");
+        role(Role::Observing);
         appended(40);
         assert_eq!((metrics.proposal_count.get(), metrics.learner_proposals.get()), (2, 1));
         assert_eq!(metrics.proposal_size.get(), (20, 20, 30));

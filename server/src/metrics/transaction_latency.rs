@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 65_536;
 
 /// The role of this member for a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) enum Role {
+pub(super) enum ServingRole {
     /// The member does not serve yet. The transactions that it receives are history, and are not measured.
     #[default]
     NotServing,
@@ -43,7 +43,7 @@ pub struct TransactionLatency {
 
 #[derive(Debug, Default)]
 struct State {
-    role: Role,
+    role: ServingRole,
     waiting: VecDeque<(Zxid, i64)>,
     /// The last transaction on the disk.
     durable: Zxid,
@@ -51,18 +51,18 @@ struct State {
 
 impl TransactionLatency {
     /// Begins a new role. The waiting transactions belong to the old one.
-    pub(super) fn begin(&self, role: Role) {
+    pub(super) fn begin(&self, role: ServingRole) {
         *self.state.lock() = State { role, ..State::default() };
     }
 
     /// The transaction, which the leader created at `made`, goes to the log.
     pub(super) fn logged(&self, zxid: Zxid, made: i64) {
         let mut state = self.state.lock();
-        if state.role == Role::NotServing || state.waiting.len() == WAITING_MAX {
+        if state.role == ServingRole::NotServing || state.waiting.len() == WAITING_MAX {
             return;
         }
         state.waiting.push_back((zxid, made));
-        if state.role == Role::Follower {
+        if state.role == ServingRole::Follower {
             record(&self.proposal, wall_ms().saturating_sub(made), 1);
         }
     }
@@ -70,7 +70,7 @@ impl TransactionLatency {
     /// All transactions up to `zxid` are on the disk of this member.
     pub(crate) fn flushed(&self, zxid: Zxid) {
         let (mut state, now) = (self.state.lock(), wall_ms());
-        if !matches!(state.role, Role::Leader | Role::Follower) {
+        if !matches!(state.role, ServingRole::Leader | ServingRole::Follower) {
             return;
         }
         let before = std::mem::replace(&mut state.durable, zxid);
@@ -105,15 +105,15 @@ impl TransactionLatency {
         self.arrived(state.role, now, same);
     }
 
-    fn arrived(&self, role: Role, now: i64, same: Option<(i64, u64)>) {
+    fn arrived(&self, role: ServingRole, now: i64, same: Option<(i64, u64)>) {
         let Some((made, count)) = same else { return };
         // The time comes from another member and may have any value.
         let took = now.saturating_sub(made);
         record(&self.applied, took, count);
         match role {
-            Role::Leader => record(&self.quorum_ack, took, count),
-            Role::Follower | Role::Observer => record(&self.commit, took, count),
-            Role::NotServing | Role::Standalone => {}
+            ServingRole::Leader => record(&self.quorum_ack, took, count),
+            ServingRole::Follower | ServingRole::Observer => record(&self.commit, took, count),
+            ServingRole::NotServing | ServingRole::Standalone => {}
         }
     }
 }
@@ -146,7 +146,7 @@ mod tests {
         transaction_latency.logged(Zxid(1), made);
         transaction_latency.committed(Zxid(1));
         assert_eq!(counts(), [0; 4], "history");
-        transaction_latency.begin(Role::Leader);
+        transaction_latency.begin(ServingRole::Leader);
         (1..=5).for_each(|zxid| transaction_latency.logged(Zxid(zxid), made + zxid / 3));
         transaction_latency.flushed(Zxid(2));
         assert!(transaction_latency.since(Zxid(4)).is_some_and(|took| took >= 49));
@@ -159,7 +159,7 @@ mod tests {
             "the fourth was not asked for in time"
         );
         assert!(transaction_latency.applied.min() >= 49);
-        transaction_latency.begin(Role::Follower);
+        transaction_latency.begin(ServingRole::Follower);
         transaction_latency.committed(Zxid(5));
         assert_eq!(counts(), [0, 4, 0, 4], "the last was another role's");
         transaction_latency.logged(Zxid(6), made);

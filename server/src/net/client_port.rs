@@ -87,7 +87,7 @@ impl ClientPort {
     pub async fn serve(self: Arc<Self>, listener: TcpListener, acceptor: Acceptor) {
         // Accepted sockets inherit this option.
         if let Err(error) = SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_MAX) {
-            warn!("client port: a client that reads slowly may count as silent: {error}");
+            warn!(%error, "client port: a client that reads slowly may count as silent");
         }
         loop {
             let (stream, remote) = dial::accept(&listener, "client port").await;
@@ -117,7 +117,7 @@ impl ClientPort {
                 // Logged at info, because operators need to see rejected certificates. A client that closed the
                 // connection is no problem.
                 if error.kind() == io::ErrorKind::PermissionDenied {
-                    info!("client {remote}: refused: {error}");
+                    info!(%remote, %error, "client refused");
                 }
                 return self.ended(remote, &CloseReason::PeerClosed(error.to_string()));
             }
@@ -128,7 +128,7 @@ impl ClientPort {
             First::TelnetClose => {}
             First::Word(word) => match self.admin_thread.take_stream(stream) {
                 Ok(stream) => self.admin_thread.spawn(self.clone().word(stream, admission, input, word)),
-                Err(error) => debug!("client {remote}: {word}: {error}"),
+                Err(error) => debug!(%remote, %word, %error, "four-letter word failed"),
             },
             First::Frame => self.session(stream, admission, input).await,
         }
@@ -143,11 +143,11 @@ impl ClientPort {
     ) {
         let remote = admission.view.remote;
         self.metrics.packets_received.add(1);
-        debug!("client {remote}: {word}");
+        debug!(%remote, %word, "four-letter word");
         match timeout(WORD_LIMIT, self.answer_word(&mut stream, remote, input, word)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => debug!("client {remote}: {word}: {error}"),
-            Err(_) => debug!("client {remote}: {word}: not done within {WORD_LIMIT:?}"),
+            Ok(Err(error)) => debug!(%remote, %word, %error, "four-letter word failed"),
+            Err(_) => debug!(%remote, %word, limit = ?WORD_LIMIT, "four-letter word timed out"),
         }
     }
 
@@ -177,13 +177,13 @@ impl ClientPort {
 
     async fn session(&self, stream: Stream, admission: Admission, input: BytesMut) {
         if let Err(error) = stream.socket().set_nodelay(true) {
-            return debug!("client {}: {error}", admission.view.remote);
+            return debug!(remote = %admission.view.remote, %error, "client connection failed");
         }
         let now = self.clock.now();
         let ip = admission.view.remote.ip();
         let mut conn = ClientConn::new(admission.conn, ip, self.config.clone(), self.shared.clone(), now);
         if let Err(error) = self.introduce(&mut conn, &stream) {
-            return warn!("client {}: refused: {error:#}", admission.view.remote);
+            return warn!(remote = %admission.view.remote, error = format!("{error:#}"), "client refused");
         }
         let trail = self.config.rules.audit.then(Trail::default);
         let mailbox = Arc::new(Mailbox::new(conn.inbox(), trail));
@@ -258,9 +258,9 @@ impl ClientPort {
         self.metrics.connection_ended(reason);
         match reason {
             CloseReason::PeerClosed(_) | CloseReason::SessionClosed | CloseReason::ByServer => {
-                debug!("client {remote}: closed: {reason}");
+                debug!(%remote, %reason, "client connection closed");
             }
-            _ => info!("client {remote}: closed: {reason}"),
+            _ => info!(%remote, %reason, "client connection closed"),
         }
     }
 }

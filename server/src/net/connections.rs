@@ -191,7 +191,7 @@ impl Connections {
         let count = std::mem::take(&mut refusals.since);
         refusals.logged = Some(Instant::now());
         drop(refusals);
-        warn!("client port: {remote} is refused: {why} ({count} refused since the last such line)");
+        warn!(%remote, error = %why, since_last_line = count, "client refused");
     }
 }
 

@@ -42,11 +42,16 @@ impl Listen {
             let address = self.resolved(what).await;
             match self.bind_any(address) {
                 Ok(listener) => {
-                    info!("{what}: listening on {}", listener.local_addr()?);
+                    info!(port = what, address = %listener.local_addr()?, "listening");
                     return Ok(listener);
                 }
                 Err(error) if tries_left == Some(0) => return Err(error),
-                Err(error) if !told => warn!("{what}: cannot listen on {address}: {error}; trying again"),
+                Err(error) if !told => warn!(
+                    port = what,
+                    %address,
+                    %error,
+                    "cannot listen on the address; trying again"
+                ),
                 Err(_) => {}
             }
             told = true;
@@ -61,7 +66,12 @@ impl Listen {
         loop {
             match self.resolve().await {
                 Ok(address) => return address,
-                Err(error) if !told => warn!("{what}: {} does not resolve yet: {error}", self.address),
+                Err(error) if !told => warn!(
+                    port = what,
+                    address = %self.address,
+                    %error,
+                    "the address does not resolve yet"
+                ),
                 Err(_) => {}
             }
             told = true;
@@ -110,7 +120,7 @@ pub async fn accept(listener: &TcpListener, what: &str) -> (TcpStream, SocketAdd
 /// Logs a failed accept and pauses. The most likely reason is a lack of file descriptors, which other connections
 /// must free first.
 pub async fn accept_failed(what: &str, error: &io::Error) {
-    warn!("{what}: accept failed: {error}");
+    warn!(port = what, %error, "accept failed");
     sleep(ACCEPT_PAUSE).await;
 }
 

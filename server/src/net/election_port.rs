@@ -144,7 +144,7 @@ impl ElectionPort {
     fn peer(&self, id: ServerId) -> Option<Arc<Peer>> {
         let mut peers = self.peers.lock();
         if peers.len() >= MAX_PEERS && !peers.contains_key(&id) {
-            warn!("election port: more than {MAX_PEERS} members, {id} is ignored");
+            warn!(peer = id.0, limit = MAX_PEERS, "election port: too many members, ignoring one");
             return None;
         }
         Some(peers.entry(id).or_default().clone())
@@ -157,12 +157,12 @@ impl ElectionPort {
             peer.state.lock().dialling = false;
             match opened {
                 // The member with the larger id closes this connection and dials back.
-                Ok(_) if to > port.my_id => debug!("election port: server {to} will dial back"),
+                Ok(_) if to > port.my_id => debug!(peer = to.0, "election port: the peer will dial back"),
                 Ok((stream, received)) => port.run(to, peer, stream, received).await,
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    warn!("election port: no connection to server {to}: {error}");
+                    warn!(peer = to.0, %error, "election port: no connection");
                 }
-                Err(error) => debug!("election port: no connection to server {to}: {error}"),
+                Err(error) => debug!(peer = to.0, %error, "election port: no connection"),
             }
         });
     }
@@ -180,7 +180,7 @@ impl ElectionPort {
 
     async fn accepted(self: Arc<Self>, socket: TcpStream, from: SocketAddr) {
         if let Err(error) = socket.set_nodelay(true) {
-            debug!("election port: {from}: {error}");
+            debug!(remote = %from, %error, "election port: handshake failed");
         }
         let mut stream = match self.transport.acceptor.accept(socket, || self.members.hosts()).await {
             Ok(stream) => stream,
@@ -189,8 +189,8 @@ impl ElectionPort {
         let mut received = BytesMut::with_capacity(256);
         let message = match timeout(INITIAL_MESSAGE_LIMIT, read_initial(&mut stream, &mut received)).await {
             Ok(Ok(message)) => message,
-            Ok(Err(error)) => return debug!("election port: {from}: {error}"),
-            Err(_) => return debug!("election port: {from} sent no initial message"),
+            Ok(Err(error)) => return debug!(remote = %from, %error, "election port: handshake failed"),
+            Err(_) => return debug!(remote = %from, "election port: no initial message"),
         };
         let (login, hosts) = (self.transport.login.as_ref(), || self.members.hosts());
         if let Err(error) = sasl::authenticate_peer(login, &mut stream, &mut received, hosts).await {
@@ -201,15 +201,13 @@ impl ElectionPort {
             sid => sid,
         };
         if sid == self.my_id {
-            return warn!(
-                "election port: {from} says it is server {sid}, which is this one: two servers share an id"
-            );
+            return warn!(remote = %from, peer = sid.0, "election port: two servers share an id");
         }
         let Some(peer) = self.peer(sid) else { return };
         if sid < self.my_id && sid.0 >= 0 {
             return self.hang_up_and_dial_back(sid, peer, stream, message).await;
         }
-        info!("election port: server {sid} connected from {from}");
+        info!(peer = sid.0, remote = %from, "election port: connected");
         self.run(sid, peer, stream, received).await;
     }
 
@@ -261,7 +259,7 @@ impl ElectionPort {
             _ = newest.wait_for(|newest| *newest != generation) => Err(replaced()),
         };
         if let Err(error) = ended {
-            debug!("election port: connection to server {sid} ended: {error}");
+            debug!(peer = sid.0, %error, "election port: connection ended");
         }
         let mut state = peer.state.lock();
         if state.connected == Some(generation) {
@@ -279,7 +277,7 @@ impl ElectionPort {
                 received.advance(len);
                 match Notification::decode(body) {
                     Ok(notification) => self.driver.input(Input::Vote { from: sid, notification }),
-                    Err(error) => warn!("election port: a message of server {sid} is ignored: {error}"),
+                    Err(error) => warn!(peer = sid.0, %error, "election port: message ignored"),
                 }
             }
             // Bounded by the frame limit: `try_unframe` refuses a longer frame by its length.

@@ -84,10 +84,10 @@ impl QuorumPort {
             let (stream, from) = dial::accept(&listener, "quorum port").await;
             if self.accepted.fetch_add(1, Ordering::Relaxed) >= ACCEPTED_MAX {
                 self.accepted.fetch_sub(1, Ordering::Relaxed);
-                warn!("quorum port: {from} is refused: {ACCEPTED_MAX} links are open");
+                warn!(remote = %from, limit = ACCEPTED_MAX, "quorum port: too many links, refusing one");
                 continue;
             }
-            info!("quorum port: connection from {from}");
+            info!(remote = %from, "quorum port: connected");
             let port = self.clone();
             tokio::spawn(async move {
                 port.accept(stream, from, observers).await;
@@ -98,7 +98,7 @@ impl QuorumPort {
 
     async fn accept(&self, socket: TcpStream, from: SocketAddr, observers: bool) {
         if let Err(error) = socket.set_nodelay(true) {
-            return warn!("quorum port: {error}");
+            return warn!(%error, "quorum port: cannot set a socket option");
         }
         let mut stream = match self.transport.acceptor.accept(socket, || self.members.hosts()).await {
             Ok(stream) => stream,
@@ -146,7 +146,7 @@ impl QuorumPort {
             let read =
                 zk_store::read_history(&FileDisk, &store_config(&this.config.storage), from, until, most);
             let history = read.unwrap_or_else(|error| {
-                warn!("the logs cannot be read for a learner, which gets a snapshot: {error}");
+                warn!(%error, "the logs cannot be read for a learner, which gets a snapshot");
                 None
             });
             this.driver.send(Message::Link { id: link, event: LinkEvent::History(history), cost: 0 });
@@ -163,7 +163,7 @@ impl QuorumPort {
             match self.dial(&addresses, left).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => {
-                    info!("quorum port: attempt {attempt} to reach server {to} failed: {error}");
+                    info!(peer = to.0, attempt, %error, "quorum port: cannot connect");
                     last = error;
                 }
             }

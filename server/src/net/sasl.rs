@@ -87,7 +87,8 @@ pub(super) async fn authenticate_peer(
         )),
         Err(error) => {
             warn!(
-                "a member failed to authenticate with SASL and is accepted, because quorum.auth.serverRequireSasl is false: {error}"
+                %error,
+                "a member failed to authenticate with SASL and is accepted, because quorum.auth.serverRequireSasl is false"
             );
             Ok(())
         }

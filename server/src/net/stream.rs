@@ -72,9 +72,9 @@ impl Acceptor {
 /// Logs why a connection was refused. A connection that was closed without a byte is a probe.
 pub fn refused(port: &str, from: SocketAddr, error: &io::Error) {
     if error.kind() == io::ErrorKind::UnexpectedEof {
-        debug!("{port}: {from} closed the connection without sending anything");
+        debug!(port, remote = %from, "connection closed before its first byte");
     } else {
-        warn!("{port}: {from} is refused: {error}");
+        warn!(port, remote = %from, %error, "connection refused by this member");
     }
 }
 

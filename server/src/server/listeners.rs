@@ -41,7 +41,10 @@ impl Servers {
         tokio::spawn(async move {
             match listener.await {
                 Ok(listener) => servers.accept(kind, listener).await,
-                Err(failure) => error!("{failure:#}; the other addresses of this port are open"),
+                Err(failure) => error!(
+                    error = format!("{failure:#}"),
+                    "cannot listen on one address of a port; the others are open"
+                ),
             }
         })
     }
@@ -132,20 +135,35 @@ impl Port {
         let old = list(&self.address);
         match open(&self.config, kind, wanted).await {
             Ok(listeners) => {
-                info!("{} moves from {old} to {}", kind.name(), list(wanted));
+                info!(port = kind.name(), from = %old, to = %list(wanted), "port moves");
                 self.replace(wanted, listeners).await;
             }
             Err(failure) if kind == Kind::Client => {
-                error!("{failure:#}; clients can connect there once it is free, and no longer at {old}");
+                error!(
+                    error = format!("{failure:#}"),
+                    closed = %old,
+                    "clients cannot connect until the new address is free"
+                );
                 let await_one = |address| await_client(&self.config, address, kind.name());
                 let listeners = wanted.iter().map(await_one).collect();
                 self.replace(wanted, listeners).await;
             }
             Err(failure) => {
-                error!("{failure:#}; the {} stays at {old}", kind.name());
+                error!(
+                    port = kind.name(),
+                    address = %old,
+                    error = format!("{failure:#}"),
+                    "the port stays at its old address"
+                );
                 if self.accepting.is_empty() {
                     let again = open(&self.config, kind, &self.address).await;
-                    self.accept(again.inspect_err(|failure| error!("{failure:#}")).unwrap_or_default());
+                    self.accept(
+                        again
+                            .inspect_err(|failure| {
+                                error!(error = format!("{failure:#}"), "cannot open a port")
+                            })
+                            .unwrap_or_default(),
+                    );
                 }
             }
         }

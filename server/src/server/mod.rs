@@ -103,7 +103,7 @@ pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("net").build() {
         Ok(runtime) => runtime,
         Err(failure) => {
-            error!("no runtime: {failure}");
+            error!(error = %failure, "no runtime");
             return Exit::Other;
         }
     };
@@ -111,7 +111,7 @@ pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
         match run(sources, parent).await {
             Ok(exit) => exit,
             Err(StartError { exit, error }) => {
-                error!("cannot start: {error:#}");
+                error!(error = format!("{error:#}"), "cannot start");
                 exit
             }
         }
@@ -126,7 +126,7 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
     let (config, security, ports) = tokio::select! {
         prepared = prepare(sources) => prepared?,
         cause = stop.asked() => {
-            info!("{cause}: the start is given up");
+            info!(%cause, "startup cancelled");
             return Ok(Exit::Clean);
         }
     };
@@ -203,7 +203,7 @@ async fn halted(stop: &mut Stop, driver: &Handle, lifecycle: &Lifecycle) -> End 
         if cause != Cause::ParentGone && std::mem::replace(&mut signalled, true) {
             return End::SecondSignal;
         }
-        info!("{cause}: draining");
+        info!(%cause, "draining");
         driver.input(Input::Drain);
     }
 }
@@ -228,20 +228,19 @@ async fn wait_for_last_answers(lifecycle: &Lifecycle, connections: &Connections)
 fn exit_of(reason: &HaltReason) -> Exit {
     match reason {
         HaltReason::Drained { zxid, resigned } => {
-            let how = if *resigned { ", after resigning as leader" } else { "" };
-            info!("stopped cleanly at {zxid}{how}");
+            info!(%zxid, resigned, "stopped cleanly");
             Exit::Clean
         }
         HaltReason::DiskFailed(why) => {
-            error!("the disk failed: {why}");
+            error!(error = %why, "the disk failed");
             Exit::DiskFailed
         }
         HaltReason::DiskFull(why) => {
-            error!("the disk is full: {why}");
+            error!(error = %why, "the disk is full");
             Exit::DiskFull
         }
         HaltReason::CorruptData(why) => {
-            error!("the data is corrupt: {why}");
+            error!(error = %why, "the data is corrupt");
             Exit::CorruptData
         }
     }

@@ -54,16 +54,19 @@ async fn accept(config: &Config, addresses: &[HostPort], quorum: &Arc<QuorumPort
     }
     match open_between_members(config, addresses, NAME, None).await {
         Ok(listeners) => {
-            info!("{NAME}: open, because this member follows");
+            info!(port = NAME, "port open, because this member follows");
             let serving = listeners.into_iter().map(|listener| async {
                 match listener.await {
                     Ok(listener) => quorum.clone().serve(listener, true).await,
-                    Err(failure) => error!("{failure:#}; the other addresses of this port are open"),
+                    Err(failure) => error!(
+                        error = format!("{failure:#}"),
+                        "cannot listen on one address of a port; the others are open"
+                    ),
                 }
             });
             join_all(serving).await;
         }
-        Err(failure) => error!("{failure:#}; observers must find another member"),
+        Err(failure) => error!(error = format!("{failure:#}"), "observers must find another member"),
     }
     pending().await
 }

@@ -103,7 +103,10 @@ async fn open_admin(admin: &AdminConfig) -> Option<TcpListener> {
             anyhow::anyhow!("admin port {}: the name does not resolve within {ADMIN_LIMIT:?}", admin.address)
         }
     };
-    error!("{failure:#}; this server runs without it (see admin.serverPort and admin.serverAddress)");
+    error!(
+        error = format!("{failure:#}"),
+        "this server runs without its admin port; see admin.serverPort and admin.serverAddress"
+    );
     None
 }
 

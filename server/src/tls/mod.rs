@@ -206,10 +206,14 @@ impl Tls {
             match loaded.map_err(anyhow::Error::from).and_then(|loaded| loaded) {
                 Ok(loaded) => {
                     *self.current.write() = loaded;
-                    info!("{prefix}*: the changed certificates are in force");
+                    info!(settings = format!("{prefix}*"), "the changed certificates are in force");
                 }
                 Err(failure) => {
-                    error!("{prefix}*: changed files are not used, the old ones stay: {failure:#}")
+                    error!(
+                        settings = format!("{prefix}*"),
+                        error = format!("{failure:#}"),
+                        "changed files are not used, the old ones stay"
+                    )
                 }
             }
         }

@@ -96,7 +96,11 @@ fn a_fenced_server_serves_no_client_across_restarts_until_it_is_unfenced() {
     assert_eq!(member.facts().expect("facts")["fence_reason"], "still bad");
     assert_eq!(post(&member, "unfence", ""), (200, json!({ "fenced": false })));
     assert_eq!(member.client().children("/").expect("children"), ["a", "zookeeper"]);
-    assert!(member.log().contains("asked by 127.0.0.1:"), "every act leaves a line: {}", member.log());
+    assert!(
+        member.log().contains("act requested caller=127.0.0.1:"),
+        "every act leaves a line: {}",
+        member.log()
+    );
 }
 
 #[test]

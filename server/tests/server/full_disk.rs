@@ -216,7 +216,7 @@ fn a_snapshot_that_finds_no_room_costs_nothing_but_a_log_line() {
     let mut client = member.start();
     assert_eq!(write_some(&mut client, "n", 1500), 1500);
     eventually("the snapshot failed", || {
-        member.log().lines().any(|line| line.contains("snapshot at") && line.contains("no space left"))
+        member.log().lines().any(|line| line.contains("snapshot failed") && line.contains("no space left"))
     });
     assert!(member.is_running(), "a failed snapshot ends nothing");
     disk.free();

@@ -236,3 +236,16 @@ fn a_server_whose_named_parent_is_gone_already_does_not_start() {
     assert_eq!(member.wait().code(), Some(0), "{}", member.log());
     assert!(member.log().contains("the parent process is gone"), "{}", member.log());
 }
+
+#[test]
+fn each_value_of_a_log_line_is_a_key_in_json() {
+    let (_dir, mut member) = member("");
+    member.spawn(&["--log-format", "json"]);
+    let _session = member.client();
+    assert_eq!(member.terminate(), Some(0));
+    let wanted = serde_json::json!({ "message": "stopped cleanly", "zxid": "0x1", "resigned": false });
+    let is_wanted = |line: &str| {
+        serde_json::from_str::<serde_json::Value>(line).is_ok_and(|line| line["fields"] == wanted)
+    };
+    eventually("the last line is read", || member.log().lines().any(is_wanted));
+}

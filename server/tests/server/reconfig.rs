@@ -272,7 +272,7 @@ fn a_host_that_does_not_resolve_moves_no_port_and_the_correction_does() {
 
     growing.reconfig(&json!({ "joining": line.replace("127.0.0.1", "nowhere.invalid") }));
     for port in ["client port", "election port", "quorum port"] {
-        logged(&mut growing, &format!("{port}: nowhere.invalid"));
+        logged(&mut growing, &format!("port={port:?} address=nowhere.invalid"));
     }
     assert!(Client::connect(old).is_ok(), "the old port still accepts clients");
 

@@ -187,7 +187,7 @@ fn members_speak_tls_and_one_without_a_believed_certificate_takes_no_part() {
     client.create("/a", b"1").expect("two of three are a quorum");
     eventually("the third is refused", || {
         ensemble.members[2].log().contains("election port: no connection")
-            || ensemble.members[0].log().contains("is refused: ")
+            || ensemble.members[0].log().contains("connection refused by this member")
     });
     assert!(!ensemble.members[2].facts().is_some_and(|facts| facts["synced"] == true));
     // With a certificate of the common authority, the others accept the member.

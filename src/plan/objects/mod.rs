@@ -3,6 +3,8 @@
 //!
 //! The bodies look like manifests. A test reads each one as the type of its kind, so it finds an unknown field without
 //! a cluster. The resource owns every object, and selectors use only labels that never change.
+//!
+//! The adapter for Kubernetes imports this folder, and so does the code that computes revisions.
 
 mod blueprint;
 mod config_map;

@@ -7,13 +7,13 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use zk_member_api::Zxid;
 
 use super::*;
 use crate::crd::strict;
 use crate::plan::ensemble::MemberId;
 use crate::plan::quorum_tls::QuorumTls;
 use crate::plan::revision::Revision;
-use crate::plan::zxid::Zxid;
 
 /// A spec that asks for every object and sets every field.
 const EVERYTHING: &str = "observers: 1, resources: { limits: { memory: 1Gi } }, metrics: { podMonitor: true }, \
@@ -134,7 +134,7 @@ fn a_budget_keeps_the_quorum_and_a_single_voter_has_none() {
 /// Fault: a new member without a vote was among the pods that the disruption budget counts, and two of three voters
 /// could be evicted.
 #[test]
-fn whoever_has_no_vote_is_listed_for_its_own_sake_and_counts_for_nothing() {
+fn a_member_without_a_vote_is_listed_for_its_own_sake_and_counts_for_nothing() {
     let ensemble = ensemble("replicas: 5");
     let members = Membership {
         voters: (1..=3).map(MemberId).collect(),

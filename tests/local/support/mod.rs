@@ -147,7 +147,7 @@ impl Local {
         assert_eq!(steps.len(), members + 1, "{steps:#?}");
         let (handover, last) = (&steps[members - 1], &steps[members]);
         let leader = handover.split("hand over from member ").nth(1).and_then(|rest| rest.split(' ').next());
-        let leader = leader.unwrap_or_else(|| panic!("nobody handed over before the end: {steps:#?}"));
+        let leader = leader.unwrap_or_else(|| panic!("no member handed over before the end: {steps:#?}"));
         assert!(last.contains(&format!("restart member {leader}: ")), "{steps:#?}");
     }
 
@@ -171,8 +171,8 @@ impl Local {
 
     /// Whether the status says that the member takes part.
     pub(crate) fn member_joined(&self, id: u64) -> bool {
-        let status: serde_yaml::Value = serde_yaml::from_str(&self.status()).unwrap_or_default();
-        let members = status["members"].as_sequence().cloned().unwrap_or_default();
+        let status: serde_json::Value = serde_yaml::from_str(&self.status()).unwrap_or_default();
+        let members = status["members"].as_array().cloned().unwrap_or_default();
         members
             .iter()
             .any(|member| member["id"].as_u64() == Some(id) && member["joined"].as_bool() == Some(true))
@@ -180,8 +180,8 @@ impl Local {
 
     /// The status of the condition of this type; empty while it is not known.
     pub(crate) fn condition(&self, kind: &str) -> String {
-        let status: serde_yaml::Value = serde_yaml::from_str(&self.status()).unwrap_or_default();
-        let conditions = status["conditions"].as_sequence().cloned().unwrap_or_default();
+        let status: serde_json::Value = serde_yaml::from_str(&self.status()).unwrap_or_default();
+        let conditions = status["conditions"].as_array().cloned().unwrap_or_default();
         let found = conditions.iter().find(|condition| condition["type"].as_str() == Some(kind));
         found.and_then(|condition| condition["status"].as_str()).unwrap_or_default().to_owned()
     }

@@ -11,6 +11,7 @@ use super::{CtxParts, Peer, RoleState};
 use crate::acts::{Act, ActId, Done, Mark, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::input::DiskError;
+use crate::role::Role;
 use crate::time::Instant;
 use crate::zab::leader::Phase;
 use crate::zab::resync_state::Resync;
@@ -226,7 +227,7 @@ impl Peer {
         self.waiting.refuse_all(parts.out);
         self.kept_votes.clear();
         self.role = RoleState::Fenced;
-        self.role_changed(parts.out, "fenced", self.base.epochs().current);
+        self.role_changed(parts.out, Role::Fenced, self.base.epochs().current);
         if let Some(PendingAct { act: Act::Fence { .. }, step: Step::Leaving, .. }) = &self.acting {
             self.finish_act(parts, Ok(Done::Fenced));
         }

@@ -6,6 +6,7 @@ use super::{CtxParts, Peer, RoleState};
 use crate::effect::{Effect, HaltReason, Observation, Sink};
 use crate::election::{Election, Intervals, Outcome};
 use crate::mutants::mutant;
+use crate::role::Role;
 use crate::zab::leader::{Leader, Phase};
 use crate::zab::learner::{Learner, Stage};
 use crate::zab::resync_state::Resync;
@@ -132,7 +133,7 @@ impl Peer {
             let mut ctx = parts.ctx(&mut self.base);
             let standalone = Standalone::start(&mut ctx);
             self.role = RoleState::Standalone(Box::new(standalone));
-            self.role_changed(parts.out, "standalone", self.base.epochs().current);
+            self.role_changed(parts.out, Role::Standalone, self.base.epochs().current);
             self.disk_failures = 0;
         } else if self.adopt_announced_members(parts) {
             // The next role begins when the configuration is in force.
@@ -164,7 +165,7 @@ impl Peer {
         let actions = election.begin(self.base.quorum(), now);
         self.round = election.round();
         self.role = RoleState::Looking(Box::new(election));
-        self.role_changed(parts.out, "looking", self.base.epochs().current);
+        self.role_changed(parts.out, Role::Looking, self.base.epochs().current);
         self.perform(parts, actions);
         self.replay_kept_votes(parts);
     }
@@ -191,7 +192,7 @@ impl Peer {
     }
 
     fn lead(&mut self, parts: &mut CtxParts<'_>, outcome: Outcome) {
-        self.role_changed(parts.out, "leading", self.base.epochs().current);
+        self.role_changed(parts.out, Role::Leading, self.base.epochs().current);
         let mut ctx = parts.ctx(&mut self.base);
         match Leader::start(&mut ctx, outcome.vote) {
             Ok(leader) => self.role = RoleState::Leading(Box::new(leader)),
@@ -203,7 +204,7 @@ impl Peer {
     }
 
     fn learn(&mut self, parts: &mut CtxParts<'_>, leader: ServerId, outcome: Outcome) {
-        let role = if self.base.is_observer() { "observing" } else { "following" };
+        let role = if self.base.is_observer() { Role::Observing } else { Role::Following };
         self.role_changed(parts.out, role, self.base.epochs().current);
         self.waiting.refuse_all(parts.out);
         self.learn_attempts += 1;
@@ -212,7 +213,7 @@ impl Peer {
         self.role = RoleState::Learning(Box::new(learner));
     }
 
-    pub(super) fn role_changed(&self, out: &mut dyn Sink, role: &'static str, epoch: Epoch) {
+    pub(super) fn role_changed(&self, out: &mut dyn Sink, role: Role, epoch: Epoch) {
         out.emit(Effect::Observe(Observation::RoleChanged { role, epoch }));
     }
 }

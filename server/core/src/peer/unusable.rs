@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::HaltReason;
+use crate::role::Role;
 
 impl Peer {
     /// What was read from disk cannot be used because of `why`.
@@ -25,7 +26,7 @@ impl Peer {
         self.kept_votes.clear();
         self.base.journal.mark_dirty();
         self.role = RoleState::Unusable(why.into());
-        self.role_changed(parts.out, "unusable", self.base.epochs().current);
+        self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
         self.begin_act(parts);
     }
 

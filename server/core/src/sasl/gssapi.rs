@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_leaves_the_order_or_wants_a_layer_is_out() {
+    fn a_client_that_leaves_the_order_or_wants_a_layer_is_out() {
         for last in [&b""[..], b"\x01\0\0", b"\x02\0\0\0", b"\x04\0\0\0"] {
             let mut server = server(&[accepted(b"", Some("bob"))]);
             assert!(server.evaluate(b"ticket").is_ok());

@@ -13,7 +13,7 @@ use zk_jute::{Epoch, Reader, ServerId, Zxid};
 use super::base::Ctx;
 use super::packets::{bare, with_data};
 use super::sync_plan::{SyncPlan, plan};
-use crate::effect::{Effect, Observation, Sink};
+use crate::effect::{Effect, Observation, Sink, SyncMode};
 use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::time::Instant;
@@ -178,15 +178,15 @@ impl LearnerHandler {
         let (mode, from) = match plan {
             SyncPlan::Log if joined.is_some() => {
                 self.send(bare(PacketType::Diff, committed), ctx.out);
-                ("DIFF (from the logs)", self.last_logged)
+                (SyncMode::DiffFromLogs, self.last_logged)
             }
             SyncPlan::Diff { from } => {
                 self.send(bare(PacketType::Diff, committed), ctx.out);
-                ("DIFF", from)
+                (SyncMode::Diff, from)
             }
             SyncPlan::Trunc { to } => {
                 self.send(bare(PacketType::Trunc, to), ctx.out);
-                ("TRUNC", to)
+                (SyncMode::Trunc, to)
             }
             SyncPlan::Log | SyncPlan::Snap => {
                 // The committed tree; what is logged and not applied follows as proposals (invariant 6).
@@ -194,7 +194,7 @@ impl LearnerHandler {
                 let zxid = image.last_processed();
                 self.send(bare(PacketType::Snap, zxid), ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
-                ("SNAP", zxid)
+                (SyncMode::Snap, zxid)
             }
         };
         ctx.out.emit(Effect::Observe(Observation::Synchronizing {

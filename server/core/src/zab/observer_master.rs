@@ -260,7 +260,7 @@ mod tests {
     /// Fault: if two connections asked for one session before the first answer, the later one got both answers, and the
     /// other one waited until its client gave up.
     #[test]
-    fn each_answer_to_a_re_attachment_goes_to_whoever_asked_first() {
+    fn each_answer_to_a_re_attachment_goes_to_the_observer_that_asked_first() {
         let (first, second, session) = (LinkId(1), LinkId(2), SessionId(9));
         let mut master = ObserverMaster::new(Epoch::new(1), Instant(0));
         for link in [first, second] {

@@ -69,7 +69,7 @@ fn a_member_that_is_proposed_with_what_it_has_or_less_stays_in_its_round() {
 }
 
 #[test]
-fn a_better_vote_for_somebody_else_is_adopted_as_it_is() {
+fn a_better_vote_for_another_member_is_adopted_as_it_is() {
     let mut election = looking(0x3_0000_0020);
     election.receive(OTHER, &says(OTHER, 0x3_0000_0021, 1), &quorum(), NOW);
     let proposal = election.proposal();

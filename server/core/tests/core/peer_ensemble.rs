@@ -52,7 +52,7 @@ fn a_follower_acknowledges_only_what_is_durable() {
 }
 
 #[test]
-fn a_failed_accepted_epoch_ends_leadership_before_anybody_reads_it() {
+fn a_failed_accepted_epoch_ends_leadership_before_any_member_reads_it() {
     // ZOOKEEPER-4781, 1291.
     let mut world = World::new(3, 0);
     world.fail_next(
@@ -111,7 +111,7 @@ fn a_draining_leader_hands_over_and_halts_clean() {
 /// Fault: the leader's word for its successor counted as a vote, so that the last member led without followers until
 /// `initLimit`; clients that wanted no more than to read had to wait for that too.
 #[test]
-fn the_last_member_of_a_majority_that_stops_leads_nobody() {
+fn the_last_member_of_a_majority_that_stops_does_not_lead() {
     let mut world = World::new(3, 0);
     world.run_ms(2_000);
     world.drain(1);

@@ -106,7 +106,7 @@ fn a_closing_session_neither_expires_nor_writes() {
 }
 
 #[test]
-fn the_owner_is_whoever_asks_first_until_the_client_moves() {
+fn the_owner_is_the_member_that_asks_first_until_the_client_moves() {
     let mut tracker = tracker();
     let session = tracker.create(4000, at(0), |_| false);
     assert_eq!(tracker.check(session, ServerId(1)), Ok(()));

@@ -1,7 +1,7 @@
 //! Carrying out what a peer asks for, and the lines of a scenario's transcript that tell of it.
 
 use zk_core::client::CloseReason;
-use zk_core::effect::{Effect, Observation};
+use zk_core::effect::{Effect, Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_jute::quorum::{PacketType, QuorumPacket};
@@ -138,10 +138,10 @@ impl World {
             }
             Observation::Synchronizing { peer, mode, .. } => {
                 match *mode {
-                    "DIFF" => self.counters.diffs += 1,
-                    "DIFF (from the logs)" => self.counters.logged_diffs += 1,
-                    "TRUNC" => self.counters.truncs += 1,
-                    _ => self.counters.snaps += 1,
+                    SyncMode::Diff => self.counters.diffs += 1,
+                    SyncMode::DiffFromLogs => self.counters.logged_diffs += 1,
+                    SyncMode::Trunc => self.counters.truncs += 1,
+                    SyncMode::Snap => self.counters.snaps += 1,
                 }
                 self.step_taken(Step::Synchronizing, id, Some(peer.0));
             }

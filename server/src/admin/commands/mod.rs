@@ -3,6 +3,8 @@
 //! Every answer has the fields `command` and `error`. As in upstream, a command that fails answers with status 200.
 //! Some commands of upstream fail while the server has no role, for example `monitor` during an election. Here they
 //! answer.
+//!
+//! Only `admin` imports this folder.
 
 mod clients;
 mod quorum;

@@ -4,14 +4,11 @@ use std::io::Read as _;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::client::conn::http1;
 use hyper::header::{
     CONNECTION, CONTENT_TYPE, ETAG, HOST, HeaderMap, HeaderValue, IF_MODIFIED_SINCE, IF_NONE_MATCH,
     LAST_MODIFIED, LOCATION,
 };
 use hyper::{Method, Request, Response, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -98,18 +95,18 @@ fn follow(from: &Uri, to: &str) -> anyhow::Result<Uri> {
     Ok(Uri::from_parts(parts)?)
 }
 
-fn request(uri: &Uri, host: &str, wanted: &Wanted) -> anyhow::Result<Request<Full<Bytes>>> {
+fn request(uri: &Uri, host: &str, wanted: &Wanted) -> anyhow::Result<Request<Bytes>> {
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let request = Request::builder().uri(path).header(HOST, host).header(CONNECTION, "close");
     Ok(match wanted {
         Wanted::File(Version(conditions)) => {
-            let mut request = request.method(Method::GET).body(Full::default())?;
+            let mut request = request.method(Method::GET).body(Bytes::new())?;
             request.headers_mut().extend(conditions.clone());
             request
         }
         Wanted::Answer(question) => {
             let request = request.method(Method::POST).header(CONTENT_TYPE, "application/ocsp-request");
-            request.body(Full::new(question.clone()))?
+            request.body(question.clone())?
         }
     })
 }
@@ -123,19 +120,8 @@ async fn exchange(
     let host = uri.host().context("it names no host")?;
     let port = uri.port_u16().unwrap_or(80);
     let socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
     let request = request(uri, &format!("{host}:{port}"), wanted)?;
-    let talk = async {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        // Taken only now: a silent server must not use up the room of others.
-        let room = ROOM.acquire_many(max).await?;
-        let body = Limited::new(body, max as usize).collect().await.map_err(anyhow::Error::from_boxed)?;
-        anyhow::Ok(Response::from_parts(head, (body.to_bytes(), room)))
-    };
-    let mut talk = std::pin::pin!(talk);
-    tokio::select! {
-        answer = &mut talk => answer,
-        // The end of the connection may be noticed before the answer is read.
-        _ = connection => talk.await,
-    }
+    let (response, room) = zk_http::exchange(socket, request, max as usize, ROOM.acquire_many(max)).await?;
+    let room = room?;
+    Ok(response.map(|body| (body, room)))
 }

@@ -4,6 +4,8 @@
 //! rustls verifies certificates without waiting, but this check asks other hosts. So it runs after the handshake, as
 //! the check of names does, and before the connection is used. As in Java, a certificate is refused if its status
 //! cannot be found out.
+//!
+//! Only `tls` imports this folder.
 
 mod answer_cache;
 pub(super) mod chain;

@@ -1,6 +1,8 @@
 //! Limits that all client connections of a server share, each off unless it is configured.
 //!
 //! Each [`ClientConn`](super::ClientConn) has a [`LimitShare`] of them.
+//!
+//! Connections import this folder, and the server creates what it holds.
 
 mod connections;
 mod large;

@@ -89,7 +89,7 @@ fn what_waits_does_not_hold_the_buffer_it_came_in() {
 /// Fault: a client that reads nothing kept its requests counted as this server's debt, so that all others were held to one
 /// request at a time.
 #[test]
-fn requests_that_wait_for_their_own_client_are_nobody_elses_burden() {
+fn requests_that_wait_for_their_own_client_are_no_burden_to_others() {
     let mut rig = Rig::connected_with(|config| config.output_max = 200);
     rig.create("/a");
     rig.send(1, &set("/a"));

@@ -7,6 +7,8 @@
 //! transaction carries the digest that the tree must have after it (invariant 13).
 //!
 //! [`Prep`] is the only entry. The files of this folder hold its operations.
+//!
+//! The roles in `zab` import this folder. It imports none of them.
 
 mod close_session;
 mod multi;

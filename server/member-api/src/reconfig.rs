@@ -25,7 +25,7 @@ impl TextOrList {
     }
 
     /// The text as the request of a client has it, with commas.
-    pub(super) fn joined(self) -> String {
+    pub fn joined(self) -> String {
         let text = |entry| match entry {
             ListItem::Id(id) => id.to_string(),
             ListItem::Text(text) => text,
@@ -48,7 +48,7 @@ pub enum Version {
 impl Version {
     /// # Errors
     /// The text is not a version.
-    pub(super) fn number(&self) -> Result<i64, String> {
+    pub fn number(&self) -> Result<i64, String> {
         match self {
             Self::Number(number) => Ok(*number),
             Self::Text(text) => {
@@ -62,8 +62,8 @@ impl Version {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Act;
     use super::*;
+    use crate::Act;
 
     #[test]
     fn a_change_is_written_as_clients_do_or_as_lists() {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// A bounded number of slots.
 #[derive(Debug)]
-pub(super) struct ConnectionSlots {
+pub(crate) struct ConnectionSlots {
     max: usize,
     taken: Mutex<Taken>,
     /// A slot was freed, or its connection became silent.
@@ -32,20 +32,20 @@ struct Holder {
 
 /// One slot. It is free again when this is dropped.
 #[derive(Debug)]
-pub(super) struct ConnectionSlot {
+pub(crate) struct ConnectionSlot {
     slots: Arc<ConnectionSlots>,
     number: u64,
     evicted: Arc<Notify>,
 }
 
 impl ConnectionSlots {
-    pub(super) fn new(max: usize) -> Arc<Self> {
+    pub(crate) fn new(max: usize) -> Arc<Self> {
         Arc::new(Self { max, taken: Mutex::default(), changed: Notify::new() })
     }
 
     /// Takes a slot for a new connection. If all are taken, the connection that has been silent for longest loses its
     /// slot. Waits only while requests of all other connections are being answered.
-    pub(super) async fn take(self: &Arc<Self>) -> ConnectionSlot {
+    pub(crate) async fn take(self: &Arc<Self>) -> ConnectionSlot {
         loop {
             let changed = self.changed.notified();
             if let Some(slot) = self.try_take() {
@@ -72,12 +72,12 @@ impl ConnectionSlots {
 
 impl ConnectionSlot {
     /// Returns when a new connection has taken the slot.
-    pub(super) async fn evicted(&self) {
+    pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
     }
 
     /// Sets whether a request of the connection is being answered.
-    pub(super) fn busy(&self, busy: bool) {
+    pub(crate) fn busy(&self, busy: bool) {
         let mut taken = self.slots.taken.lock();
         if let Some(holder) = taken.by.get_mut(&self.number) {
             holder.silent_since = (!busy).then(Instant::now);

@@ -1,0 +1,10 @@
+//! The HTTP server and client of `zk-server` and `zk-operator`: hyper, with a bound on all that the other side can cost.
+
+mod client;
+mod server;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+pub use client::exchange;
+pub use server::{Limits, Progress, serve};

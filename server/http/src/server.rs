@@ -1,0 +1,136 @@
+//! Serves a port. Slow and silent clients must not keep a probe from getting its answer.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+use tracing::{debug, warn};
+
+use crate::slots::{ConnectionSlot, ConnectionSlots};
+
+/// Connections of one port. Each needs a file descriptor, [`HEAD_MAX`] for requests and about as much for answers: 4 MiB
+/// in all. One more replaces the one that has been silent for longest.
+pub(crate) const CONNECTIONS_MAX: usize = 64;
+/// Bytes of the head of a request. The tokens of some identity providers have several KiB.
+pub(crate) const HEAD_MAX: usize = 32 << 10;
+/// Pause after a failed accept. The usual cause is a lack of file descriptors, which other connections must free.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long clients may hold a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// For the head of each request, and for the last answer of a connection.
+    pub idle: Duration,
+    /// After this time a connection closes behind its present answer.
+    pub lifetime: Duration,
+    /// Whether a connection keeps its slot while a handler works for it. Must be false if a caller without credentials
+    /// can keep a handler waiting for long.
+    pub protect_handlers: bool,
+}
+
+/// Counts the pieces of a long transfer. A connection outlives its limits for as long as the count grows.
+#[derive(Clone, Debug, Default)]
+pub struct Progress(Arc<AtomicU64>);
+
+impl Progress {
+    /// Counts one more piece.
+    pub fn advance(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn pieces(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Serves `router` without end. `port` is the name for the log.
+///
+/// `open` prepares each connection, for example with a TLS handshake. It returns the stream, and a value that each
+/// request of the connection carries as an extension.
+pub async fn serve<S, E, F>(
+    port: &'static str,
+    listener: TcpListener,
+    router: Router,
+    limits: Limits,
+    open: impl Fn(TcpStream, SocketAddr, Progress) -> F,
+) where
+    F: Future<Output = io::Result<(S, E)>> + Send + 'static,
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    E: Clone + Send + Sync + 'static,
+{
+    let slots = ConnectionSlots::new(CONNECTIONS_MAX);
+    loop {
+        let (socket, remote) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                warn!(port, %error, "accept failed");
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let (slot, router, progress) = (slots.take().await, router.clone(), Progress::default());
+        let opening = open(socket, remote, progress.clone());
+        tokio::spawn(async move {
+            if let Err(error) = connection(opening, router, limits, &slot, &progress).await {
+                debug!(port, %remote, %error, "connection closed");
+            }
+        });
+    }
+}
+
+async fn connection<S: AsyncRead + AsyncWrite + Unpin, E: Clone + Send + Sync + 'static>(
+    opening: impl Future<Output = io::Result<(S, E)>>,
+    router: Router,
+    limits: Limits,
+    slot: &ConnectionSlot,
+    progress: &Progress,
+) -> io::Result<()> {
+    let evicted = || io::Error::other("a new connection needs its slot");
+    let (stream, extension) = tokio::select! {
+        opened = opening => opened?,
+        () = slot.evicted() => return Err(evicted()),
+    };
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(extension.clone());
+        slot.busy(limits.protect_handlers);
+        let answer = router.call(request);
+        async move {
+            let answer = answer.await;
+            slot.busy(false);
+            answer
+        }
+    });
+    let serving = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(limits.idle)
+        .max_buf_size(HEAD_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut serving = std::pin::pin!(serving);
+    tokio::select! {
+        ended = serving.as_mut() => return ended.map_err(io::Error::other),
+        () = sleep(limits.lifetime) => {}
+        () = slot.evicted() => if progress.pieces() == 0 { return Err(evicted()) },
+    }
+    serving.as_mut().graceful_shutdown();
+    loop {
+        let before = progress.pieces();
+        match timeout(limits.idle, serving.as_mut()).await {
+            Ok(ended) => return ended.map_err(io::Error::other),
+            Err(_) if progress.pieces() > before => {}
+            Err(elapsed) => return Err(elapsed.into()),
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The requests that change a member.
+
+use serde::{Deserialize, Serialize};
+
+use crate::reconfig::{TextOrList, Version};
+
+/// One request, such as `{"act": "fence", "reason": "..."}`. Over HTTP the name is in the path, and the other fields
+/// are in the body.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(tag = "act", rename_all = "snake_case", deny_unknown_fields)]
+pub enum Act {
+    /// Stop after a clean end of the role.
+    Drain {},
+    /// Take part in nothing until unfenced, also after restarts.
+    Fence {
+        #[serde(default)]
+        reason: String,
+    },
+    Unfence {
+        #[serde(default)]
+        reason: String,
+    },
+    /// Begin with an empty history. This is for a new ensemble, once for each member; or, with `beside`, for members
+    /// that lost their data when a majority has, beside the one member whose data counts.
+    Initialize {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        beside: Option<i64>,
+    },
+    /// Hand the leadership over to this member, or to the best candidate.
+    Resign {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        successor: Option<i64>,
+    },
+    /// Set all data aside and copy the data of the leader.
+    Resync {
+        #[serde(default)]
+        reason: String,
+    },
+    /// Remove old logs and snapshots now, or a quarantine of an earlier resync.
+    Purge {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        quarantine: Option<String>,
+    },
+    /// Change the members. Only the leader accepts this, and it answers when the change is in force there. The fields
+    /// are those of the `reconfig` request of a client.
+    Reconfig {
+        /// `server.N=...` lines of members to add or change.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        joining: Option<TextOrList>,
+        /// Ids of members to remove.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        leaving: Option<TextOrList>,
+        /// All lines of a configuration that replaces the present one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        members: Option<TextOrList>,
+        /// The change applies only if the configuration has this version, as `config_version` shows it. Any version
+        /// by default.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        version: Option<Version>,
+    },
+}
+
+impl Act {
+    /// The name in `POST /acts/NAME`.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Drain { .. } => "drain",
+            Self::Fence { .. } => "fence",
+            Self::Unfence { .. } => "unfence",
+            Self::Initialize { .. } => "initialize",
+            Self::Resign { .. } => "resign",
+            Self::Resync { .. } => "resync",
+            Self::Purge { .. } => "purge",
+            Self::Reconfig { .. } => "reconfig",
+        }
+    }
+}
+
+/// The outcome of a drain.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrainReport {
+    /// False if the server ended for another reason.
+    pub drained: bool,
+    /// The last durable transaction, in hexadecimal.
+    pub zxid: String,
+    /// True if the member was the leader and handed over.
+    pub resigned: bool,
+    /// Why the server ended, if not because of the drain.
+    pub error: Option<String>,
+}

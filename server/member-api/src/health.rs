@@ -1,0 +1,104 @@
+//! What the facts of a member say about its history, its disk and its epoch files.
+
+use crate::facts::MemberFacts;
+use crate::states::{DiskState, ResyncPhase, Role};
+use crate::zxid::Zxid;
+
+/// Whether a member has a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Past {
+    /// It has transactions, or took part in an epoch.
+    History,
+    /// It has nothing, and therefore no vote. It waits until the operator lets it begin, or until it gets a history
+    /// from a leader.
+    Nothing,
+    /// Unknown: it still reads its disk, or it was asked to begin and has not done so yet.
+    Open,
+}
+
+impl<Id> MemberFacts<Id> {
+    /// Whether the member has a history. A member that has just started reports neither, so the answer is
+    /// [`Past::Open`].
+    #[must_use]
+    pub fn past(&self) -> Past {
+        let epochs = self.accepted_epoch_disk.max(self.current_epoch_disk);
+        // Data that cannot be used still counts as a history.
+        let some = self.zxid_logged > Zxid(0) || epochs > Some(0) || self.data_error.is_some();
+        match (self.no_history, some) {
+            (true, _) => Past::Nothing,
+            (false, true) => Past::History,
+            (false, false) => Past::Open,
+        }
+    }
+
+    /// Whether it says that it leads. A standalone server counts as a leader.
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        matches!(self.role, Role::Leader | Role::Standalone)
+    }
+
+    /// The used share of the data disk, from 0 to 100. None if the member does not report it.
+    #[must_use]
+    pub fn disk_used_percent(&self) -> Option<u64> {
+        let (free, total) = (self.disk_free_bytes?, self.disk_total_bytes?);
+        (total > 0).then(|| 100 - (free.min(total) / (total / 100).max(1)).min(100))
+    }
+
+    /// How full the data disk is. If the state is unknown, less than a twentieth and less than 1 GiB of
+    /// free space counts as low.
+    #[must_use]
+    pub fn disk(&self) -> DiskState {
+        const SMALL: u64 = 1 << 30;
+        let near = match (self.disk_free_bytes, self.disk_total_bytes) {
+            (Some(free), Some(total)) if total > 0 => free < SMALL.min(total / 20),
+            _ => false,
+        };
+        match self.disk_state {
+            _ if self.disk_full => DiskState::Critical,
+            DiskState::Unknown if near => DiskState::Low,
+            told => told,
+        }
+    }
+
+    /// Whether the data disk is full or nearly so.
+    #[must_use]
+    pub fn disk_pressure(&self) -> bool {
+        matches!(self.disk(), DiskState::Low | DiskState::Critical)
+    }
+
+    /// Whether it is replacing its data with the leader's now.
+    #[must_use]
+    pub fn resyncing(&self) -> bool {
+        let phase = self.resync.as_ref().map(|resync| resync.phase);
+        phase.is_some_and(|phase| !matches!(phase, ResyncPhase::Done | ResyncPhase::Failed))
+    }
+
+    /// The fault of the epoch files: they cannot be read, or they differ from the values in memory (invariants 3 and
+    /// 8).
+    #[must_use]
+    pub fn epoch_trouble(&self) -> Option<String> {
+        if let Some(error) = &self.epoch_files_error {
+            return Some(error.clone());
+        }
+        let (accepted, current) = (self.accepted_epoch_disk, self.current_epoch_disk);
+        if self.synced && (accepted, current) != (Some(self.accepted_epoch), Some(self.current_epoch)) {
+            return Some(format!(
+                "acceptedEpoch and currentEpoch are {} and {} in memory, {} and {} on disk",
+                self.accepted_epoch,
+                self.current_epoch,
+                shown(accepted),
+                shown(current)
+            ));
+        }
+        match (accepted, current) {
+            (Some(accepted), Some(current)) if accepted < current => {
+                Some(format!("acceptedEpoch {accepted} is below currentEpoch {current}"))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn shown(epoch: Option<i64>) -> String {
+    epoch.map_or_else(|| "missing".to_owned(), |epoch| epoch.to_string())
+}

@@ -1,0 +1,99 @@
+//! What the controller keeps of each ensemble between passes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use parking_lot::Mutex;
+use tracing::warn;
+
+use crate::kube::{Cluster, Memory, drain_overran, ensemble_of};
+use crate::metrics::{Metrics, Name};
+
+/// The state that all passes share.
+pub(super) struct Shared {
+    pub(super) cluster: Cluster,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) ensembles: Mutex<HashMap<Name, Arc<Known>>>,
+}
+
+/// What is kept of one ensemble between passes.
+pub(super) struct Known {
+    /// The resource's UID. A new resource with the same name is another ensemble.
+    uid: String,
+    pub(super) memory: tokio::sync::Mutex<Memory>,
+    /// Consecutive failed passes.
+    pub(super) failures: AtomicU32,
+    /// The latest pods that were killed before their drain had ended, by name. Its size is limited by the number of pod
+    /// names of the ensemble.
+    overran: Mutex<HashMap<String, Overrun>>,
+}
+
+/// A pod that was killed before its drain had ended.
+struct Overrun {
+    uid: String,
+    /// Whether an event reported it.
+    told: bool,
+}
+
+impl Known {
+    /// Records that a pod was killed. Returns false if that was recorded before, because a killed pod is seen several
+    /// times until it is gone.
+    fn overran(&self, pod: String, uid: String) -> bool {
+        let mut overran = self.overran.lock();
+        let news = overran.get(&pod).is_none_or(|before| before.uid != uid);
+        if news {
+            overran.insert(pod, Overrun { uid, told: false });
+        }
+        news
+    }
+
+    /// The killed pods that no event has reported yet.
+    pub(super) fn untold(&self) -> Vec<String> {
+        let mut overran = self.overran.lock();
+        let news = |(pod, overrun): (&String, &mut Overrun)| {
+            (!std::mem::replace(&mut overrun.told, true)).then(|| pod.clone())
+        };
+        overran.iter_mut().filter_map(news).collect()
+    }
+}
+
+impl Shared {
+    pub(super) fn known(&self, name: &Name, uid: &str) -> Arc<Known> {
+        let mut all = self.ensembles.lock();
+        if let Some(known) = all.get(name).filter(|known| known.uid == uid) {
+            return known.clone();
+        }
+        let known = Arc::new(Known {
+            uid: uid.to_owned(),
+            memory: tokio::sync::Mutex::default(),
+            failures: AtomicU32::new(0),
+            overran: Mutex::default(),
+        });
+        all.insert(name.clone(), known.clone());
+        known
+    }
+
+    /// Counts a pod that was killed before its drain had ended. The pass that follows its end reports it.
+    pub(super) fn note_end(&self, pod: &Pod) {
+        let Some(name) = ensemble_of(pod).filter(|_| drain_overran(pod)) else { return };
+        let known = self.ensembles.lock().get(&name).cloned();
+        if known.is_some_and(|known| known.overran(pod.name_any(), pod.uid().unwrap_or_default())) {
+            warn!(
+                namespace = name.0,
+                ensemble = name.1,
+                pod = pod.name_any(),
+                "pod was killed before it had drained"
+            );
+            self.metrics.drain_overran(&name);
+        }
+    }
+
+    pub(super) fn forget(&self, name: &Name) {
+        self.cluster.turns.forget(name);
+        self.ensembles.lock().remove(name);
+        self.metrics.forget(name);
+    }
+}

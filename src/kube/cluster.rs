@@ -1,0 +1,45 @@
+//! The connection to a cluster, and what all passes share.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Node;
+use kube::Client;
+use kube::runtime::events::Recorder;
+use kube::runtime::reflector::Store;
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+
+use super::cache::Cache;
+use super::name_locks::NameLocks;
+use super::turns::Turns;
+
+/// The connection to one cluster.
+#[derive(Clone)]
+pub struct Cluster {
+    pub(super) client: Client,
+    pub(super) recorders: Arc<Mutex<HashMap<String, Recorder>>>,
+    pub(super) nodes: Store<Node>,
+    pub(super) cache: Arc<Cache>,
+    /// Which ensembles may get the template of a new operator.
+    pub turns: Arc<Turns>,
+    pub(super) assigned_ids: Arc<OnceCell<bool>>,
+    pub(super) names: Arc<NameLocks>,
+}
+
+impl Cluster {
+    /// Uses `client` for all requests. `nodes` has the cluster's nodes, and `cache` the objects of ensembles, if they
+    /// are watched. `turns` decides which ensembles may get the template of a new operator.
+    #[must_use]
+    pub fn new(client: Client, nodes: Store<Node>, cache: Arc<Cache>, turns: Arc<Turns>) -> Self {
+        Self {
+            client,
+            recorders: Arc::default(),
+            nodes,
+            cache,
+            turns,
+            assigned_ids: Arc::default(),
+            names: Arc::default(),
+        }
+    }
+}
