@@ -86,7 +86,7 @@ mod tests {
     /// ensembles at a time. Change the text if that is what you want.
     #[test]
     fn the_template_changes_on_purpose_only() {
-        assert_eq!(Release::own().template, "7180e2cc64");
+        assert_eq!(Release::own().template, "287d86daca");
     }
 
     #[test]

@@ -50,6 +50,8 @@ pub(super) fn missing(secret: &str) -> String {
 }
 
 /// The settings for all of these Secrets. `directory` returns the directory with the files of a Secret.
+///
+/// The revisions of all releases contain the result, so it must not change for a resource that exists.
 pub(super) fn settings(
     ensemble: &ZkEnsemble,
     step: QuorumTls,
@@ -91,8 +93,6 @@ fn quorum(step: QuorumTls, directory: &str) -> Vec<(String, String)> {
         flag("sslQuorumReloadCertFiles", true),
         // A certificate of the same authority does not by itself make a server a member.
         flag("ssl.quorum.hostnameVerification", true),
-        // The operator sends its token with TLS. Kubelets and Prometheus go on without.
-        flag("admin.portUnification", true),
     ];
     all.extend(stores("ssl.quorum.", directory, true));
     all

@@ -10,7 +10,7 @@ use super::quorum_tls::QuorumTls;
 use super::release::Release;
 use super::revision::Revision;
 use super::secrets;
-use super::zoo_cfg::shared_settings;
+use super::zoo_cfg::{first_settings, restored_defaults};
 use crate::crd::{KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
 
 impl Revision {
@@ -31,7 +31,7 @@ impl Revision {
     pub fn by(release: &Release, ensemble: &ZkEnsemble, step: QuorumTls) -> Self {
         let mut hash = Fnv::default();
         hash.field(&ensemble.spec.image_at(&release.version));
-        for (key, value) in shared_settings(ensemble) {
+        for (key, value) in first_settings(ensemble) {
             hash.field(key);
             hash.field(value);
         }
@@ -62,6 +62,7 @@ impl Revision {
         }
         if !first {
             hash.field(&release.template);
+            restored_defaults(ensemble).for_each(|key| hash.field(key));
             hash.field(&ensemble.spec.rollout.drain_seconds.to_string());
             // An empty field means no requests. Without the field, the operator's defaults apply.
             hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });

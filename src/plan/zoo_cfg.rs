@@ -8,20 +8,23 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use zk_member_api::Zxid;
+
 use super::ensemble::{MemberId, Membership};
 use super::layout::{
-    ACTS_DIR, LOG_VOLUME_DIR, Layout, POD_ADMIN_PORT, POD_DATA_DIR, POD_SECURE_PORT, TOKEN_KEY, pod_secret,
+    ACTS_DIR, LOG_VOLUME_DIR, Layout, POD_ADMIN_PORT, POD_DATA_DIR, POD_SECURE_PORT, Purpose, TOKEN_KEY,
+    pod_secret,
 };
 use super::quorum_tls::QuorumTls;
 use super::secrets::{self, client_tls};
-use super::Zxid;
 use crate::crd::ZkEnsemble;
 
-/// Settings that a user may override in `spec.config`.
+/// The defaults of the first release. A user may override them in `spec.config`.
 ///
-/// `cons` and `dump` are not in the default whitelist, because they tell every client about the sessions of the others.
+/// This table and [`FIXED`] must not change. The revisions of all releases contain them, so a change would look like an
+/// edit of every resource, and all ensembles would restart at once. Use [`LATER_DEFAULTS`].
 const DEFAULTS: &[(&str, &str)] = &[
-    ("4lw.commands.whitelist", "conf,crst,dirs,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs"),
+    ("4lw.commands.whitelist", "conf,cons,crst,dirs,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs"),
     ("autopurge.purgeInterval", "1"),
     ("autopurge.snapRetainCount", "3"),
     ("initLimit", "10"),
@@ -29,6 +32,17 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("syncLimit", "5"),
     ("tickTime", "2000"),
 ];
+
+/// Defaults that later releases added or changed. They reach a revision through [`super::Release`].
+const LATER_DEFAULTS: &[(&str, &str)] = &[
+    // Without `cons` and `dump`, which tell every client about the sessions of the others.
+    ("4lw.commands.whitelist", "conf,crst,dirs,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs"),
+];
+
+/// Further defaults in pods. While `/` has its first ACL, any client can add the entry that these commands ask for. The
+/// operator's token needs neither.
+const POD_DEFAULTS: &[(&str, &str)] =
+    &[("admin.restore.enabled", "false"), ("admin.snapshot.enabled", "false")];
 
 /// Settings that the operator depends on. Users cannot change them.
 const FIXED: &[(&str, &str)] = &[
@@ -40,11 +54,26 @@ const FIXED: &[(&str, &str)] = &[
     ("standaloneEnabled", "false"),
 ];
 
-/// The settings that all members share, by key.
-pub(crate) fn shared_settings(ensemble: &ZkEnsemble) -> BTreeMap<&str, &str> {
+/// The settings that all members share, by key, with `later` tables of defaults over the first one.
+fn shared_settings<'a>(
+    ensemble: &'a ZkEnsemble,
+    later: &[&[(&'a str, &'a str)]],
+) -> BTreeMap<&'a str, &'a str> {
     let own = ensemble.spec.config.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     // Later entries override earlier ones: the user's override the defaults, and the operator's override both.
-    DEFAULTS.iter().copied().chain(own).chain(FIXED.iter().copied()).collect()
+    DEFAULTS.iter().copied().chain(later.concat()).chain(own).chain(FIXED.iter().copied()).collect()
+}
+
+/// The shared settings as the first release wrote them.
+pub(super) fn first_settings(ensemble: &ZkEnsemble) -> BTreeMap<&str, &str> {
+    shared_settings(ensemble, &[])
+}
+
+/// The keys that the resource sets back to a default of the first release. [`first_settings`] does not show that.
+pub(super) fn restored_defaults(ensemble: &ZkEnsemble) -> impl Iterator<Item = &str> {
+    let restored =
+        |key: &&str| ensemble.spec.config.get(*key).is_some_and(|value| DEFAULTS.contains(&(key, value)));
+    LATER_DEFAULTS.iter().map(|(key, _)| *key).filter(restored)
 }
 
 /// The whole `zoo.cfg` of member `id` at this step.
@@ -62,7 +91,7 @@ pub fn zoo_cfg(
         // Writing to a String cannot fail.
         let _ = writeln!(text, "{key}={value}");
     };
-    for (key, value) in shared_settings(ensemble) {
+    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS]) {
         line(key, value);
     }
     for (key, value) in secrets::settings(ensemble, step, |purpose, secret| layout.secret(purpose, secret)) {
@@ -100,7 +129,7 @@ pub(super) fn server_lines(name: &str, membership: &Membership, layout: &Layout)
 /// The `zoo.cfg` that all pods of one revision share. `directory` contains it and the file with the members.
 pub(super) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
-    for (key, value) in shared_settings(ensemble) {
+    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS]) {
         let _ = writeln!(text, "{key}={value}");
     }
     for (key, value) in secrets::settings(ensemble, step, |purpose, _| pod_secret(purpose)) {
@@ -114,6 +143,10 @@ pub(super) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &s
         let _ = writeln!(text, "dataLogDir={LOG_VOLUME_DIR}/log");
     }
     let _ = writeln!(text, "dynamicConfigFile={directory}/zoo.cfg.dynamic");
+    if secrets::needed(ensemble, step).iter().any(|(purpose, _)| *purpose == Purpose::Quorum) {
+        // The operator sends its token with TLS. Kubelets and Prometheus go on without.
+        text.push_str("admin.portUnification=true\n");
+    }
     let _ = writeln!(text, "admin.serverPort={POD_ADMIN_PORT}");
     let _ = writeln!(text, "admin.actsTokenFile={ACTS_DIR}/{TOKEN_KEY}");
     // A member must be able to listen before its own host name resolves.

@@ -78,6 +78,31 @@ fn the_first_release_of_the_operator_is_known_by_its_revisions() {
     assert_ne!(first, Revision::of(&example));
 }
 
+/// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
+#[test]
+fn new_defaults_do_not_change_the_revisions_of_the_first_release() {
+    let protected =
+        "tls: { client: { secretName: certs }, quorum: { secretName: certs } }, auth: { secretName: users }";
+    let tuned = "version: 0.1.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, podTemplate: { labels: { a: b } }";
+    // As an operator of commit 8d58c3f prints them.
+    for (spec, revision) in [("", "792d9337cd"), (protected, "874e6a943d-tls3"), (tuned, "7ebc71ce46")] {
+        let text = format!(
+            "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
+        );
+        let ensemble = strict::read(&text).expect("an ensemble");
+        let step = if ensemble.spec.tls.is_some() { QuorumTls::Required } else { QuorumTls::Plain };
+        assert_eq!(Revision::by(&Release::recorded(None), &ensemble, step).as_str(), revision, "{spec}");
+    }
+}
+
+#[test]
+fn a_setting_that_goes_back_to_its_first_default_reaches_the_members() {
+    let mut edited = ensemble(3, 0);
+    let words = "conf,cons,crst,dirs,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs";
+    edited.spec.config.insert("4lw.commands.whitelist".to_owned(), words.to_owned());
+    assert_ne!(Revision::of(&edited), Revision::of(&ensemble(3, 0)));
+}
+
 #[test]
 fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
     let mut fake = Fake::settled(ensemble(3, 0));
