@@ -61,7 +61,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A ZooKeeper ensemble: a set of zk-server members that agree on one history.'
+        description: "A ZooKeeper ensemble: a set of zk-server members that agree on one history."
         properties:
           spec:
             description: The wanted state of a ZooKeeper ensemble.
@@ -83,8 +83,8 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                      rule: '!self.endsWith(''-acts'')'
+                    - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                      rule: "!self.endsWith('-acts')"
                 required:
                 - secretName
                 type: object
@@ -97,93 +97,259 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
                 x-kubernetes-validations:
-                - message: 'is immutable: members know each other by names in it'
+                - message: "is immutable: members know each other by names in it"
                   rule: self == oldSelf
               config:
                 additionalProperties:
-                  maxLength: 256
+                  maxLength: 512
                   pattern: ^[^\n\r]+$
                   type: string
-                description: Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one.
-                maxProperties: 64
+                description: "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one. These keys may be set: 4lw.commands.whitelist, DigestAuthenticationProvider.enabled, DigestAuthenticationProvider.superDigest, X509AuthenticationProvider.superUser, admin.rateLimiterIntervalInMS, admin.snapshot.enabled, allowSaslFailedClients, audit.enable, autopurge.purgeInterval, autopurge.snapRetainCount, clientPortListenBacklog, clientTcpKeepAlive, closeSessionTxn.enabled, cnxTimeout, commitLogCount, connectToLearnerMasterLimit, connection_throttle_decrease_ratio, connection_throttle_drop_decrease, connection_throttle_drop_increase, connection_throttle_fill_count, connection_throttle_fill_time, connection_throttle_freeze_time, connection_throttle_global_session_weight, connection_throttle_local_session_weight, connection_throttle_renew_session_weight, connection_throttle_tokens, connection_throttle_weight_enabled, digest.enabled, electionPortBindRetry, emulate353TTLNodes, enableEagerACLCheck, enforce.auth.enabled, enforce.auth.schemes, enforceQuota, extendedTypesEnabled, fastleader.maxNotificationInterval, fastleader.minNotificationInterval, fsync.warningthresholdms, globalOutstandingLimit, initLimit, java.security.krb5.conf, jute.maxbuffer, kerberos.removeHostFromPrincipal, kerberos.removeRealmFromPrincipal, largeRequestMaxBytes, largeRequestThreshold, leader.maxTimeToWaitForEpoch, letAnySaslUserDoX, localSessionsEnabled, localSessionsUpgradingEnabled, maxClientCnxns, maxCnxns, maxSessionTimeout, minSessionTimeout, netty.server.outstandingHandshake.limit, nio.sessionlessCnxnTimeout, preAllocSize, readonlymode.enabled, request_stale_latency_check, request_throttle_drop_stale, request_throttle_max_requests, security.auth_to_local, selfCheck.intervalMs, snapCount, snapSizeLimitInKb, snapshot.compression.method, snapshotSizeFactor, ssl.allowReverseDnsLookup, ssl.ciphersuites, ssl.clientHostnameVerification, ssl.crl, ssl.enabledProtocols, ssl.handshakeDetectionTimeoutMillis, ssl.hostnameVerification, ssl.ocsp, ssl.quorum.ciphersuites, ssl.quorum.crl, ssl.quorum.enabledProtocols, ssl.quorum.handshakeDetectionTimeoutMillis, ssl.quorum.ocsp, superUser, syncLimit, tcpKeepAlive, throttled_op_wait_time, tickTime, txnLogSizeLimitInKb, znode.container.checkIntervalMs, znode.container.maxNeverUsedIntervalMs, znode.container.maxPerMinute."
+                maxProperties: 128
                 type: object
                 x-kubernetes-validations:
-                - message: 'a key is not a key that may be set here; membership, ports, directories and safety belong to the operator. These may be set: 4lw.commands.whitelist, DigestAuthenticationProvider.superDigest, audit.enable, autopurge.purgeInterval, autopurge.snapRetainCount, clientPortListenBacklog, closeSessionTxn.enabled, cnxTimeout, commitLogCount, connectToLearnerMasterLimit, digest.enabled, enableEagerACLCheck, enforceQuota, extendedTypesEnabled, fastleader.maxNotificationInterval, fastleader.minNotificationInterval, fsync.warningthresholdms, globalOutstandingLimit, initLimit, jute.maxbuffer, localSessionsEnabled, localSessionsUpgradingEnabled, maxClientCnxns, maxCnxns, maxSessionTimeout, minSessionTimeout, preAllocSize, readonlymode.enabled, request_throttle_max_requests, snapCount, snapSizeLimitInKb, snapshot.compression.method, syncLimit, tcpKeepAlive, tickTime, txnLogSizeLimitInKb'
-                  rule: self.all(key, key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.superDigest', 'audit.enable', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'digest.enabled', 'enableEagerACLCheck', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit', 'jute.maxbuffer', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'minSessionTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_throttle_max_requests', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'syncLimit', 'tcpKeepAlive', 'tickTime', 'txnLogSizeLimitInKb'])
                 - message: 4lw.commands.whitelist must be a comma-separated list of commands, or *
-                  rule: '!(''4lw.commands.whitelist'' in self) || (self[''4lw.commands.whitelist''].matches(''^([*]|[ ]*[0-9A-Za-z]+[ ]*(,[ ]*[0-9A-Za-z]+[ ]*)*)$''))'
-                - message: DigestAuthenticationProvider.superDigest must be a user and a digest, as in super:xQJmxLMiHGwaqBvst5y6rkB6HQs=
-                  rule: '!(''DigestAuthenticationProvider.superDigest'' in self) || (self[''DigestAuthenticationProvider.superDigest''].matches(''^[0-9A-Za-z._-]{1,64}:[0-9A-Za-z+/]{27}=$''))'
+                  rule: "!('4lw.commands.whitelist' in self) || (self['4lw.commands.whitelist'].matches('^([*]|[ ]*[0-9A-Za-z]+[ ]*(,[ ]*[0-9A-Za-z]+[ ]*)*)$'))"
+                - message: DigestAuthenticationProvider.enabled must be true or false
+                  rule: "!('DigestAuthenticationProvider.enabled' in self) || (self['DigestAuthenticationProvider.enabled'] in ['true', 'false'])"
+                - message: >-
+                    DigestAuthenticationProvider.superDigest must be a user and a digest, as in
+                    super:xQJmxLMiHGwaqBvst5y6rkB6HQs=
+                  rule: "!('DigestAuthenticationProvider.superDigest' in self) || (self['DigestAuthenticationProvider.superDigest'].matches('^[0-9A-Za-z._-]{1,64}:[0-9A-Za-z+/]{27}=$'))"
+                - message: >-
+                    X509AuthenticationProvider.superUser must be ASCII text without a backslash,
+                    such as CN=admin
+                  rule: "!('X509AuthenticationProvider.superUser' in self) || (self['X509AuthenticationProvider.superUser'].matches('^[!-~][ -~]*$') && !self['X509AuthenticationProvider.superUser'].contains('\\\\'))"
+                - message: admin.rateLimiterIntervalInMS must be a whole number from 0 to 999999999
+                  rule: "!('admin.rateLimiterIntervalInMS' in self) || (self['admin.rateLimiterIntervalInMS'].matches('^[0-9]{1,9}$') && int(self['admin.rateLimiterIntervalInMS']) >= 0 && int(self['admin.rateLimiterIntervalInMS']) <= 999999999)"
+                - message: admin.snapshot.enabled must be true or false
+                  rule: "!('admin.snapshot.enabled' in self) || (self['admin.snapshot.enabled'] in ['true', 'false'])"
+                - message: allowSaslFailedClients must be true or false
+                  rule: "!('allowSaslFailedClients' in self) || (self['allowSaslFailedClients'] in ['true', 'false'])"
                 - message: audit.enable must be true or false
-                  rule: '!(''audit.enable'' in self) || (self[''audit.enable''] in [''true'', ''false''])'
+                  rule: "!('audit.enable' in self) || (self['audit.enable'] in ['true', 'false'])"
                 - message: autopurge.purgeInterval must be a whole number from 0 to 8760
-                  rule: '!(''autopurge.purgeInterval'' in self) || (self[''autopurge.purgeInterval''].matches(''^[0-9]{1,9}$'') && int(self[''autopurge.purgeInterval'']) >= 0 && int(self[''autopurge.purgeInterval'']) <= 8760)'
+                  rule: "!('autopurge.purgeInterval' in self) || (self['autopurge.purgeInterval'].matches('^[0-9]{1,9}$') && int(self['autopurge.purgeInterval']) >= 0 && int(self['autopurge.purgeInterval']) <= 8760)"
                 - message: autopurge.snapRetainCount must be a whole number from 3 to 10000
-                  rule: '!(''autopurge.snapRetainCount'' in self) || (self[''autopurge.snapRetainCount''].matches(''^[0-9]{1,9}$'') && int(self[''autopurge.snapRetainCount'']) >= 3 && int(self[''autopurge.snapRetainCount'']) <= 10000)'
+                  rule: "!('autopurge.snapRetainCount' in self) || (self['autopurge.snapRetainCount'].matches('^[0-9]{1,9}$') && int(self['autopurge.snapRetainCount']) >= 3 && int(self['autopurge.snapRetainCount']) <= 10000)"
                 - message: clientPortListenBacklog must be a whole number from 1 to 65535
-                  rule: '!(''clientPortListenBacklog'' in self) || (self[''clientPortListenBacklog''].matches(''^[0-9]{1,9}$'') && int(self[''clientPortListenBacklog'']) >= 1 && int(self[''clientPortListenBacklog'']) <= 65535)'
+                  rule: "!('clientPortListenBacklog' in self) || (self['clientPortListenBacklog'].matches('^[0-9]{1,9}$') && int(self['clientPortListenBacklog']) >= 1 && int(self['clientPortListenBacklog']) <= 65535)"
+                - message: clientTcpKeepAlive must be true or false
+                  rule: "!('clientTcpKeepAlive' in self) || (self['clientTcpKeepAlive'] in ['true', 'false'])"
                 - message: closeSessionTxn.enabled must be true or false
-                  rule: '!(''closeSessionTxn.enabled'' in self) || (self[''closeSessionTxn.enabled''] in [''true'', ''false''])'
+                  rule: "!('closeSessionTxn.enabled' in self) || (self['closeSessionTxn.enabled'] in ['true', 'false'])"
                 - message: cnxTimeout must be a whole number from 1 to 600000
-                  rule: '!(''cnxTimeout'' in self) || (self[''cnxTimeout''].matches(''^[0-9]{1,9}$'') && int(self[''cnxTimeout'']) >= 1 && int(self[''cnxTimeout'']) <= 600000)'
+                  rule: "!('cnxTimeout' in self) || (self['cnxTimeout'].matches('^[0-9]{1,9}$') && int(self['cnxTimeout']) >= 1 && int(self['cnxTimeout']) <= 600000)"
                 - message: commitLogCount must be a whole number from 500 to 10000000
-                  rule: '!(''commitLogCount'' in self) || (self[''commitLogCount''].matches(''^[0-9]{1,9}$'') && int(self[''commitLogCount'']) >= 500 && int(self[''commitLogCount'']) <= 10000000)'
+                  rule: "!('commitLogCount' in self) || (self['commitLogCount'].matches('^[0-9]{1,9}$') && int(self['commitLogCount']) >= 500 && int(self['commitLogCount']) <= 10000000)"
                 - message: connectToLearnerMasterLimit must be a whole number from 1 to 10000
-                  rule: '!(''connectToLearnerMasterLimit'' in self) || (self[''connectToLearnerMasterLimit''].matches(''^[0-9]{1,9}$'') && int(self[''connectToLearnerMasterLimit'']) >= 1 && int(self[''connectToLearnerMasterLimit'']) <= 10000)'
+                  rule: "!('connectToLearnerMasterLimit' in self) || (self['connectToLearnerMasterLimit'].matches('^[0-9]{1,9}$') && int(self['connectToLearnerMasterLimit']) >= 1 && int(self['connectToLearnerMasterLimit']) <= 10000)"
+                - message: connection_throttle_decrease_ratio must be a number from 0 to 1, such as 0.25
+                  rule: "!('connection_throttle_decrease_ratio' in self) || (self['connection_throttle_decrease_ratio'].matches('^(0([.][0-9]+)?|1([.]0+)?)$'))"
+                - message: connection_throttle_drop_decrease must be a number from 0 to 1, such as 0.25
+                  rule: "!('connection_throttle_drop_decrease' in self) || (self['connection_throttle_drop_decrease'].matches('^(0([.][0-9]+)?|1([.]0+)?)$'))"
+                - message: connection_throttle_drop_increase must be a number from 0 to 1, such as 0.25
+                  rule: "!('connection_throttle_drop_increase' in self) || (self['connection_throttle_drop_increase'].matches('^(0([.][0-9]+)?|1([.]0+)?)$'))"
+                - message: connection_throttle_fill_count must be a whole number from 1 to 999999999
+                  rule: "!('connection_throttle_fill_count' in self) || (self['connection_throttle_fill_count'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_fill_count']) >= 1 && int(self['connection_throttle_fill_count']) <= 999999999)"
+                - message: connection_throttle_fill_time must be a whole number from 1 to 999999999
+                  rule: "!('connection_throttle_fill_time' in self) || (self['connection_throttle_fill_time'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_fill_time']) >= 1 && int(self['connection_throttle_fill_time']) <= 999999999)"
+                - message: connection_throttle_freeze_time must be a whole number from 0 to 999999999
+                  rule: "!('connection_throttle_freeze_time' in self) || (self['connection_throttle_freeze_time'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_freeze_time']) >= 0 && int(self['connection_throttle_freeze_time']) <= 999999999)"
+                - message: >-
+                    connection_throttle_global_session_weight must be a whole number from 1 to
+                    999999999
+                  rule: "!('connection_throttle_global_session_weight' in self) || (self['connection_throttle_global_session_weight'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_global_session_weight']) >= 1 && int(self['connection_throttle_global_session_weight']) <= 999999999)"
+                - message: >-
+                    connection_throttle_local_session_weight must be a whole number from 1 to
+                    999999999
+                  rule: "!('connection_throttle_local_session_weight' in self) || (self['connection_throttle_local_session_weight'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_local_session_weight']) >= 1 && int(self['connection_throttle_local_session_weight']) <= 999999999)"
+                - message: >-
+                    connection_throttle_renew_session_weight must be a whole number from 1 to
+                    999999999
+                  rule: "!('connection_throttle_renew_session_weight' in self) || (self['connection_throttle_renew_session_weight'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_renew_session_weight']) >= 1 && int(self['connection_throttle_renew_session_weight']) <= 999999999)"
+                - message: connection_throttle_tokens must be a whole number from 0 to 999999999
+                  rule: "!('connection_throttle_tokens' in self) || (self['connection_throttle_tokens'].matches('^[0-9]{1,9}$') && int(self['connection_throttle_tokens']) >= 0 && int(self['connection_throttle_tokens']) <= 999999999)"
+                - message: connection_throttle_weight_enabled must be true or false
+                  rule: "!('connection_throttle_weight_enabled' in self) || (self['connection_throttle_weight_enabled'] in ['true', 'false'])"
                 - message: digest.enabled must be true or false
-                  rule: '!(''digest.enabled'' in self) || (self[''digest.enabled''] in [''true'', ''false''])'
+                  rule: "!('digest.enabled' in self) || (self['digest.enabled'] in ['true', 'false'])"
+                - message: electionPortBindRetry must be a whole number from 0 to 999999999
+                  rule: "!('electionPortBindRetry' in self) || (self['electionPortBindRetry'].matches('^[0-9]{1,9}$') && int(self['electionPortBindRetry']) >= 0 && int(self['electionPortBindRetry']) <= 999999999)"
+                - message: emulate353TTLNodes must be true or false
+                  rule: "!('emulate353TTLNodes' in self) || (self['emulate353TTLNodes'] in ['true', 'false'])"
                 - message: enableEagerACLCheck must be true or false
-                  rule: '!(''enableEagerACLCheck'' in self) || (self[''enableEagerACLCheck''] in [''true'', ''false''])'
+                  rule: "!('enableEagerACLCheck' in self) || (self['enableEagerACLCheck'] in ['true', 'false'])"
+                - message: enforce.auth.enabled must be true or false
+                  rule: "!('enforce.auth.enabled' in self) || (self['enforce.auth.enabled'] in ['true', 'false'])"
+                - message: enforce.auth.schemes must be ASCII text without a backslash, such as digest,ip
+                  rule: "!('enforce.auth.schemes' in self) || (self['enforce.auth.schemes'].matches('^[!-~][ -~]*$') && !self['enforce.auth.schemes'].contains('\\\\'))"
                 - message: enforceQuota must be true or false
-                  rule: '!(''enforceQuota'' in self) || (self[''enforceQuota''] in [''true'', ''false''])'
+                  rule: "!('enforceQuota' in self) || (self['enforceQuota'] in ['true', 'false'])"
                 - message: extendedTypesEnabled must be true or false
-                  rule: '!(''extendedTypesEnabled'' in self) || (self[''extendedTypesEnabled''] in [''true'', ''false''])'
+                  rule: "!('extendedTypesEnabled' in self) || (self['extendedTypesEnabled'] in ['true', 'false'])"
                 - message: fastleader.maxNotificationInterval must be a whole number from 1 to 3600000
-                  rule: '!(''fastleader.maxNotificationInterval'' in self) || (self[''fastleader.maxNotificationInterval''].matches(''^[0-9]{1,9}$'') && int(self[''fastleader.maxNotificationInterval'']) >= 1 && int(self[''fastleader.maxNotificationInterval'']) <= 3600000)'
+                  rule: "!('fastleader.maxNotificationInterval' in self) || (self['fastleader.maxNotificationInterval'].matches('^[0-9]{1,9}$') && int(self['fastleader.maxNotificationInterval']) >= 1 && int(self['fastleader.maxNotificationInterval']) <= 3600000)"
                 - message: fastleader.minNotificationInterval must be a whole number from 1 to 3600000
-                  rule: '!(''fastleader.minNotificationInterval'' in self) || (self[''fastleader.minNotificationInterval''].matches(''^[0-9]{1,9}$'') && int(self[''fastleader.minNotificationInterval'']) >= 1 && int(self[''fastleader.minNotificationInterval'']) <= 3600000)'
+                  rule: "!('fastleader.minNotificationInterval' in self) || (self['fastleader.minNotificationInterval'].matches('^[0-9]{1,9}$') && int(self['fastleader.minNotificationInterval']) >= 1 && int(self['fastleader.minNotificationInterval']) <= 3600000)"
                 - message: fsync.warningthresholdms must be a whole number from 1 to 999999999
-                  rule: '!(''fsync.warningthresholdms'' in self) || (self[''fsync.warningthresholdms''].matches(''^[0-9]{1,9}$'') && int(self[''fsync.warningthresholdms'']) >= 1 && int(self[''fsync.warningthresholdms'']) <= 999999999)'
+                  rule: "!('fsync.warningthresholdms' in self) || (self['fsync.warningthresholdms'].matches('^[0-9]{1,9}$') && int(self['fsync.warningthresholdms']) >= 1 && int(self['fsync.warningthresholdms']) <= 999999999)"
                 - message: globalOutstandingLimit must be a whole number from 1 to 10000000
-                  rule: '!(''globalOutstandingLimit'' in self) || (self[''globalOutstandingLimit''].matches(''^[0-9]{1,9}$'') && int(self[''globalOutstandingLimit'']) >= 1 && int(self[''globalOutstandingLimit'']) <= 10000000)'
+                  rule: "!('globalOutstandingLimit' in self) || (self['globalOutstandingLimit'].matches('^[0-9]{1,9}$') && int(self['globalOutstandingLimit']) >= 1 && int(self['globalOutstandingLimit']) <= 10000000)"
                 - message: initLimit must be a whole number from 1 to 10000
-                  rule: '!(''initLimit'' in self) || (self[''initLimit''].matches(''^[0-9]{1,9}$'') && int(self[''initLimit'']) >= 1 && int(self[''initLimit'']) <= 10000)'
+                  rule: "!('initLimit' in self) || (self['initLimit'].matches('^[0-9]{1,9}$') && int(self['initLimit']) >= 1 && int(self['initLimit']) <= 10000)"
+                - message: >-
+                    java.security.krb5.conf must be ASCII text without a backslash, such as
+                    /etc/krb5/krb5.conf
+                  rule: "!('java.security.krb5.conf' in self) || (self['java.security.krb5.conf'].matches('^[!-~][ -~]*$') && !self['java.security.krb5.conf'].contains('\\\\'))"
                 - message: jute.maxbuffer must be a whole number from 1024 to 536870911
-                  rule: '!(''jute.maxbuffer'' in self) || (self[''jute.maxbuffer''].matches(''^[0-9]{1,9}$'') && int(self[''jute.maxbuffer'']) >= 1024 && int(self[''jute.maxbuffer'']) <= 536870911)'
+                  rule: "!('jute.maxbuffer' in self) || (self['jute.maxbuffer'].matches('^[0-9]{1,9}$') && int(self['jute.maxbuffer']) >= 1024 && int(self['jute.maxbuffer']) <= 536870911)"
+                - message: kerberos.removeHostFromPrincipal must be true or false
+                  rule: "!('kerberos.removeHostFromPrincipal' in self) || (self['kerberos.removeHostFromPrincipal'] in ['true', 'false'])"
+                - message: kerberos.removeRealmFromPrincipal must be true or false
+                  rule: "!('kerberos.removeRealmFromPrincipal' in self) || (self['kerberos.removeRealmFromPrincipal'] in ['true', 'false'])"
+                - message: largeRequestMaxBytes must be a whole number from 1 to 999999999
+                  rule: "!('largeRequestMaxBytes' in self) || (self['largeRequestMaxBytes'].matches('^[0-9]{1,9}$') && int(self['largeRequestMaxBytes']) >= 1 && int(self['largeRequestMaxBytes']) <= 999999999)"
+                - message: largeRequestThreshold must be a whole number from 0 to 999999999
+                  rule: "!('largeRequestThreshold' in self) || (self['largeRequestThreshold'].matches('^[0-9]{1,9}$') && int(self['largeRequestThreshold']) >= 0 && int(self['largeRequestThreshold']) <= 999999999)"
+                - message: leader.maxTimeToWaitForEpoch must be a whole number from 1 to 3600000
+                  rule: "!('leader.maxTimeToWaitForEpoch' in self) || (self['leader.maxTimeToWaitForEpoch'].matches('^[0-9]{1,9}$') && int(self['leader.maxTimeToWaitForEpoch']) >= 1 && int(self['leader.maxTimeToWaitForEpoch']) <= 3600000)"
+                - message: letAnySaslUserDoX must be ASCII text without a backslash, such as anyone
+                  rule: "!('letAnySaslUserDoX' in self) || (self['letAnySaslUserDoX'].matches('^[!-~][ -~]*$') && !self['letAnySaslUserDoX'].contains('\\\\'))"
                 - message: localSessionsEnabled must be true or false
-                  rule: '!(''localSessionsEnabled'' in self) || (self[''localSessionsEnabled''] in [''true'', ''false''])'
+                  rule: "!('localSessionsEnabled' in self) || (self['localSessionsEnabled'] in ['true', 'false'])"
                 - message: localSessionsUpgradingEnabled must be true or false
-                  rule: '!(''localSessionsUpgradingEnabled'' in self) || (self[''localSessionsUpgradingEnabled''] in [''true'', ''false''])'
+                  rule: "!('localSessionsUpgradingEnabled' in self) || (self['localSessionsUpgradingEnabled'] in ['true', 'false'])"
                 - message: maxClientCnxns must be a whole number from 0 to 10000000
-                  rule: '!(''maxClientCnxns'' in self) || (self[''maxClientCnxns''].matches(''^[0-9]{1,9}$'') && int(self[''maxClientCnxns'']) >= 0 && int(self[''maxClientCnxns'']) <= 10000000)'
+                  rule: "!('maxClientCnxns' in self) || (self['maxClientCnxns'].matches('^[0-9]{1,9}$') && int(self['maxClientCnxns']) >= 0 && int(self['maxClientCnxns']) <= 10000000)"
                 - message: maxCnxns must be a whole number from 0 to 10000000
-                  rule: '!(''maxCnxns'' in self) || (self[''maxCnxns''].matches(''^[0-9]{1,9}$'') && int(self[''maxCnxns'']) >= 0 && int(self[''maxCnxns'']) <= 10000000)'
+                  rule: "!('maxCnxns' in self) || (self['maxCnxns'].matches('^[0-9]{1,9}$') && int(self['maxCnxns']) >= 0 && int(self['maxCnxns']) <= 10000000)"
                 - message: maxSessionTimeout must be a whole number from 1 to 999999999
-                  rule: '!(''maxSessionTimeout'' in self) || (self[''maxSessionTimeout''].matches(''^[0-9]{1,9}$'') && int(self[''maxSessionTimeout'']) >= 1 && int(self[''maxSessionTimeout'']) <= 999999999)'
+                  rule: "!('maxSessionTimeout' in self) || (self['maxSessionTimeout'].matches('^[0-9]{1,9}$') && int(self['maxSessionTimeout']) >= 1 && int(self['maxSessionTimeout']) <= 999999999)"
                 - message: minSessionTimeout must be a whole number from 1 to 999999999
-                  rule: '!(''minSessionTimeout'' in self) || (self[''minSessionTimeout''].matches(''^[0-9]{1,9}$'') && int(self[''minSessionTimeout'']) >= 1 && int(self[''minSessionTimeout'']) <= 999999999)'
+                  rule: "!('minSessionTimeout' in self) || (self['minSessionTimeout'].matches('^[0-9]{1,9}$') && int(self['minSessionTimeout']) >= 1 && int(self['minSessionTimeout']) <= 999999999)"
+                - message: >-
+                    netty.server.outstandingHandshake.limit must be a whole number from 0 to
+                    10000000
+                  rule: "!('netty.server.outstandingHandshake.limit' in self) || (self['netty.server.outstandingHandshake.limit'].matches('^[0-9]{1,9}$') && int(self['netty.server.outstandingHandshake.limit']) >= 0 && int(self['netty.server.outstandingHandshake.limit']) <= 10000000)"
+                - message: nio.sessionlessCnxnTimeout must be a whole number from 1 to 999999999
+                  rule: "!('nio.sessionlessCnxnTimeout' in self) || (self['nio.sessionlessCnxnTimeout'].matches('^[0-9]{1,9}$') && int(self['nio.sessionlessCnxnTimeout']) >= 1 && int(self['nio.sessionlessCnxnTimeout']) <= 999999999)"
                 - message: preAllocSize must be a whole number from 64 to 1048576
-                  rule: '!(''preAllocSize'' in self) || (self[''preAllocSize''].matches(''^[0-9]{1,9}$'') && int(self[''preAllocSize'']) >= 64 && int(self[''preAllocSize'']) <= 1048576)'
+                  rule: "!('preAllocSize' in self) || (self['preAllocSize'].matches('^[0-9]{1,9}$') && int(self['preAllocSize']) >= 64 && int(self['preAllocSize']) <= 1048576)"
                 - message: readonlymode.enabled must be true or false
-                  rule: '!(''readonlymode.enabled'' in self) || (self[''readonlymode.enabled''] in [''true'', ''false''])'
+                  rule: "!('readonlymode.enabled' in self) || (self['readonlymode.enabled'] in ['true', 'false'])"
+                - message: request_stale_latency_check must be true or false
+                  rule: "!('request_stale_latency_check' in self) || (self['request_stale_latency_check'] in ['true', 'false'])"
+                - message: request_throttle_drop_stale must be true or false
+                  rule: "!('request_throttle_drop_stale' in self) || (self['request_throttle_drop_stale'] in ['true', 'false'])"
                 - message: request_throttle_max_requests must be a whole number from 0 to 999999999
-                  rule: '!(''request_throttle_max_requests'' in self) || (self[''request_throttle_max_requests''].matches(''^[0-9]{1,9}$'') && int(self[''request_throttle_max_requests'']) >= 0 && int(self[''request_throttle_max_requests'']) <= 999999999)'
+                  rule: "!('request_throttle_max_requests' in self) || (self['request_throttle_max_requests'].matches('^[0-9]{1,9}$') && int(self['request_throttle_max_requests']) >= 0 && int(self['request_throttle_max_requests']) <= 999999999)"
+                - message: security.auth_to_local must be ASCII text without a backslash, such as DEFAULT
+                  rule: "!('security.auth_to_local' in self) || (self['security.auth_to_local'].matches('^[!-~][ -~]*$') && !self['security.auth_to_local'].contains('\\\\'))"
+                - message: selfCheck.intervalMs must be a whole number from 1000 to 86400000
+                  rule: "!('selfCheck.intervalMs' in self) || (self['selfCheck.intervalMs'].matches('^[0-9]{1,9}$') && int(self['selfCheck.intervalMs']) >= 1000 && int(self['selfCheck.intervalMs']) <= 86400000)"
                 - message: snapCount must be a whole number from 2 to 999999999
-                  rule: '!(''snapCount'' in self) || (self[''snapCount''].matches(''^[0-9]{1,9}$'') && int(self[''snapCount'']) >= 2 && int(self[''snapCount'']) <= 999999999)'
+                  rule: "!('snapCount' in self) || (self['snapCount'].matches('^[0-9]{1,9}$') && int(self['snapCount']) >= 2 && int(self['snapCount']) <= 999999999)"
                 - message: snapSizeLimitInKb must be a whole number from 0 to 999999999
-                  rule: '!(''snapSizeLimitInKb'' in self) || (self[''snapSizeLimitInKb''].matches(''^[0-9]{1,9}$'') && int(self[''snapSizeLimitInKb'']) >= 0 && int(self[''snapSizeLimitInKb'']) <= 999999999)'
+                  rule: "!('snapSizeLimitInKb' in self) || (self['snapSizeLimitInKb'].matches('^[0-9]{1,9}$') && int(self['snapSizeLimitInKb']) >= 0 && int(self['snapSizeLimitInKb']) <= 999999999)"
                 - message: snapshot.compression.method must be gz or snappy
-                  rule: '!(''snapshot.compression.method'' in self) || (self[''snapshot.compression.method''] in [''gz'', ''snappy''])'
+                  rule: "!('snapshot.compression.method' in self) || (self['snapshot.compression.method'] in ['gz', 'snappy'])"
+                - message: snapshotSizeFactor must be a number from 0 to 1, such as 0.25
+                  rule: "!('snapshotSizeFactor' in self) || (self['snapshotSizeFactor'].matches('^(0([.][0-9]+)?|1([.]0+)?)$'))"
+                - message: ssl.allowReverseDnsLookup must be true or false
+                  rule: "!('ssl.allowReverseDnsLookup' in self) || (self['ssl.allowReverseDnsLookup'] in ['true', 'false'])"
+                - message: >-
+                    ssl.ciphersuites must be ASCII text without a backslash, such as
+                    TLS_AES_256_GCM_SHA384
+                  rule: "!('ssl.ciphersuites' in self) || (self['ssl.ciphersuites'].matches('^[!-~][ -~]*$') && !self['ssl.ciphersuites'].contains('\\\\'))"
+                - message: ssl.clientHostnameVerification must be true or false
+                  rule: "!('ssl.clientHostnameVerification' in self) || (self['ssl.clientHostnameVerification'] in ['true', 'false'])"
+                - message: ssl.crl must be true or false
+                  rule: "!('ssl.crl' in self) || (self['ssl.crl'] in ['true', 'false'])"
+                - message: >-
+                    ssl.enabledProtocols must be ASCII text without a backslash, such as
+                    TLSv1.2,TLSv1.3
+                  rule: "!('ssl.enabledProtocols' in self) || (self['ssl.enabledProtocols'].matches('^[!-~][ -~]*$') && !self['ssl.enabledProtocols'].contains('\\\\'))"
+                - message: ssl.handshakeDetectionTimeoutMillis must be a whole number from 1 to 600000
+                  rule: "!('ssl.handshakeDetectionTimeoutMillis' in self) || (self['ssl.handshakeDetectionTimeoutMillis'].matches('^[0-9]{1,9}$') && int(self['ssl.handshakeDetectionTimeoutMillis']) >= 1 && int(self['ssl.handshakeDetectionTimeoutMillis']) <= 600000)"
+                - message: ssl.hostnameVerification must be true or false
+                  rule: "!('ssl.hostnameVerification' in self) || (self['ssl.hostnameVerification'] in ['true', 'false'])"
+                - message: ssl.ocsp must be true or false
+                  rule: "!('ssl.ocsp' in self) || (self['ssl.ocsp'] in ['true', 'false'])"
+                - message: >-
+                    ssl.quorum.ciphersuites must be ASCII text without a backslash, such as
+                    TLS_AES_256_GCM_SHA384
+                  rule: "!('ssl.quorum.ciphersuites' in self) || (self['ssl.quorum.ciphersuites'].matches('^[!-~][ -~]*$') && !self['ssl.quorum.ciphersuites'].contains('\\\\'))"
+                - message: ssl.quorum.crl must be true or false
+                  rule: "!('ssl.quorum.crl' in self) || (self['ssl.quorum.crl'] in ['true', 'false'])"
+                - message: >-
+                    ssl.quorum.enabledProtocols must be ASCII text without a backslash, such as
+                    TLSv1.2,TLSv1.3
+                  rule: "!('ssl.quorum.enabledProtocols' in self) || (self['ssl.quorum.enabledProtocols'].matches('^[!-~][ -~]*$') && !self['ssl.quorum.enabledProtocols'].contains('\\\\'))"
+                - message: >-
+                    ssl.quorum.handshakeDetectionTimeoutMillis must be a whole number from 1 to
+                    600000
+                  rule: "!('ssl.quorum.handshakeDetectionTimeoutMillis' in self) || (self['ssl.quorum.handshakeDetectionTimeoutMillis'].matches('^[0-9]{1,9}$') && int(self['ssl.quorum.handshakeDetectionTimeoutMillis']) >= 1 && int(self['ssl.quorum.handshakeDetectionTimeoutMillis']) <= 600000)"
+                - message: ssl.quorum.ocsp must be true or false
+                  rule: "!('ssl.quorum.ocsp' in self) || (self['ssl.quorum.ocsp'] in ['true', 'false'])"
+                - message: superUser must be ASCII text without a backslash, such as admin
+                  rule: "!('superUser' in self) || (self['superUser'].matches('^[!-~][ -~]*$') && !self['superUser'].contains('\\\\'))"
                 - message: syncLimit must be a whole number from 1 to 10000
-                  rule: '!(''syncLimit'' in self) || (self[''syncLimit''].matches(''^[0-9]{1,9}$'') && int(self[''syncLimit'']) >= 1 && int(self[''syncLimit'']) <= 10000)'
+                  rule: "!('syncLimit' in self) || (self['syncLimit'].matches('^[0-9]{1,9}$') && int(self['syncLimit']) >= 1 && int(self['syncLimit']) <= 10000)"
                 - message: tcpKeepAlive must be true or false
-                  rule: '!(''tcpKeepAlive'' in self) || (self[''tcpKeepAlive''] in [''true'', ''false''])'
+                  rule: "!('tcpKeepAlive' in self) || (self['tcpKeepAlive'] in ['true', 'false'])"
+                - message: throttled_op_wait_time must be a whole number from 0 to 999999999
+                  rule: "!('throttled_op_wait_time' in self) || (self['throttled_op_wait_time'].matches('^[0-9]{1,9}$') && int(self['throttled_op_wait_time']) >= 0 && int(self['throttled_op_wait_time']) <= 999999999)"
                 - message: tickTime must be a whole number from 50 to 600000
-                  rule: '!(''tickTime'' in self) || (self[''tickTime''].matches(''^[0-9]{1,9}$'') && int(self[''tickTime'']) >= 50 && int(self[''tickTime'']) <= 600000)'
+                  rule: "!('tickTime' in self) || (self['tickTime'].matches('^[0-9]{1,9}$') && int(self['tickTime']) >= 50 && int(self['tickTime']) <= 600000)"
                 - message: txnLogSizeLimitInKb must be a whole number from 0 to 999999999
-                  rule: '!(''txnLogSizeLimitInKb'' in self) || (self[''txnLogSizeLimitInKb''].matches(''^[0-9]{1,9}$'') && int(self[''txnLogSizeLimitInKb'']) >= 0 && int(self[''txnLogSizeLimitInKb'']) <= 999999999)'
-                - message: minSessionTimeout (by default 2 ticks) must not be larger than maxSessionTimeout (by default 20 ticks)
-                  rule: '(''minSessionTimeout'' in self ? int(self[''minSessionTimeout'']) : 2 * (''tickTime'' in self ? int(self[''tickTime'']) : 2000)) <= (''maxSessionTimeout'' in self ? int(self[''maxSessionTimeout'']) : 20 * (''tickTime'' in self ? int(self[''tickTime'']) : 2000))'
+                  rule: "!('txnLogSizeLimitInKb' in self) || (self['txnLogSizeLimitInKb'].matches('^[0-9]{1,9}$') && int(self['txnLogSizeLimitInKb']) >= 0 && int(self['txnLogSizeLimitInKb']) <= 999999999)"
+                - message: znode.container.checkIntervalMs must be a whole number from 1 to 86400000
+                  rule: "!('znode.container.checkIntervalMs' in self) || (self['znode.container.checkIntervalMs'].matches('^[0-9]{1,9}$') && int(self['znode.container.checkIntervalMs']) >= 1 && int(self['znode.container.checkIntervalMs']) <= 86400000)"
+                - message: >-
+                    znode.container.maxNeverUsedIntervalMs must be a whole number from 0 to
+                    999999999
+                  rule: "!('znode.container.maxNeverUsedIntervalMs' in self) || (self['znode.container.maxNeverUsedIntervalMs'].matches('^[0-9]{1,9}$') && int(self['znode.container.maxNeverUsedIntervalMs']) >= 0 && int(self['znode.container.maxNeverUsedIntervalMs']) <= 999999999)"
+                - message: znode.container.maxPerMinute must be a whole number from 1 to 60000000
+                  rule: "!('znode.container.maxPerMinute' in self) || (self['znode.container.maxPerMinute'].matches('^[0-9]{1,9}$') && int(self['znode.container.maxPerMinute']) >= 1 && int(self['znode.container.maxPerMinute']) <= 60000000)"
+                - message: >-
+                    minSessionTimeout (by default 2 ticks) must not be larger than
+                    maxSessionTimeout (by default 20 ticks)
+                  rule: "('minSessionTimeout' in self ? int(self['minSessionTimeout']) : 2 * ('tickTime' in self ? int(self['tickTime']) : 2000)) <= ('maxSessionTimeout' in self ? int(self['maxSessionTimeout']) : 20 * ('tickTime' in self ? int(self['tickTime']) : 2000))"
+                - message: a key may not be set (kubectl explain zke.spec.config lists the keys)
+                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'audit.enable', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (kubectl explain zke.spec.config lists the keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up logins; use spec.auth' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key.startsWith('SASLAuthenticationProvider.') ? 'the resource would show the password; use superUser with spec.auth' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' || key == 'sessionSecretFile' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the disruption budget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
+                  rule: >-
+                    self.all(key, key in ['4lw.commands.whitelist',
+                    'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest',
+                    'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled',
+                    'allowSaslFailedClients', 'audit.enable', 'autopurge.purgeInterval',
+                    'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive',
+                    'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit',
+                    'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease',
+                    'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time',
+                    'connection_throttle_freeze_time', 'connection_throttle_global_session_weight',
+                    'connection_throttle_local_session_weight',
+                    'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled',
+                    'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck',
+                    'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceQuota',
+                    'extendedTypesEnabled', 'fastleader.maxNotificationInterval',
+                    'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit',
+                    'java.security.krb5.conf', 'jute.maxbuffer', 'kerberos.removeHostFromPrincipal',
+                    'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold',
+                    'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled',
+                    'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout',
+                    'minSessionTimeout', 'netty.server.outstandingHandshake.limit',
+                    'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check',
+                    'request_throttle_drop_stale', 'request_throttle_max_requests',
+                    'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb',
+                    'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup',
+                    'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols',
+                    'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp',
+                    'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols',
+                    'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit',
+                    'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb',
+                    'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs',
+                    'znode.container.maxPerMinute'])
               image:
                 description: |-
                   Image of zk-server. It overrides `version`. In local mode, `local:PATH` names a binary on this machine, relative
@@ -279,7 +445,9 @@ spec:
                     type: array
                   enabled:
                     default: false
-                    description: Whether to create a NetworkPolicy. With it, only members can connect to the quorum and election ports.
+                    description: >-
+                      Whether to create a NetworkPolicy. With it, only members can connect to the
+                      quorum and election ports.
                     type: boolean
                 type: object
               observers:
@@ -296,7 +464,9 @@ spec:
                 properties:
                   enabled:
                     default: true
-                    description: Whether to create the budget. There is never one for a single voter, because its node could not be drained.
+                    description: >-
+                      Whether to create the budget. There is never one for a single voter, because
+                      its node could not be drained.
                     type: boolean
                 type: object
               podTemplate:
@@ -697,7 +867,82 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - message: keys of app.kubernetes.io/ and zkensemble.dev/ belong to the operator
-                      rule: self.all(key, !(key.startsWith('app.kubernetes.io/') || key.startsWith('zkensemble.dev/')))
+                      rule: >-
+                        self.all(key, !(key.startsWith('app.kubernetes.io/') ||
+                        key.startsWith('zkensemble.dev/')))
+                  containerSecurityContext:
+                    description: |-
+                      Security context of the server's container. Each field replaces the one that the operator sets: no privilege
+                      escalation, no capabilities, and a read-only root file system.
+                    properties:
+                      allowPrivilegeEscalation:
+                        type: boolean
+                      appArmorProfile:
+                        properties:
+                          localhostProfile:
+                            type: string
+                          type:
+                            type: string
+                        required:
+                        - type
+                        type: object
+                      capabilities:
+                        properties:
+                          add:
+                            items:
+                              type: string
+                            type: array
+                          drop:
+                            items:
+                              type: string
+                            type: array
+                        type: object
+                      privileged:
+                        type: boolean
+                      procMount:
+                        type: string
+                      readOnlyRootFilesystem:
+                        type: boolean
+                      runAsGroup:
+                        format: int64
+                        type: integer
+                      runAsNonRoot:
+                        type: boolean
+                      runAsUser:
+                        format: int64
+                        type: integer
+                      seLinuxOptions:
+                        properties:
+                          level:
+                            type: string
+                          role:
+                            type: string
+                          type:
+                            type: string
+                          user:
+                            type: string
+                        type: object
+                      seccompProfile:
+                        properties:
+                          localhostProfile:
+                            type: string
+                          type:
+                            type: string
+                        required:
+                        - type
+                        type: object
+                      windowsOptions:
+                        properties:
+                          gmsaCredentialSpec:
+                            type: string
+                          gmsaCredentialSpecName:
+                            type: string
+                          hostProcess:
+                            type: boolean
+                          runAsUserName:
+                            type: string
+                        type: object
+                    type: object
                   dnsConfig:
                     description: Further DNS settings.
                     properties:
@@ -720,7 +965,9 @@ spec:
                         type: array
                     type: object
                   dnsPolicy:
-                    description: How pods resolve host names. Members find each other by names in the cluster's DNS.
+                    description: >-
+                      How pods resolve host names. Members find each other by names in the cluster's
+                      DNS.
                     nullable: true
                     type: string
                   env:
@@ -760,7 +1007,8 @@ spec:
                                   type: string
                                 divisor:
                                   nullable: true
-                                  pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                  pattern: >-
+                                    ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                   x-kubernetes-int-or-string: true
                                 resource:
                                   type: string
@@ -774,8 +1022,8 @@ spec:
                                 name:
                                   type: string
                                   x-kubernetes-validations:
-                                  - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                    rule: '!self.endsWith(''-acts'')'
+                                  - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                    rule: "!self.endsWith('-acts')"
                                 optional:
                                   type: boolean
                               required:
@@ -789,7 +1037,9 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-validations:
-                    - message: JVMFLAGS, SERVER_JVMFLAGS and ZK_JAVA_PROPS would change settings; spec.config is for those
+                    - message: >-
+                        JVMFLAGS, SERVER_JVMFLAGS and ZK_JAVA_PROPS would change settings; spec.config
+                        is for those
                       rule: self.all(item, !(item.name in ['JVMFLAGS', 'SERVER_JVMFLAGS', 'ZK_JAVA_PROPS']))
                   hostAliases:
                     description: Further entries of `/etc/hosts`.
@@ -812,15 +1062,15 @@ spec:
                         name:
                           type: string
                           x-kubernetes-validations:
-                          - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                            rule: '!self.endsWith(''-acts'')'
+                          - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                            rule: "!self.endsWith('-acts')"
                       required:
                       - name
                       type: object
                     maxItems: 256
                     type: array
                   initContainers:
-                    description: 'Containers that end before the server starts, or run beside it with `restartPolicy: Always`.'
+                    description: "Containers that end before the server starts, or run beside it with `restartPolicy: Always`."
                     items:
                       properties:
                         args:
@@ -867,7 +1117,8 @@ spec:
                                         type: string
                                       divisor:
                                         nullable: true
-                                        pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                        pattern: >-
+                                          ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                         x-kubernetes-int-or-string: true
                                       resource:
                                         type: string
@@ -881,8 +1132,8 @@ spec:
                                       name:
                                         type: string
                                         x-kubernetes-validations:
-                                        - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                          rule: '!self.endsWith(''-acts'')'
+                                        - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                          rule: "!self.endsWith('-acts')"
                                       optional:
                                         type: boolean
                                     required:
@@ -914,8 +1165,8 @@ spec:
                                   name:
                                     type: string
                                     x-kubernetes-validations:
-                                    - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                      rule: '!self.endsWith(''-acts'')'
+                                    - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                      rule: "!self.endsWith('-acts')"
                                   optional:
                                     type: boolean
                                 required:
@@ -1229,12 +1480,14 @@ spec:
                               type: array
                             limits:
                               additionalProperties:
-                                pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                pattern: >-
+                                  ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                 x-kubernetes-int-or-string: true
                               type: object
                             requests:
                               additionalProperties:
-                                pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                pattern: >-
+                                  ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                 x-kubernetes-int-or-string: true
                               type: object
                           type: object
@@ -1435,10 +1688,17 @@ spec:
                     maxItems: 8
                     type: array
                     x-kubernetes-validations:
-                    - message: acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names of the operator's
-                      rule: self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper']))
+                    - message: >-
+                        acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names
+                        of the operator's
+                      rule: >-
+                        self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log',
+                        'tls-client', 'tls-quorum', 'zookeeper']))
                     - message: containers may mount the volumes of spec.podTemplate only
-                      rule: self.all(item, !has(item.volumeMounts) || item.volumeMounts.all(mount, !(mount.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper'])))
+                      rule: >-
+                        self.all(item, !has(item.volumeMounts) || item.volumeMounts.all(mount,
+                        !(mount.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum',
+                        'zookeeper'])))
                   labels:
                     additionalProperties:
                       type: string
@@ -1447,7 +1707,9 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - message: keys of app.kubernetes.io/ and zkensemble.dev/ belong to the operator
-                      rule: self.all(key, !(key.startsWith('app.kubernetes.io/') || key.startsWith('zkensemble.dev/')))
+                      rule: >-
+                        self.all(key, !(key.startsWith('app.kubernetes.io/') ||
+                        key.startsWith('zkensemble.dev/')))
                   nodeSelector:
                     additionalProperties:
                       type: string
@@ -1546,8 +1808,8 @@ spec:
                         type: object
                     type: object
                     x-kubernetes-validations:
-                    - message: 'user 0 is root, whom runAsNonRoot refuses: set runAsNonRoot to false too'
-                      rule: '!has(self.runAsUser) || self.runAsUser != 0 || (has(self.runAsNonRoot) && !self.runAsNonRoot)'
+                    - message: "user 0 is root, whom runAsNonRoot refuses: set runAsNonRoot to false too"
+                      rule: "!has(self.runAsUser) || self.runAsUser != 0 || (has(self.runAsNonRoot) && !self.runAsNonRoot)"
                   serviceAccountName:
                     description: |-
                       An existing ServiceAccount for the pods, for example one with a role of a cloud provider. Without this field,
@@ -1602,7 +1864,8 @@ spec:
                                         type: string
                                       divisor:
                                         nullable: true
-                                        pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                        pattern: >-
+                                          ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                         x-kubernetes-int-or-string: true
                                       resource:
                                         type: string
@@ -1616,8 +1879,8 @@ spec:
                                       name:
                                         type: string
                                         x-kubernetes-validations:
-                                        - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                          rule: '!self.endsWith(''-acts'')'
+                                        - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                          rule: "!self.endsWith('-acts')"
                                       optional:
                                         type: boolean
                                     required:
@@ -1649,8 +1912,8 @@ spec:
                                   name:
                                     type: string
                                     x-kubernetes-validations:
-                                    - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                      rule: '!self.endsWith(''-acts'')'
+                                    - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                      rule: "!self.endsWith('-acts')"
                                   optional:
                                     type: boolean
                                 required:
@@ -1964,12 +2227,14 @@ spec:
                               type: array
                             limits:
                               additionalProperties:
-                                pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                pattern: >-
+                                  ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                 x-kubernetes-int-or-string: true
                               type: object
                             requests:
                               additionalProperties:
-                                pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                pattern: >-
+                                  ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                 x-kubernetes-int-or-string: true
                               type: object
                           type: object
@@ -2170,10 +2435,17 @@ spec:
                     maxItems: 8
                     type: array
                     x-kubernetes-validations:
-                    - message: acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names of the operator's
-                      rule: self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper']))
+                    - message: >-
+                        acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names
+                        of the operator's
+                      rule: >-
+                        self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log',
+                        'tls-client', 'tls-quorum', 'zookeeper']))
                     - message: containers may mount the volumes of spec.podTemplate only
-                      rule: self.all(item, !has(item.volumeMounts) || item.volumeMounts.all(mount, !(mount.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper'])))
+                      rule: >-
+                        self.all(item, !has(item.volumeMounts) || item.volumeMounts.all(mount,
+                        !(mount.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum',
+                        'zookeeper'])))
                   tolerations:
                     description: Taints of nodes that members tolerate.
                     items:
@@ -2245,7 +2517,9 @@ spec:
                       type: object
                     type: array
                   volumeMounts:
-                    description: Mounts of this template's volumes in the server's container, for example for a certificate store.
+                    description: >-
+                      Mounts of this template's volumes in the server's container, for example for a
+                      certificate store.
                     items:
                       properties:
                         mountPath:
@@ -2271,9 +2545,16 @@ spec:
                     type: array
                     x-kubernetes-validations:
                     - message: containers may mount the volumes of spec.podTemplate only
-                      rule: self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper']))
-                    - message: a mount needs an absolute path without . and .., outside of /etc/zookeeper*, /var/lib/zookeeper* and the directories of the system
-                      rule: self.all(item, item.mountPath.matches('^(/[^/:]+)+/?$') && !item.mountPath.matches('/[.][.]?(/|$)') && !item.mountPath.matches('^/(etc/zookeeper|var/lib/zookeeper|(etc|usr|var|var/lib)/?$|(bin|dev|lib|lib64|proc|sys|usr/bin|usr/lib|usr/lib64)(/|$))'))
+                      rule: >-
+                        self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log',
+                        'tls-client', 'tls-quorum', 'zookeeper']))
+                    - message: >-
+                        a mount needs an absolute path without . and .., outside of /etc/zookeeper*,
+                        /var/lib/zookeeper* and the directories of the system
+                      rule: >-
+                        self.all(item, item.mountPath.matches('^(/[^/:]+)+/?$') &&
+                        !item.mountPath.matches('/[.][.]?(/|$)') &&
+                        !item.mountPath.matches('^/(etc/zookeeper|var/lib/zookeeper|(etc|usr|var|var/lib)/?$|(bin|dev|lib|lib64|proc|sys|usr/bin|usr/lib|usr/lib64)(/|$))'))
                   volumes:
                     description: Volumes for all these containers.
                     items:
@@ -2308,7 +2589,9 @@ spec:
                           - name
                           type: object
                         csi:
-                          description: A volume that a CSI driver creates for the pod, for example with secrets from a vault.
+                          description: >-
+                            A volume that a CSI driver creates for the pod, for example with secrets from a
+                            vault.
                           properties:
                             driver:
                               type: string
@@ -2319,8 +2602,8 @@ spec:
                                 name:
                                   type: string
                                   x-kubernetes-validations:
-                                  - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                    rule: '!self.endsWith(''-acts'')'
+                                  - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                    rule: "!self.endsWith('-acts')"
                               required:
                               - name
                               type: object
@@ -2340,7 +2623,8 @@ spec:
                               type: string
                             sizeLimit:
                               nullable: true
-                              pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                              pattern: >-
+                                ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                               x-kubernetes-int-or-string: true
                           type: object
                         name:
@@ -2442,7 +2726,8 @@ spec:
                                                   type: string
                                                 divisor:
                                                   nullable: true
-                                                  pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                                  pattern: >-
+                                                    ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                                                   x-kubernetes-int-or-string: true
                                                 resource:
                                                   type: string
@@ -2474,8 +2759,8 @@ spec:
                                       name:
                                         type: string
                                         x-kubernetes-validations:
-                                        - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                          rule: '!self.endsWith(''-acts'')'
+                                        - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                          rule: "!self.endsWith('-acts')"
                                       optional:
                                         type: boolean
                                     required:
@@ -2523,8 +2808,8 @@ spec:
                             secretName:
                               type: string
                               x-kubernetes-validations:
-                              - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                                rule: '!self.endsWith(''-acts'')'
+                              - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                                rule: "!self.endsWith('-acts')"
                           type: object
                       required:
                       - name
@@ -2532,8 +2817,12 @@ spec:
                     maxItems: 16
                     type: array
                     x-kubernetes-validations:
-                    - message: acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names of the operator's
-                      rule: self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log', 'tls-client', 'tls-quorum', 'zookeeper']))
+                    - message: >-
+                        acts, auth, config, data, log, tls-client, tls-quorum and zookeeper are names
+                        of the operator's
+                      rule: >-
+                        self.all(item, !(item.name in ['acts', 'auth', 'config', 'data', 'log',
+                        'tls-client', 'tls-quorum', 'zookeeper']))
                 type: object
               replaceLostMembersAfter:
                 description: |-
@@ -2553,7 +2842,7 @@ spec:
                 minimum: 1.0
                 type: integer
                 x-kubernetes-validations:
-                - message: 'must be odd: an even number of voters tolerates no more failures than one voter fewer'
+                - message: "must be odd: an even number of voters tolerates no more failures than one voter fewer"
                   rule: self % 2 == 1
               resources:
                 description: |-
@@ -2573,10 +2862,15 @@ spec:
                       description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                       properties:
                         name:
-                          description: Name must match the name of one entry in pod.spec.resourceClaims of the Pod where this field is used. It makes that resource available inside a container.
+                          description: >-
+                            Name must match the name of one entry in pod.spec.resourceClaims of the Pod
+                            where this field is used. It makes that resource available inside a container.
                           type: string
                         request:
-                          description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                          description: >-
+                            Request is the name chosen for a request in the referenced claim. If empty,
+                            everything from the claim is made available, otherwise only the result of this
+                            request.
                           type: string
                       required:
                       - name
@@ -2585,16 +2879,18 @@ spec:
                   limits:
                     additionalProperties:
                       description: An amount such as 500m, 2 or 4Gi.
-                      pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                      pattern: >-
+                        ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                       x-kubernetes-int-or-string: true
-                    description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                    description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                     type: object
                   requests:
                     additionalProperties:
                       description: An amount such as 500m, 2 or 4Gi.
-                      pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                      pattern: >-
+                        ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
                       x-kubernetes-int-or-string: true
-                    description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                    description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                     type: object
                 type: object
               resync:
@@ -2640,14 +2936,18 @@ spec:
                     type: boolean
                   progressDeadlineSeconds:
                     default: 600
-                    description: Seconds a restarted member may take to rejoin before the rollout reports that it stalled.
+                    description: >-
+                      Seconds a restarted member may take to rejoin before the rollout reports that
+                      it stalled.
                     format: int32
                     maximum: 86400.0
                     minimum: 1.0
                     type: integer
                   settleSeconds:
                     default: 10
-                    description: Seconds for which a restarted member must have been back in the quorum before the next member is restarted.
+                    description: >-
+                      Seconds for which a restarted member must have been back in the quorum before
+                      the next member is restarted.
                     format: int32
                     maximum: 3600.0
                     minimum: 0.0
@@ -2709,16 +3009,23 @@ spec:
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
-                    - message: app.kubernetes.io/instance, app.kubernetes.io/managed-by and app.kubernetes.io/name belong to the operator
-                      rule: self.all(key, !(key in ['app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']))
+                    - message: >-
+                        app.kubernetes.io/instance, app.kubernetes.io/managed-by and
+                        app.kubernetes.io/name belong to the operator
+                      rule: >-
+                        self.all(key, !(key in ['app.kubernetes.io/instance',
+                        'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']))
                   loadBalancerClass:
-                    description: The load balancer implementation, if it is not the cluster's default one. It cannot change while the type is LoadBalancer.
+                    description: >-
+                      The load balancer implementation, if it is not the cluster's default one. It
+                      cannot change while the type is LoadBalancer.
                     maxLength: 317
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: must be a name such as internal or example.com/internal
-                      rule: self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                   loadBalancerSourceRanges:
                     description: |-
                       Networks from which the load balancer accepts clients, such as 203.0.113.0/24. Without this field, it accepts
@@ -2729,7 +3036,9 @@ spec:
                     maxItems: 256
                     type: array
                     x-kubernetes-validations:
-                    - message: must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after the prefix; a single address is 203.0.113.7/32
+                    - message: >-
+                        must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after
+                        the prefix; a single address is 203.0.113.7/32
                       rule: self.all(range, isCIDR(range) && cidr(range) == cidr(range).masked())
                   perMember:
                     description: |-
@@ -2748,7 +3057,9 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: must write the id of the member as {memberId}
-                          rule: self.all(key, !self[key].replace('{memberId}', '').matches('(?i)[{](id|memberid|member-id|member_id)[}]'))
+                          rule: >-
+                            self.all(key, !self[key].replace('{memberId}',
+                            '').matches('(?i)[{](id|memberid|member-id|member_id)[}]'))
                       externalTrafficPolicy:
                         description: |-
                           Where nodes send connections from outside of the cluster. Cluster: to members on any node, and members may see the address of a
@@ -2767,16 +3078,23 @@ spec:
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
-                        - message: app.kubernetes.io/instance, app.kubernetes.io/managed-by and app.kubernetes.io/name belong to the operator
-                          rule: self.all(key, !(key in ['app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']))
+                        - message: >-
+                            app.kubernetes.io/instance, app.kubernetes.io/managed-by and
+                            app.kubernetes.io/name belong to the operator
+                          rule: >-
+                            self.all(key, !(key in ['app.kubernetes.io/instance',
+                            'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']))
                       loadBalancerClass:
-                        description: The load balancer implementation, if it is not the cluster's default one. It cannot change while the type is LoadBalancer.
+                        description: >-
+                          The load balancer implementation, if it is not the cluster's default one. It
+                          cannot change while the type is LoadBalancer.
                         maxLength: 317
                         nullable: true
                         type: string
                         x-kubernetes-validations:
                         - message: must be a name such as internal or example.com/internal
-                          rule: self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                       loadBalancerSourceRanges:
                         description: |-
                           Networks from which the load balancer accepts clients, such as 203.0.113.0/24. Without this field, it accepts
@@ -2787,7 +3105,9 @@ spec:
                         maxItems: 256
                         type: array
                         x-kubernetes-validations:
-                        - message: must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after the prefix; a single address is 203.0.113.7/32
+                        - message: >-
+                            must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after
+                            the prefix; a single address is 203.0.113.7/32
                           rule: self.all(range, isCIDR(range) && cidr(range) == cidr(range).masked())
                       type:
                         description: How clients reach the Service.
@@ -2803,11 +3123,16 @@ spec:
                       message: may only be used with type LoadBalancer
                       rule: self.type == 'LoadBalancer' || !has(self.loadBalancerClass)
                     - fieldPath: .loadBalancerClass
-                      message: 'cannot change while the type is LoadBalancer: set the type to NodePort first, and then back'
-                      rule: self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' || has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass) || self.loadBalancerClass == oldSelf.loadBalancerClass)
+                      message: "cannot change while the type is LoadBalancer: set the type to NodePort first, and then back"
+                      rule: >-
+                        self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' ||
+                        has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass)
+                        || self.loadBalancerClass == oldSelf.loadBalancerClass)
                     - fieldPath: .loadBalancerSourceRanges
                       message: may only be used with type LoadBalancer
-                      rule: self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0
+                      rule: >-
+                        self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) ||
+                        size(self.loadBalancerSourceRanges) == 0
                   type:
                     default: ClusterIP
                     description: How clients reach the Service.
@@ -2822,20 +3147,27 @@ spec:
                   message: may only be used with type LoadBalancer
                   rule: self.type == 'LoadBalancer' || !has(self.loadBalancerClass)
                 - fieldPath: .loadBalancerClass
-                  message: 'cannot change while the type is LoadBalancer: set the type to NodePort first, and then back'
-                  rule: self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' || has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass) || self.loadBalancerClass == oldSelf.loadBalancerClass)
+                  message: "cannot change while the type is LoadBalancer: set the type to NodePort first, and then back"
+                  rule: >-
+                    self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' ||
+                    has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass)
+                    || self.loadBalancerClass == oldSelf.loadBalancerClass)
                 - fieldPath: .loadBalancerSourceRanges
                   message: may only be used with type LoadBalancer
-                  rule: self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0
+                  rule: >-
+                    self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) ||
+                    size(self.loadBalancerSourceRanges) == 0
                 - fieldPath: .externalTrafficPolicy
                   message: may only be used with type NodePort or LoadBalancer
                   rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
                 - fieldPath: .ipFamilies
-                  message: must be IPv4 and IPv6 with ipFamilyPolicy PreferDualStack or RequireDualStack, and one of them otherwise
-                  rule: '!has(self.ipFamilies) || size(self.ipFamilies) == 0 || (has(self.ipFamilyPolicy) && self.ipFamilyPolicy != ''SingleStack'' ? size(self.ipFamilies) == 2 && self.ipFamilies[0] != self.ipFamilies[1] : size(self.ipFamilies) == 1)'
+                  message: >-
+                    must be IPv4 and IPv6 with ipFamilyPolicy PreferDualStack or RequireDualStack,
+                    and one of them otherwise
+                  rule: "!has(self.ipFamilies) || size(self.ipFamilies) == 0 || (has(self.ipFamilyPolicy) && self.ipFamilyPolicy != 'SingleStack' ? size(self.ipFamilies) == 2 && self.ipFamilies[0] != self.ipFamilies[1] : size(self.ipFamilies) == 1)"
                 - fieldPath: .ipFamilies
-                  message: 'cannot change its first family: a Service keeps its address'
-                  rule: '!has(self.ipFamilies) || !has(oldSelf.ipFamilies) || size(self.ipFamilies) == 0 || size(oldSelf.ipFamilies) == 0 || self.ipFamilies[0] == oldSelf.ipFamilies[0]'
+                  message: "cannot change its first family: a Service keeps its address"
+                  rule: "!has(self.ipFamilies) || !has(oldSelf.ipFamilies) || size(self.ipFamilies) == 0 || size(oldSelf.ipFamilies) == 0 || self.ipFamilies[0] == oldSelf.ipFamilies[0]"
               storage:
                 default:
                   reclaimPolicy: Retain
@@ -2843,7 +3175,9 @@ spec:
                 description: The volume of each member.
                 properties:
                   autoExpand:
-                    description: Automatic growth of a volume that fills up. Without this field, volumes keep the size above.
+                    description: >-
+                      Automatic growth of a volume that fills up. Without this field, volumes keep
+                      the size above.
                     nullable: true
                     properties:
                       max:
@@ -2871,11 +3205,15 @@ spec:
                     - max
                     type: object
                   log:
-                    description: A separate volume for the transaction logs, for example on a faster disk. It cannot be added or removed later.
+                    description: >-
+                      A separate volume for the transaction logs, for example on a faster disk. It
+                      cannot be added or removed later.
                     nullable: true
                     properties:
                       size:
-                        description: Size of the volume. It can grow, and it can be lowered to the size of the largest existing volume.
+                        description: >-
+                          Size of the volume. It can grow, and it can be lowered to the size of the
+                          largest existing volume.
                         maxLength: 32
                         pattern: ^[0-9]{1,15}(\.[0-9]{1,3})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                         type: string
@@ -2883,7 +3221,9 @@ spec:
                         - message: must be a size such as 10Gi, and more than zero
                           rule: quantity(self).isGreaterThan(quantity('0'))
                       storageClassName:
-                        description: Storage class. It is immutable. Without this field, the cluster's default class is used.
+                        description: >-
+                          Storage class. It is immutable. Without this field, the cluster's default class
+                          is used.
                         maxLength: 253
                         nullable: true
                         type: string
@@ -2892,8 +3232,10 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - fieldPath: .storageClassName
-                      message: 'is immutable: volumes cannot move to another storage class'
-                      rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                      message: "is immutable: volumes cannot move to another storage class"
+                      rule: >-
+                        has(self.storageClassName) == has(oldSelf.storageClassName) &&
+                        (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
                   reclaimPolicy:
                     default: Retain
                     description: What happens to the volumes when the resource is deleted.
@@ -2903,7 +3245,9 @@ spec:
                     type: string
                   size:
                     default: 10Gi
-                    description: Size of the volume. It can grow, and it can be lowered to the size of the largest existing volume.
+                    description: >-
+                      Size of the volume. It can grow, and it can be lowered to the size of the
+                      largest existing volume.
                     maxLength: 32
                     pattern: ^[0-9]{1,15}(\.[0-9]{1,3})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
@@ -2911,20 +3255,24 @@ spec:
                     - message: must be a size such as 10Gi, and more than zero
                       rule: quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: Storage class. It is immutable. Without this field, the cluster's default class is used.
+                    description: >-
+                      Storage class. It is immutable. Without this field, the cluster's default class
+                      is used.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .storageClassName
-                  message: 'is immutable: volumes cannot move to another storage class'
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                  message: "is immutable: volumes cannot move to another storage class"
+                  rule: >-
+                    has(self.storageClassName) == has(oldSelf.storageClassName) &&
+                    (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
                 - fieldPath: .autoExpand.max
                   message: must not be smaller than spec.storage.size
-                  rule: '!has(self.autoExpand) || quantity(self.autoExpand.max).compareTo(quantity(self.size)) >= 0'
+                  rule: "!has(self.autoExpand) || quantity(self.autoExpand.max).compareTo(quantity(self.size)) >= 0"
                 - fieldPath: .log
-                  message: 'cannot be added or removed: logs would be left behind'
+                  message: "cannot be added or removed: logs would be left behind"
                   rule: has(self.log) == has(oldSelf.log)
               tls:
                 description: |-
@@ -2949,19 +3297,23 @@ spec:
                         description: Whether port 2181 still accepts clients without TLS.
                         type: boolean
                       secretName:
-                        description: The Secret with the members' certificate for clients. Members accept client certificates that `ca.crt` signed.
+                        description: >-
+                          The Secret with the members' certificate for clients. Members accept client
+                          certificates that `ca.crt` signed.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                         x-kubernetes-validations:
-                        - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                          rule: '!self.endsWith(''-acts'')'
+                        - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                          rule: "!self.endsWith('-acts')"
                     required:
                     - secretName
                     type: object
                   quorum:
-                    description: TLS between members. The operator introduces or removes it in three rolling restarts, without an interruption.
+                    description: >-
+                      TLS between members. The operator introduces or removes it in three rolling
+                      restarts, without an interruption.
                     nullable: true
                     properties:
                       secretName:
@@ -2973,17 +3325,19 @@ spec:
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                         x-kubernetes-validations:
-                        - message: 'names a Secret that ends in -acts: those hold the operator''s tokens, and no pod may use them'
-                          rule: '!self.endsWith(''-acts'')'
+                        - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
+                          rule: "!self.endsWith('-acts')"
                     required:
                     - secretName
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'must say where members speak TLS: client, quorum or both'
+                - message: "must say where members speak TLS: client, quorum or both"
                   rule: has(self.client) || has(self.quorum)
               version:
-                description: Version of zk-server, which is the tag of the default image. The default is the operator's own version.
+                description: >-
+                  Version of zk-server, which is the tag of the default image. The default is the
+                  operator's own version.
                 nullable: true
                 pattern: ^[0-9A-Za-z_][0-9A-Za-z_.-]{0,127}$
                 type: string
@@ -3009,21 +3363,36 @@ spec:
                 default: []
                 description: The conditions of the whole ensemble.
                 items:
-                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
                   properties:
                     lastTransitionTime:
-                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -3043,7 +3412,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               configuration:
-                description: 'The voters and observers of the committed configuration. A hint: the operator uses it while no member answers.'
+                description: "The voters and observers of the committed configuration. A hint: the operator uses it while no member answers."
                 nullable: true
                 properties:
                   observers:
@@ -3055,7 +3424,7 @@ spec:
                       type: integer
                     type: array
                   version:
-                    default: ''
+                    default: ""
                     description: The version of the configuration, which is a zxid.
                     type: string
                   voters:
@@ -3082,7 +3451,7 @@ spec:
                 nullable: true
                 type: integer
               handover:
-                description: 'The leader that was asked to hand over, while it still leads. A hint: the operator waits between the attempts.'
+                description: "The leader that was asked to hand over, while it still leads. A hint: the operator waits between the attempts."
                 nullable: true
                 properties:
                   last:
@@ -3132,7 +3501,9 @@ spec:
                       type: integer
                     joined:
                       default: false
-                      description: Whether it takes part in the ensemble, has caught up and has healthy epoch files.
+                      description: >-
+                        Whether it takes part in the ensemble, has caught up and has healthy epoch
+                        files.
                       type: boolean
                     lag:
                       description: How many transactions it is behind the leader.
@@ -3140,7 +3511,7 @@ spec:
                       nullable: true
                       type: integer
                     name:
-                      default: ''
+                      default: ""
                       description: The member's name.
                       type: string
                     purgedAt:
@@ -3152,7 +3523,9 @@ spec:
                       type: string
                     restarts:
                       default: 0
-                      description: How often its process has ended without a request since the operator last started it.
+                      description: >-
+                        How often its process has ended without a request since the operator last
+                        started it.
                       format: int32
                       type: integer
                     resync:
@@ -3160,15 +3533,15 @@ spec:
                       nullable: true
                       type: string
                     revision:
-                      default: ''
+                      default: ""
                       description: Revision of its template.
                       type: string
                     role:
-                      default: ''
-                      description: 'Its role: leader, follower, observer, looking, .... Empty while it does not answer.'
+                      default: ""
+                      description: "Its role: leader, follower, observer, looking, .... Empty while it does not answer."
                       type: string
                     state:
-                      default: ''
+                      default: ""
                       description: What it is doing, in words.
                       type: string
                     version:
@@ -3201,7 +3574,9 @@ spec:
                 type: string
               readyReplicas:
                 default: 0
-                description: Members, including observers, that take part in the ensemble and are ready for clients.
+                description: >-
+                  Members, including observers, that take part in the ensemble and are ready for
+                  clients.
                 format: int32
                 type: integer
               replicas:
@@ -3210,16 +3585,16 @@ spec:
                 format: int32
                 type: integer
               requests:
-                description: 'The state of requests that were made by annotation. A hint: it distinguishes a completed request from a new one.'
+                description: "The state of requests that were made by annotation. A hint: it distinguishes a completed request from a new one."
                 items:
                   description: The state of a request that was made by annotation.
                   properties:
                     message:
-                      default: ''
+                      default: ""
                       description: Why the request waits or was refused.
                       type: string
                     name:
-                      default: ''
+                      default: ""
                       description: The annotation, without its prefix.
                       type: string
                     state:
@@ -3232,7 +3607,7 @@ spec:
                       - Refused
                       type: string
                     value:
-                      default: ''
+                      default: ""
                       description: Its value.
                       type: string
                   type: object
@@ -3242,9 +3617,9 @@ spec:
                 x-kubernetes-list-type: map
               rollout:
                 default:
-                  phase: ''
-                  revision: ''
-                  updated: ''
+                  phase: ""
+                  revision: ""
+                  updated: ""
                 description: The progress of the rollout of the current template.
                 properties:
                   completedAt:
@@ -3273,7 +3648,7 @@ spec:
                     nullable: true
                     type: string
                   lastCompletedRelease:
-                    description: 'The operator release of the template `lastCompleted`. A hint: without it, that was the first release.'
+                    description: "The operator release of the template `lastCompleted`. A hint: without it, that was the first release."
                     nullable: true
                     type: string
                   lastStep:
@@ -3281,7 +3656,7 @@ spec:
                     nullable: true
                     type: string
                   phase:
-                    default: ''
+                    default: ""
                     description: The phase of the rollout, in one word.
                     type: string
                   progressedAt:
@@ -3292,7 +3667,7 @@ spec:
                     nullable: true
                     type: string
                   revision:
-                    default: ''
+                    default: ""
                     description: Revision of the current template.
                     type: string
                   startedAt:
@@ -3301,12 +3676,12 @@ spec:
                     nullable: true
                     type: string
                   updated:
-                    default: ''
+                    default: ""
                     description: Number of members at `revision`, and of all members.
                     type: string
                 type: object
               selector:
-                default: ''
+                default: ""
                 description: Label selector of the voters' pods, for the scale subresource.
                 type: string
               synced:
@@ -3343,14 +3718,22 @@ spec:
         title: ZkEnsemble
         type: object
         x-kubernetes-validations:
-        - message: must be a DNS label of at most 40 characters that starts with a letter; members are named after it
-          rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: >-
+            must be a DNS label of at most 40 characters that starts with a letter; members
+            are named after it
+          rule: >-
+            size(self.metadata.name) <= 40 &&
+            self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - fieldPath: .spec.storage.size
-          message: 'must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk'
-          rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(self.status) && has(self.status.volumes) && has(self.status.volumes.data) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumes.data)) >= 0
+          message: "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk"
+          rule: >-
+            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
+            >= 0 || has(self.status) && has(self.status.volumes) &&
+            has(self.status.volumes.data) &&
+            quantity(self.spec.storage.size).compareTo(quantity(self.status.volumes.data)) >= 0
         - fieldPath: .spec.storage.log.size
-          message: 'must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk'
-          rule: '!has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || has(self.status) && has(self.status.volumes) && has(self.status.volumes.log) && quantity(self.spec.storage.log.size).compareTo(quantity(self.status.volumes.log)) >= 0'
+          message: "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk"
+          rule: "!has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || has(self.status) && has(self.status.volumes) && has(self.status.volumes.log) && quantity(self.spec.storage.log.size).compareTo(quantity(self.status.volumes.log)) >= 0"
     served: true
     storage: true
     subresources:

@@ -1,11 +1,6 @@
 //! The `zoo.cfg` keys that a user may set in `spec.config`, with their allowed values.
 //!
-//! The list contains the allowed keys. The operator controls membership, ports, directories and everything that
-//! protects the data (`forceSync`, `db.autocreate`, `standaloneEnabled`, ...). An unknown key is a typing error. A key
-//! that has no effect in zk-server would mislead the user.
-//!
-//! `leaderServes` is not allowed. A leader that serves no clients is not ready. The Service must not send clients to
-//! it, and a disruption budget that counts ready pods would not allow a node with one of three members to be drained.
+//! `config_refusals` says why each other key is refused.
 //!
 //! No other table exists. The CEL rules are generated from this one, and the offline rules read it.
 //! `tests/resource/config.rs` tests each key at its limits and beyond, in both sets of rules and in zk-server's own
@@ -13,20 +8,7 @@
 
 use std::collections::BTreeMap;
 
-/// The form of a configuration value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ValueKind {
-    /// A whole number in this range, both ends included.
-    Number { min: u32, max: u32 },
-    /// `true` or `false`.
-    Bool,
-    /// A comma-separated list of words, or `*`.
-    Words,
-    /// One of these words.
-    OneOf(&'static [&'static str]),
-    /// A user and the digest of its password, as `zk-cli digest` and upstream's `DigestAuthenticationProvider` print it.
-    Digest,
-}
+use super::config_values::ValueKind;
 
 /// One allowed key.
 #[derive(Clone, Copy, Debug)]
@@ -45,11 +27,15 @@ const fn flag(name: &'static str) -> ConfigKey {
     ConfigKey { name, kind: ValueKind::Bool }
 }
 
-/// Pattern of a user and a digest, which is 20 bytes in Base64.
-const DIGEST: &str = "^[0-9A-Za-z._-]{1,64}:[0-9A-Za-z+/]{27}=$";
+const fn fraction(name: &'static str) -> ConfigKey {
+    ConfigKey { name, kind: ValueKind::Fraction }
+}
+
+const fn text(name: &'static str, example: &'static str) -> ConfigKey {
+    ConfigKey { name, kind: ValueKind::Text { example } }
+}
+
 const BILLION: u32 = 999_999_999;
-/// Pattern of a list of words, or `*`. [`ValueKind::accepts`] accepts the same values.
-const WORDS: &str = r"^([*]|[ ]*[0-9A-Za-z]+[ ]*(,[ ]*[0-9A-Za-z]+[ ]*)*)$";
 /// The default `minSessionTimeout` in ticks.
 const MIN_TICKS: u32 = 2;
 /// The default `maxSessionTimeout` in ticks.
@@ -60,21 +46,42 @@ const TICK_MS: u32 = 2000;
 const TIMEOUTS_MESSAGE: &str = "minSessionTimeout (by default 2 ticks) must not be larger than maxSessionTimeout \
                                 (by default 20 ticks)";
 
-/// All keys that `spec.config` accepts, in the order in which messages list them.
+/// All keys that `spec.config` accepts.
 pub const CONFIG_KEYS: &[ConfigKey] = &[
     ConfigKey { name: "4lw.commands.whitelist", kind: ValueKind::Words },
+    flag("DigestAuthenticationProvider.enabled"),
     ConfigKey { name: "DigestAuthenticationProvider.superDigest", kind: ValueKind::Digest },
+    text("X509AuthenticationProvider.superUser", "CN=admin"),
+    number("admin.rateLimiterIntervalInMS", 0, BILLION),
+    flag("admin.snapshot.enabled"),
+    flag("allowSaslFailedClients"),
     flag("audit.enable"),
     number("autopurge.purgeInterval", 0, 8760),
     number("autopurge.snapRetainCount", 3, 10_000),
     number("clientPortListenBacklog", 1, 65_535),
+    flag("clientTcpKeepAlive"),
     flag("closeSessionTxn.enabled"),
     number("cnxTimeout", 1, 600_000),
     // For values below 500, the server uses 500.
     number("commitLogCount", 500, 10_000_000),
     number("connectToLearnerMasterLimit", 1, 10_000),
+    fraction("connection_throttle_decrease_ratio"),
+    fraction("connection_throttle_drop_decrease"),
+    fraction("connection_throttle_drop_increase"),
+    number("connection_throttle_fill_count", 1, BILLION),
+    number("connection_throttle_fill_time", 1, BILLION),
+    number("connection_throttle_freeze_time", 0, BILLION),
+    number("connection_throttle_global_session_weight", 1, BILLION),
+    number("connection_throttle_local_session_weight", 1, BILLION),
+    number("connection_throttle_renew_session_weight", 1, BILLION),
+    number("connection_throttle_tokens", 0, BILLION),
+    flag("connection_throttle_weight_enabled"),
     flag("digest.enabled"),
+    number("electionPortBindRetry", 0, BILLION),
+    flag("emulate353TTLNodes"),
     flag("enableEagerACLCheck"),
+    flag("enforce.auth.enabled"),
+    text("enforce.auth.schemes", "digest,ip"),
     flag("enforceQuota"),
     flag("extendedTypesEnabled"),
     number("fastleader.maxNotificationInterval", 1, 3_600_000),
@@ -82,24 +89,56 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     number("fsync.warningthresholdms", 1, BILLION),
     number("globalOutstandingLimit", 1, 10_000_000),
     number("initLimit", 1, 10_000),
+    text("java.security.krb5.conf", "/etc/krb5/krb5.conf"),
     // Four times the size of a packet must fit into an i32.
     number("jute.maxbuffer", 1024, 536_870_911),
+    flag("kerberos.removeHostFromPrincipal"),
+    flag("kerberos.removeRealmFromPrincipal"),
+    number("largeRequestMaxBytes", 1, BILLION),
+    number("largeRequestThreshold", 0, BILLION),
+    number("leader.maxTimeToWaitForEpoch", 1, 3_600_000),
+    text("letAnySaslUserDoX", "anyone"),
     flag("localSessionsEnabled"),
     flag("localSessionsUpgradingEnabled"),
     number("maxClientCnxns", 0, 10_000_000),
     number("maxCnxns", 0, 10_000_000),
     number("maxSessionTimeout", 1, BILLION),
     number("minSessionTimeout", 1, BILLION),
+    number("netty.server.outstandingHandshake.limit", 0, 10_000_000),
+    number("nio.sessionlessCnxnTimeout", 1, BILLION),
     number("preAllocSize", 64, 1_048_576),
     flag("readonlymode.enabled"),
+    flag("request_stale_latency_check"),
+    flag("request_throttle_drop_stale"),
     number("request_throttle_max_requests", 0, BILLION),
+    text("security.auth_to_local", "DEFAULT"),
+    number("selfCheck.intervalMs", 1000, 86_400_000),
     number("snapCount", 2, BILLION),
     number("snapSizeLimitInKb", 0, BILLION),
     ConfigKey { name: "snapshot.compression.method", kind: ValueKind::OneOf(&["gz", "snappy"]) },
+    fraction("snapshotSizeFactor"),
+    flag("ssl.allowReverseDnsLookup"),
+    text("ssl.ciphersuites", "TLS_AES_256_GCM_SHA384"),
+    flag("ssl.clientHostnameVerification"),
+    flag("ssl.crl"),
+    text("ssl.enabledProtocols", "TLSv1.2,TLSv1.3"),
+    number("ssl.handshakeDetectionTimeoutMillis", 1, 600_000),
+    flag("ssl.hostnameVerification"),
+    flag("ssl.ocsp"),
+    text("ssl.quorum.ciphersuites", "TLS_AES_256_GCM_SHA384"),
+    flag("ssl.quorum.crl"),
+    text("ssl.quorum.enabledProtocols", "TLSv1.2,TLSv1.3"),
+    number("ssl.quorum.handshakeDetectionTimeoutMillis", 1, 600_000),
+    flag("ssl.quorum.ocsp"),
+    text("superUser", "admin"),
     number("syncLimit", 1, 10_000),
     flag("tcpKeepAlive"),
+    number("throttled_op_wait_time", 0, BILLION),
     number("tickTime", 50, 600_000),
     number("txnLogSizeLimitInKb", 0, BILLION),
+    number("znode.container.checkIntervalMs", 1, 86_400_000),
+    number("znode.container.maxNeverUsedIntervalMs", 0, BILLION),
+    number("znode.container.maxPerMinute", 1, 60_000_000),
 ];
 
 impl ConfigKey {
@@ -110,58 +149,14 @@ impl ConfigKey {
     }
 }
 
-impl ValueKind {
-    /// Whether `value` is allowed for this kind.
-    #[must_use]
-    pub fn accepts(self, value: &str) -> bool {
-        match self {
-            Self::Number { min, max } => {
-                // Nine digits are enough for every limit, and keep `int()` in the CEL rule from failing.
-                let plain = (1..=9).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_digit());
-                plain && value.parse::<u32>().is_ok_and(|n| (min..=max).contains(&n))
-            }
-            Self::Bool => matches!(value, "true" | "false"),
-            Self::Words => value == "*" || value.split(',').all(|word| is_word(word.trim_matches(' '))),
-            Self::OneOf(words) => words.contains(&value),
-            Self::Digest => value.split_once(':').is_some_and(|(user, digest)| {
-                let name = |b: u8| b.is_ascii_alphanumeric() || b"._-".contains(&b);
-                let base64 = |b: u8| b.is_ascii_alphanumeric() || b"+/".contains(&b);
-                let digest = digest.strip_suffix('=').unwrap_or_default();
-                (1..=64).contains(&user.len())
-                    && user.bytes().all(name)
-                    && digest.len() == 27
-                    && digest.bytes().all(base64)
-            }),
-        }
-    }
-
-    /// A CEL expression that is true if the string `value` is allowed for this kind.
-    fn rule(self, value: &str) -> String {
-        match self {
-            Self::Number { min, max } => {
-                format!("{value}.matches('^[0-9]{{1,9}}$') && int({value}) >= {min} && int({value}) <= {max}")
-            }
-            Self::Bool => format!("{value} in ['true', 'false']"),
-            Self::Words => format!("{value}.matches('{WORDS}')"),
-            Self::OneOf(words) => format!("{value} in ['{}']", words.join("', '")),
-            Self::Digest => format!("{value}.matches('{DIGEST}')"),
-        }
-    }
-}
-
-/// The CEL rules of `spec.config`, each with its message. `unknown` is the text for a key that is not in the table. The
-/// message cannot contain the key: keys have no length limit, so the API server refuses an expression with the key as
-/// too expensive. So the message lists the allowed keys.
-pub(super) fn rules(unknown: &str) -> Vec<(String, String)> {
+/// The CEL rules for the values of `spec.config`, each with its message.
+pub(super) fn rules() -> Vec<(String, String)> {
     let value = |key: &ConfigKey| {
         let value = format!("self['{}']", key.name);
         let rule = format!("!('{}' in self) || ({})", key.name, key.kind.rule(&value));
         (rule, format!("{} must be {}", key.name, key.kind))
     };
-    let names: Vec<&str> = CONFIG_KEYS.iter().map(|key| key.name).collect();
-    let known = format!("self.all(key, key in ['{}'])", names.join("', '"));
-    let mut rules = vec![(known, format!("a key {unknown}. These may be set: {}", names.join(", ")))];
-    rules.extend(CONFIG_KEYS.iter().map(value));
+    let mut rules: Vec<_> = CONFIG_KEYS.iter().map(value).collect();
     let given = |key: &str, otherwise: &str| format!("('{key}' in self ? int(self['{key}']) : {otherwise})");
     let tick = given("tickTime", &TICK_MS.to_string());
     let min = given("minSessionTimeout", &format!("{MIN_TICKS} * {tick}"));
@@ -181,20 +176,4 @@ pub(super) fn contradiction(config: &BTreeMap<String, String>) -> Option<&'stati
     let min = given("minSessionTimeout", tick.saturating_mul(MIN_TICKS))?;
     let max = given("maxSessionTimeout", tick.saturating_mul(MAX_TICKS))?;
     (min > max).then_some(TIMEOUTS_MESSAGE)
-}
-
-impl std::fmt::Display for ValueKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Number { min, max } => write!(f, "a whole number from {min} to {max}"),
-            Self::Bool => write!(f, "true or false"),
-            Self::Words => write!(f, "a comma-separated list of commands, or *"),
-            Self::OneOf(words) => write!(f, "{}", words.join(" or ")),
-            Self::Digest => write!(f, "a user and a digest, as in super:xQJmxLMiHGwaqBvst5y6rkB6HQs="),
-        }
-    }
-}
-
-fn is_word(word: &str) -> bool {
-    !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric())
 }

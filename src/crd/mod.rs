@@ -2,8 +2,12 @@
 //!
 //! No code here connects to a cluster. [`validate`] also checks every rule that the API server enforces through CEL. So
 //! local mode and the command line refuse the same files with the same messages. The operator never writes to `spec`.
+//!
+//! Every module may import this folder.
 
 mod config_keys;
+mod config_refusals;
+mod config_values;
 pub mod generate;
 mod own_secrets;
 mod pod_template;
@@ -15,8 +19,10 @@ mod status;
 pub mod strict;
 mod surroundings;
 pub mod validate;
+mod violation;
 
-pub use config_keys::{CONFIG_KEYS, ConfigKey, ValueKind};
+pub use config_keys::{CONFIG_KEYS, ConfigKey};
+pub use config_values::ValueKind;
 pub(crate) use own_secrets::ACTS_SUFFIX;
 pub use pod_template::{PodTemplate, PodVolume};
 pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, QuorumTlsSpec, TlsSpec};

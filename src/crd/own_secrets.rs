@@ -7,7 +7,7 @@ use schemars::Schema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::validate::{Violation, violation};
+use super::violation::{Violation, violation};
 
 /// The suffix of the names of these Secrets.
 pub(crate) const ACTS_SUFFIX: &str = "-acts";

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{
     Affinity, CSIVolumeSource, ConfigMapVolumeSource, Container, EmptyDirVolumeSource, EnvVar, HostAlias,
     LocalObjectReference, PodDNSConfig, PodSecurityContext, ProjectedVolumeSource, ResourceRequirements,
-    SecretVolumeSource, Toleration, TopologySpreadConstraint, VolumeMount,
+    SecretVolumeSource, SecurityContext, Toleration, TopologySpreadConstraint, VolumeMount,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::own_secrets;
 use super::quantity::{AMOUNT, is_amount};
-use super::validate::{Violation, violation};
+use super::violation::{Violation, violation};
 
 /// Prefixes of labels and annotations that are reserved for the operator.
 const OWN_PREFIXES: [&str; 2] = ["app.kubernetes.io/", "zkensemble.dev/"];
@@ -106,6 +106,11 @@ pub struct PodTemplate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "security_context")]
     pub security_context: Option<PodSecurityContext>,
+    /// Security context of the server's container. Each field replaces the one that the operator sets: no privilege
+    /// escalation, no capabilities, and a read-only root file system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "terse::<SecurityContext>")]
+    pub container_security_context: Option<SecurityContext>,
     /// Environment of the server's container.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "environment")]
@@ -333,9 +338,13 @@ pub(super) fn validate(template: &PodTemplate, found: &mut Vec<Violation>) {
     ];
     let wrong = checks.into_iter().filter(|(_, wrong, _)| *wrong);
     found.extend(wrong.map(|(field, _, message)| violation(format!("spec.podTemplate.{field}"), message)));
-    for (index, container) in template.sidecars.iter().enumerate() {
-        if let Some(resources) = &container.resources {
-            check_amounts(&format!("spec.podTemplate.sidecars[{index}].resources"), resources, found);
+    for (field, containers) in
+        [("initContainers", &template.init_containers), ("sidecars", &template.sidecars)]
+    {
+        for (index, container) in containers.iter().enumerate() {
+            if let Some(resources) = &container.resources {
+                check_amounts(&format!("spec.podTemplate.{field}[{index}].resources"), resources, found);
+            }
         }
     }
 }

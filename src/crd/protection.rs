@@ -8,8 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use super::own_secrets::{self, OWN_SECRET_MESSAGE};
-use super::spec::ZkEnsembleSpec;
-use super::validate::{Violation, violation};
+use super::violation::{Violation, violation};
 
 pub(super) const NOWHERE_MESSAGE: &str = "must say where members speak TLS: client, quorum or both";
 const SECRET_MESSAGE: &str = "must be the name of a Secret";
@@ -93,16 +92,16 @@ fn secret_name(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Checks the rules offline.
-pub(super) fn validate(spec: &ZkEnsembleSpec, found: &mut Vec<Violation>) {
-    let client = spec.tls.as_ref().and_then(|tls| tls.client.as_ref());
-    let quorum = spec.tls.as_ref().and_then(|tls| tls.quorum.as_ref());
-    if spec.tls.is_some() && client.is_none() && quorum.is_none() {
+pub(super) fn validate(tls: Option<&TlsSpec>, auth: Option<&AuthSpec>, found: &mut Vec<Violation>) {
+    let client = tls.and_then(|tls| tls.client.as_ref());
+    let quorum = tls.and_then(|tls| tls.quorum.as_ref());
+    if tls.is_some() && client.is_none() && quorum.is_none() {
         found.push(violation("spec.tls", NOWHERE_MESSAGE));
     }
     let secrets = [
         ("tls.client", client.map(|client| &client.secret_name)),
         ("tls.quorum", quorum.map(|quorum| &quorum.secret_name)),
-        ("auth", spec.auth.as_ref().map(|auth| &auth.secret_name)),
+        ("auth", auth.map(|auth| &auth.secret_name)),
     ];
     for (field, name) in secrets {
         let Some(name) = name else { continue };
@@ -113,5 +112,5 @@ pub(super) fn validate(spec: &ZkEnsembleSpec, found: &mut Vec<Violation>) {
 }
 
 fn is_secret_name(name: &str) -> bool {
-    name.len() <= 253 && super::validate::is_domain(name)
+    name.len() <= 253 && super::violation::is_domain(name)
 }

@@ -15,7 +15,7 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::validate::{Violation, is_domain, violation};
+use super::violation::{Violation, is_domain, violation};
 
 /// The placeholder for the id of a member in `perMember.annotations`.
 pub(crate) const MEMBER_ID: &str = "{memberId}";

@@ -14,13 +14,13 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::config_keys;
 use super::pod_template::{PodTemplate, described};
 use super::protection::{AuthSpec, TlsSpec};
 use super::quantity;
 use super::service::ServiceSpec;
 use super::status::ZkEnsembleStatus;
 use super::surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec};
+use super::{config_keys, config_refusals};
 
 /// The maximum number of voters. Every write waits for a majority of them, so more voters would only make writes
 /// slower.
@@ -30,9 +30,9 @@ pub const MAX_OBSERVERS: i32 = 16;
 /// Longest resource name. The names of members, Services and labels are longer, and must not exceed 63 characters.
 pub(crate) const MAX_NAME: usize = 40;
 /// The maximum number of entries in `spec.config`. There are fewer allowed keys.
-pub(crate) const MAX_CONFIG: usize = 64;
+pub(crate) const MAX_CONFIG: usize = 128;
 /// Longest configuration value in characters.
-pub(crate) const MAX_CONFIG_VALUE: usize = 256;
+pub(crate) const MAX_CONFIG_VALUE: usize = 512;
 
 pub(crate) const NAME_MESSAGE: &str =
     "must be a DNS label of at most 40 characters that starts with a letter; members are named after it";
@@ -47,8 +47,6 @@ pub(crate) const MAX_MESSAGE: &str = "must not be smaller than spec.storage.size
 pub(crate) const LOG_MESSAGE: &str = "cannot be added or removed: logs would be left behind";
 pub(crate) const CLASS_MESSAGE: &str = "is immutable: volumes cannot move to another storage class";
 pub(crate) const DOMAIN_MESSAGE: &str = "is immutable: members know each other by names in it";
-pub(crate) const CONFIG_KEY_MESSAGE: &str =
-    "is not a key that may be set here; membership, ports, directories and safety belong to the operator";
 
 /// The rule for every volume.
 const SAME_CLASS: &str = "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)";
@@ -163,7 +161,7 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
 
-    /// Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one.
+    // The description is in `config_schema`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "config_schema")]
     pub config: BTreeMap<String, String>,
@@ -430,11 +428,18 @@ fn volume_size(_: &mut SchemaGenerator) -> Schema {
 
 /// Schema for `spec.config`: the allowed keys of [`config_keys::CONFIG_KEYS`] as CEL rules.
 fn config_schema(_: &mut SchemaGenerator) -> Schema {
-    let rules: Vec<Value> = config_keys::rules(CONFIG_KEY_MESSAGE)
+    let rules: Vec<Value> = config_keys::rules()
         .into_iter()
         .map(|(rule, message)| json!({ "rule": rule, "message": message }))
+        .chain([config_refusals::rule()])
         .collect();
+    let description = format!(
+        "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one. \
+         These keys may be set: {}.",
+        config_refusals::allowed_keys().join(", ")
+    );
     json_schema!({
+        "description": description,
         "type": "object",
         "maxProperties": MAX_CONFIG,
         "additionalProperties": { "type": "string", "maxLength": MAX_CONFIG_VALUE, "pattern": "^[^\\n\\r]+$" },

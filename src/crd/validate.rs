@@ -6,25 +6,13 @@
 use super::config_keys::{self, ConfigKey};
 use super::quantity::Quantity;
 use super::spec::{
-    CLASS_MESSAGE, CONFIG_KEY_MESSAGE, DOMAIN_MESSAGE, GROW_MESSAGE, IMAGE_MESSAGE, LOG_MESSAGE,
-    MAX_CONFIG_VALUE, MAX_MESSAGE, MAX_NAME, MAX_OBSERVERS, MAX_VOTERS, NAME_MESSAGE, ODD_MESSAGE,
-    SIZE_MESSAGE, StorageSpec, TIME_MESSAGE, ZkEnsemble, ZkEnsembleSpec, duration_seconds,
+    CLASS_MESSAGE, DOMAIN_MESSAGE, GROW_MESSAGE, IMAGE_MESSAGE, LOG_MESSAGE, MAX_CONFIG_VALUE, MAX_MESSAGE,
+    MAX_NAME, MAX_OBSERVERS, MAX_VOTERS, NAME_MESSAGE, ODD_MESSAGE, SIZE_MESSAGE, StorageSpec, TIME_MESSAGE,
+    ZkEnsemble, ZkEnsembleSpec, duration_seconds,
 };
-use super::{pod_template, protection, service};
-
-/// One error in a resource.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: {message}")]
-pub struct Violation {
-    /// Path of the field, for example `spec.replicas`.
-    pub field: String,
-    /// What is wrong with the field.
-    pub message: String,
-}
-
-pub(super) fn violation(field: impl Into<String>, message: impl Into<String>) -> Violation {
-    Violation { field: field.into(), message: message.into() }
-}
+pub use super::violation::Violation;
+use super::violation::{is_domain, violation};
+use super::{config_refusals, pod_template, protection, service};
 
 /// All errors in `ensemble` itself. Empty if it is valid.
 #[must_use]
@@ -56,7 +44,7 @@ pub fn validate(ensemble: &ZkEnsemble) -> Vec<Violation> {
     }
     pod_template::validate(&spec.pod_template, &mut found);
     service::validate(&spec.service, &mut found);
-    protection::validate(spec, &mut found);
+    protection::validate(spec.tls.as_ref(), spec.auth.as_ref(), &mut found);
     config(spec, &mut found);
     found
 }
@@ -143,7 +131,7 @@ fn config(spec: &ZkEnsembleSpec, found: &mut Vec<Violation>) {
     for (name, value) in &spec.config {
         let field = format!("spec.config[{name}]");
         match ConfigKey::find(name) {
-            None => found.push(violation(field, CONFIG_KEY_MESSAGE)),
+            None => found.push(violation(field, config_refusals::message(name))),
             Some(key) if value.len() > MAX_CONFIG_VALUE || !key.kind.accepts(value) => {
                 found.push(violation(field, format!("must be {}, is {value:?}", key.kind)));
             }
@@ -161,14 +149,6 @@ fn is_name(name: &str) -> bool {
         && name.bytes().all(letters)
         && name.starts_with(|c: char| c.is_ascii_lowercase())
         && !name.ends_with('-')
-}
-
-pub(super) fn is_domain(domain: &str) -> bool {
-    let letters = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-    let label = |label: &str| {
-        !label.is_empty() && label.bytes().all(letters) && !label.starts_with('-') && !label.ends_with('-')
-    };
-    domain.len() <= 253 && domain.split('.').all(label)
 }
 
 fn is_tag(version: &str) -> bool {

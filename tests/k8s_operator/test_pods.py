@@ -1,6 +1,11 @@
 """What people set and add in the pods of members."""
 
+import base64
+from contextlib import closing
+from http.client import HTTPConnection
+
 import pytest
+from kazoo.security import make_digest_acl
 from zkharness.clients import client
 from zkharness.resources import ZkEnsemble
 
@@ -39,3 +44,32 @@ def test_the_api_server_refuses_a_sidecar_that_would_read_the_operators_token(na
     secret = {"name": "token", "secret": {"secretName": "zoo-acts"}}
     with pytest.raises(AssertionError, match="the operator's tokens"):
         ZkEnsemble(namespace, podTemplate={"volumes": [secret]}).apply()
+
+
+def test_the_security_context_of_the_server_is_merged_field_by_field(operator, namespace):
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    zoo.apply(podTemplate={"containerSecurityContext": {"readOnlyRootFilesystem": False}}).wait_rolled_out()
+    context = zoo.pods()["zoo-0"]["spec"]["containers"][0]["securityContext"]
+    assert context == {"readOnlyRootFilesystem": False, "allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+
+
+@pytest.mark.parametrize(("key", "reason"), [("snapCont", "does not know it"), ("server.4", "use spec.replicas"), ("leaderServes", "not ready")])
+def test_the_api_server_names_a_refused_key_and_the_reason(crd, namespace, key, reason):
+    with pytest.raises(AssertionError, match=f"{key} may not be set: .*{reason}"):
+        ZkEnsemble(namespace, config={"ssl.crl": "true", key: "1"}).apply()
+
+
+def test_only_the_operators_token_gets_a_snapshot(operator, namespace):
+    """Trap: while `/` has its first ACL, any client can give itself the permissions that the command asks for."""
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        zk.set_acls("/", [make_digest_acl("eve", "secret", all=True)])
+    token = base64.b64decode(namespace.list("secrets")["zoo-acts"]["data"]["token"]).decode().strip()
+
+    def snapshot(credentials):
+        with closing(HTTPConnection(zoo.pods()["zoo-0"]["status"]["podIP"], 8080, timeout=30)) as connection:
+            connection.request("GET", "/commands/snapshot", headers={"Authorization": credentials})
+            return connection.getresponse().read()
+
+    assert b"the command is disabled" in snapshot("digest eve:secret")
+    assert snapshot(f"Bearer {token}").startswith(b"ZKSN")

@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use kube::core::cel::Validator;
+use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::json;
 use zk_operator::crd::validate::validate;
 use zk_operator::crd::{CONFIG_KEYS, ValueKind, ZkEnsemble, generate};
 use zk_operator::plan::{Layout, MemberId, Membership, QuorumTls, zoo_cfg};
-use zk_server::config::keys::{Treatment, treatment};
+use zk_server::config::keys::{Treatment, treatment, with_effect};
 use zk_server::config::{Sources, load};
 
 fn with(config: &[(&str, &str)]) -> ZkEnsemble {
@@ -16,9 +16,27 @@ fn with(config: &[(&str, &str)]) -> ZkEnsemble {
         config.iter().map(|(key, value)| ((*key).to_owned(), json!(value))).collect();
     let value = json!({
         "apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": { "name": "zoo" },
-        "spec": { "config": config }
+        "spec": { "config": config, "tls": { "client": { "secretName": "a" }, "quorum": { "secretName": "b" } } }
     });
     serde_json::from_value(value).expect("the case has the right types")
+}
+
+/// The CEL rules of `spec.config`, compiled once.
+struct Rules(Validator, CompiledSchema);
+
+impl Rules {
+    fn new() -> Self {
+        Self(
+            Validator::new(),
+            compile_schema(&generate::schema()["properties"]["spec"]["properties"]["config"]),
+        )
+    }
+
+    fn check(&self, ensemble: &ZkEnsemble) -> Result<(), String> {
+        self.0
+            .validate_compiled(&self.1, &json!(ensemble.spec.config), None)
+            .map_err(|errors| errors.to_string())
+    }
 }
 
 /// What the server's parser says of member 1 of `ensemble`: its errors and its warnings.
@@ -39,25 +57,27 @@ fn server_says(ensemble: &ZkEnsemble, step: QuorumTls, directory: &Path) -> (Vec
 }
 
 /// Checks that both sets of rules answer `valid`, and that what they accept the server takes without a word.
-fn check(config: &[(&str, &str)], valid: bool, validator: &Validator, directory: &Path) {
+fn check(config: &[(&str, &str)], valid: bool, rules: &Rules, directory: &Path) {
     let ensemble = with(config);
     let found = validate(&ensemble);
     assert_eq!(found.is_empty(), valid, "offline, {config:?}: {found:?}");
-    let value = serde_json::to_value(&ensemble).expect("plain data");
-    let cel = validator.validate(&generate::schema(), &value, None);
+    let cel = rules.check(&ensemble);
     assert_eq!(cel.is_ok(), valid, "CEL, {config:?}: {cel:?}");
     if valid {
-        let (errors, warnings) = server_says(&ensemble, QuorumTls::Plain, directory);
+        let (errors, warnings) = server_says(&ensemble, QuorumTls::Required, directory);
         assert!(errors.is_empty(), "the server refuses {config:?}: {errors:?}");
         assert!(warnings.is_empty(), "the server does not do as told by {config:?}: {warnings:?}");
     }
 }
 
-/// Session timeouts depend on each other: one at its bound needs the other to match.
+/// The setting that `key` depends on.
 fn companion(key: &str) -> Option<(&'static str, &'static str)> {
     match key {
         "maxSessionTimeout" => Some(("minSessionTimeout", "1")),
         "minSessionTimeout" => Some(("maxSessionTimeout", "999999999")),
+        "enforce.auth.enabled" => Some(("enforce.auth.schemes", "digest")),
+        "throttled_op_wait_time" => Some(("request_throttle_max_requests", "1")),
+        "ssl.clientHostnameVerification" => Some(("ssl.hostnameVerification", "true")),
         _ => None,
     }
 }
@@ -67,6 +87,18 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
     let texts: Vec<(&str, bool)> = match kind {
         ValueKind::Number { .. } => vec![("", false), ("1e3", false), ("000000000000001", false)],
         ValueKind::Bool => vec![("true", true), ("false", true), ("yes", false), ("", false)],
+        ValueKind::Fraction => vec![
+            ("0", true),
+            ("0.25", true),
+            ("1.0", true),
+            ("1.1", false),
+            ("0.", false),
+            ("0,5", false),
+            ("", false),
+        ],
+        ValueKind::Text { example } => {
+            vec![(example, true), ("", false), (" a", false), ("a\\", false), ("a\nb=c", false)]
+        }
         ValueKind::Words => vec![
             ("*", true),
             ("ruok", true),
@@ -105,12 +137,12 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
 #[test]
 fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it() {
     let directory = tempfile::tempdir().expect("a directory");
-    let validator = Validator::new();
+    let rules = Rules::new();
     for key in CONFIG_KEYS {
         for (value, valid) in cases(key.kind) {
             let config: Vec<(&str, &str)> =
                 [(key.name, value.as_str())].into_iter().chain(companion(key.name)).collect();
-            check(&config, valid, &validator, directory.path());
+            check(&config, valid, &rules, directory.path());
         }
     }
 }
@@ -120,7 +152,7 @@ fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it()
 #[test]
 fn session_timeouts_that_contradict_each_other_are_refused() {
     let directory = tempfile::tempdir().expect("a directory");
-    let validator = Validator::new();
+    let rules = Rules::new();
     let cases: [(&[(&str, &str)], bool); 9] = [
         (&[("minSessionTimeout", "5000"), ("maxSessionTimeout", "4999")], false),
         (&[("minSessionTimeout", "5000"), ("maxSessionTimeout", "5000")], true),
@@ -133,7 +165,7 @@ fn session_timeouts_that_contradict_each_other_are_refused() {
         (&[("tickTime", "500"), ("minSessionTimeout", "10001")], false),
     ];
     for (config, valid) in cases {
-        check(config, valid, &validator, directory.path());
+        check(config, valid, &rules, directory.path());
         let (errors, _) = server_says(&with(config), QuorumTls::Plain, directory.path());
         assert_eq!(errors.is_empty(), valid, "the server on {config:?}: {errors:?}");
     }
@@ -143,19 +175,31 @@ fn session_timeouts_that_contradict_each_other_are_refused() {
 #[test]
 fn no_key_is_accepted_that_the_server_does_not_use() {
     for key in CONFIG_KEYS {
-        assert_eq!(treatment(key.name), Some(Treatment::Used), "{}", key.name);
+        assert!(
+            matches!(treatment(key.name), Some(Treatment::Used | Treatment::TlsDetail(_))),
+            "{}",
+            key.name
+        );
     }
     assert!(!validate(&with(&[("leaderServes", "false")])).is_empty());
 }
 
-/// The fault: the API server said that some key may not be set, and not which ones may.
+/// Fault: the API server said that some key may not be set, but neither which one nor why.
 #[test]
-fn a_refusal_of_a_key_names_those_that_may_be_set() {
-    let ensemble = with(&[("snapCont", "1000")]);
-    let value = serde_json::to_value(&ensemble).expect("plain data");
-    let refused = Validator::new().validate(&generate::schema(), &value, None).expect_err("a wrong key");
-    let text = format!("{refused:?}");
-    assert!(text.contains("These may be set: ") && text.contains("snapCount"), "{text}");
+fn each_setting_of_the_server_may_be_set_or_the_refusal_names_it_and_the_reason() {
+    let rules = Rules::new();
+    let refusal = |key: &str| {
+        let ensemble = with(&[("tickTime", "500"), (key, "1")]);
+        let offline = validate(&ensemble).pop().expect("a refusal").message;
+        let cel = rules.check(&ensemble).expect_err("a refusal");
+        assert!(cel.contains(&format!("{key} {offline}")), "{cel}");
+        offline
+    };
+    let unknown = refusal("snapCont");
+    for key in with_effect().filter(|key| CONFIG_KEYS.iter().all(|allowed| allowed.name != key)) {
+        assert_ne!(refusal(&key), unknown, "{key} needs a reason, or a place in CONFIG_KEYS");
+    }
+    assert!(refusal("server.4").contains("spec.replicas"));
 }
 
 /// What the operator writes for TLS and for logins is what the server knows, at every step.

@@ -1,7 +1,7 @@
 //! The rules of `ZkEnsemble`: the CEL rules the API server evaluates and the offline rules answer alike, and offline
 //! answers can be read.
 
-use kube::core::cel::Validator;
+use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::{Value, json};
 use zk_operator::crd::validate::{validate, validate_update};
 use zk_operator::crd::{VolumesStatus, ZkEnsemble, ZkEnsembleStatus, generate, strict};
@@ -24,7 +24,10 @@ fn pod(template: Value) -> ZkEnsemble {
 /// Whether the CRD's CEL rules accept `new`. Ranges and patterns are OpenAPI's, not CEL's, so cases keep to CEL rules.
 fn cel_accepts(new: &ZkEnsemble, old: Option<&ZkEnsemble>) -> bool {
     let json = |ensemble| serde_json::to_value(ensemble).expect("plain data");
-    Validator::new().validate(&generate::schema(), &json(new), old.map(json).as_ref()).is_ok()
+    thread_local! {
+        static RULES: CompiledSchema = compile_schema(&generate::schema());
+    }
+    RULES.with(|rules| Validator::new().validate_compiled(rules, &json(new), old.map(json).as_ref()).is_ok())
 }
 
 /// Checks that both sets of rules answer as each case says.

@@ -9,21 +9,8 @@ use crate::ratchet;
 use crate::source;
 
 /// Circles that are left, by the first of their files in the order of the alphabet, with the number of files. Only shrinks.
-const TOLERATED: &[(&str, usize)] = &[
-    ("server/cli/src/client/connection.rs", 5),
-    ("server/cli/src/commands/access.rs", 8),
-    ("server/gssapi/src/ffi.rs", 2),
-    ("server/sim/src/net.rs", 2),
-    ("server/sim/src/oracle/acks.rs", 13),
-    ("server/sim/src/scenario/player.rs", 2),
-    ("server/sim/src/world.rs", 2),
-    ("server/src/tls/mod.rs", 7),
-    ("server/store/src/log_writer.rs", 4),
-    ("src/cli.rs", 5),
-    ("src/crd/own_secrets.rs", 7),
-    ("src/kube/act.rs", 13),
-    ("src/metrics.rs", 2),
-];
+const TOLERATED: &[(&str, usize)] =
+    &[("server/sim/src/scenario/player.rs", 2), ("server/sim/src/world.rs", 2)];
 
 /// The files that `from` imports, and those that they import, and so on.
 fn reachable<'a>(graph: &'a Graph, from: &'a str) -> BTreeSet<&'a str> {

@@ -146,6 +146,7 @@ const USED: &[&str] = &[
     "snapSizeLimitInKb",
     "snapshot.compression.method",
     "snapshot.trust.empty",
+    "snapshotSizeFactor",
     "sslQuorum",
     "standaloneEnabled",
     "superUser",
@@ -267,6 +268,12 @@ fn tls_detail(key: &str) -> Option<Side> {
             .into_iter()
             .find(|side| key.strip_prefix(side.prefix()).is_some_and(|detail| TLS_DETAILS.contains(&detail))),
     }
+}
+
+/// The keys that have an effect, without numbered families and the details of TLS for metrics.
+pub fn with_effect() -> impl Iterator<Item = String> {
+    let details = |side: Side| TLS_DETAILS.iter().map(move |detail| format!("{}{detail}", side.prefix()));
+    USED.iter().map(|key| (*key).to_owned()).chain([Side::Client, Side::Quorum].into_iter().flat_map(details))
 }
 
 /// How this server treats `key` (without the prefix `zookeeper.`), or `None` if upstream 3.9 does not know it either.

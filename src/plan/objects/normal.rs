@@ -12,7 +12,7 @@ const KEYED: [&str; 5] = ["annotations", "labels", "matchLabels", "nodeSelector"
 /// Fields that contain amounts by name.
 const AMOUNTS: [&str; 2] = ["limits", "requests"];
 /// Objects that have no effect when they are empty. Other empty objects do: an empty selector selects everything.
-const SILENT: [&str; 3] = ["dnsConfig", "resources", "securityContext"];
+const SILENT: [&str; 4] = ["containerSecurityContext", "dnsConfig", "resources", "securityContext"];
 /// Fields for which the default is not `false`.
 const DEFAULT_TRUE: [&str; 2] = ["allowPrivilegeEscalation", "runAsNonRoot"];
 
@@ -36,6 +36,8 @@ fn settle(field: &str, value: &mut Value) {
         Value::Object(amounts) if AMOUNTS.contains(&field) => {
             amounts.values_mut().for_each(|amount| settle("amount", amount));
         }
+        // Its fields replace those of the operator, so a default of Kubernetes has an effect there.
+        Value::Object(_) if field == "containerSecurityContext" => {}
         Value::Object(_) if KEYED.contains(&field) => {}
         Value::Object(fields) => {
             fields.iter_mut().for_each(|(name, value)| settle(name, value));

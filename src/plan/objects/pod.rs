@@ -201,6 +201,9 @@ fn container(ensemble: &ZkEnsemble, component: Component, secrets: &[(Purpose, &
         },
         "volumeMounts": mounts,
     });
+    if let Value::Object(fields) = json!(ensemble.spec.pod_template.container_security_context) {
+        merge(&mut container["securityContext"], fields);
+    }
     container["resources"] = ensemble.spec.resources.as_ref().map_or_else(
         || json!({ "requests": { "cpu": "100m", "memory": "128Mi" } }),
         |resources| json!(resources),
