@@ -31,7 +31,7 @@ use self::shared::Shared;
 use crate::admin::{self, Access, Report};
 use crate::args::RunArgs;
 use crate::kube::lease::Elector;
-use crate::kube::{Cache, Cluster, Turns, watch_nodes, words};
+use crate::kube::{Cache, Cluster, PAGE_SIZE, Turns, watch_nodes, words};
 use crate::metrics::{Metrics, Name};
 use crate::plan::was_upgrading;
 
@@ -196,8 +196,10 @@ async fn watch_scope(
     watches.expect::<Guarded>(namespace);
     let changes = cache.watch(client, namespace, watches, move |pod| ends.note_end(pod));
     let (ensembles, writer) = reflector::store();
-    let edits = watcher(api::<Guarded>(client, namespace), watcher::Config::default())
+    let edits = watcher(api::<Guarded>(client, namespace), watcher::Config::default().page_size(PAGE_SIZE))
         .default_backoff()
+        // They are larger than the rest of the resource.
+        .modify(|object| object.meta_mut().managed_fields = None)
         .reflect(writer)
         .applied_objects()
         .predicate_filter(edition, PredicateConfig::default());

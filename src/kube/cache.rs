@@ -3,7 +3,6 @@
 //! Passes read from this cache, so an ensemble in its wanted state causes no requests. The cache may be slightly out of
 //! date. So the operator reads the objects again before it carries out a step.
 
-use std::collections::{BTreeMap, HashMap};
 use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,33 +15,33 @@ use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service,
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client, Resource, ResourceExt as _};
-use parking_lot::RwLock;
+use kube::{Api, Client, Resource};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 
+use super::object_store::ObjectStore;
 use crate::metrics::Name;
-use crate::plan::objects::{INSTANCE, MANAGED_BY, MANAGER};
+use crate::plan::objects::{MANAGED_BY, MANAGER};
 use crate::watches::Watches;
-
-/// The objects of one kind, by ensemble and name.
-#[derive(Debug)]
-struct Kept<K>(RwLock<HashMap<Name, BTreeMap<String, K>>>);
 
 /// The objects of all ensembles in one scope. Its size is limited by the number of objects with the operator's label.
 #[derive(Debug, Default)]
 pub struct Cache {
-    pods: Kept<Pod>,
-    sets: Kept<StatefulSet>,
-    configs: Kept<ConfigMap>,
-    claims: Kept<PersistentVolumeClaim>,
-    services: Kept<Service>,
-    accounts: Kept<ServiceAccount>,
-    budgets: Kept<PodDisruptionBudget>,
-    policies: Kept<NetworkPolicy>,
+    pods: ObjectStore<Pod>,
+    sets: ObjectStore<StatefulSet>,
+    configs: ObjectStore<ConfigMap>,
+    claims: ObjectStore<PersistentVolumeClaim>,
+    services: ObjectStore<Service>,
+    accounts: ObjectStore<ServiceAccount>,
+    budgets: ObjectStore<PodDisruptionBudget>,
+    policies: ObjectStore<NetworkPolicy>,
     /// The number of kinds that were listed completely.
     listed: AtomicUsize,
 }
+
+/// Objects in one answer to a list. At the start, a page of each kind is in memory at the same time.
+pub const PAGE_SIZE: u32 = 100;
 
 /// Number of kinds in [`Cache`].
 const KINDS: usize = 8;
@@ -60,59 +59,6 @@ pub(super) struct Objects {
     pub(super) policies: Vec<NetworkPolicy>,
 }
 
-impl<K> Default for Kept<K> {
-    fn default() -> Self {
-        Self(RwLock::default())
-    }
-}
-
-impl<K: Resource + Clone> Kept<K> {
-    fn of(&self, ensemble: &Name) -> Vec<K> {
-        self.0.read().get(ensemble).into_iter().flat_map(BTreeMap::values).cloned().collect()
-    }
-
-    fn put(&self, object: K) -> Option<Name> {
-        let ensemble = ensemble_of(&object)?;
-        self.0.write().entry(ensemble.clone()).or_default().insert(object.name_any(), object);
-        Some(ensemble)
-    }
-
-    fn remove(&self, object: &K) -> Option<Name> {
-        let ensemble = ensemble_of(object)?;
-        let mut all = self.0.write();
-        if let Some(objects) = all.get_mut(&ensemble) {
-            objects.remove(&object.name_any());
-            if objects.is_empty() {
-                all.remove(&ensemble);
-            }
-        }
-        Some(ensemble)
-    }
-
-    /// Replaces all objects with `listed`. Returns the ensembles that have or had objects.
-    fn replace(&self, listed: Vec<K>) -> Vec<Name> {
-        let mut all: HashMap<Name, BTreeMap<String, K>> = HashMap::new();
-        for object in listed {
-            if let Some(ensemble) = ensemble_of(&object) {
-                all.entry(ensemble).or_default().insert(object.name_any(), object);
-            }
-        }
-        let mut kept = self.0.write();
-        let mut names: Vec<Name> = all.keys().chain(kept.keys()).cloned().collect();
-        *kept = all;
-        names.sort_unstable();
-        names.dedup();
-        names
-    }
-}
-
-/// The ensemble that the object's labels name.
-pub fn ensemble_of<K: Resource>(object: &K) -> Option<Name> {
-    let metadata = object.meta();
-    let name = metadata.labels.as_ref()?.get(INSTANCE)?;
-    Some((metadata.namespace.clone()?, name.clone()))
-}
-
 impl Cache {
     /// Whether every object is known. False for a moment after the start.
     pub fn is_complete(&self) -> bool {
@@ -121,15 +67,18 @@ impl Cache {
 
     /// The objects of one ensemble. None until every object is known.
     pub(super) fn objects(&self, ensemble: &Name) -> Option<Objects> {
-        self.is_complete().then(|| Objects {
-            pods: self.pods.of(ensemble),
-            sets: self.sets.of(ensemble),
-            configs: self.configs.of(ensemble),
-            claims: self.claims.of(ensemble),
-            services: self.services.of(ensemble),
-            accounts: self.accounts.of(ensemble),
-            budgets: self.budgets.of(ensemble),
-            policies: self.policies.of(ensemble),
+        if !self.is_complete() {
+            return None;
+        }
+        Some(Objects {
+            pods: self.pods.of(ensemble)?,
+            sets: self.sets.of(ensemble)?,
+            configs: self.configs.of(ensemble)?,
+            claims: self.claims.of(ensemble)?,
+            services: self.services.of(ensemble)?,
+            accounts: self.accounts.of(ensemble)?,
+            budgets: self.budgets.of(ensemble)?,
+            policies: self.policies.of(ensemble)?,
         })
     }
 
@@ -158,13 +107,15 @@ impl Cache {
     fn follow<K>(
         self: &Arc<Self>,
         (client, namespace, watches): (&Client, Option<&str>, &Watches),
-        kept: fn(&Self) -> &Kept<K>,
+        kept: fn(&Self) -> &ObjectStore<K>,
         changed: impl Fn(&K) + Send + 'static,
     ) -> BoxStream<'static, Name>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
             + std::fmt::Debug
+            + Default
+            + Serialize
             + DeserializeOwned
             + Send
             + 'static,
@@ -172,23 +123,23 @@ impl Cache {
         watches.expect::<K>(namespace);
         let api: Api<K> = namespace
             .map_or_else(|| Api::all(client.clone()), |namespace| Api::namespaced(client.clone(), namespace));
-        let ours = watcher::Config::default().labels(&format!("{MANAGED_BY}={MANAGER}"));
+        let ours = watcher::Config::default().page_size(PAGE_SIZE).labels(&format!("{MANAGED_BY}={MANAGER}"));
         let cache = Arc::clone(self);
-        let (mut listing, mut complete) = (Vec::new(), false);
+        let (mut listing, mut complete) = (ObjectStore::default(), false);
         let names = watcher(api, ours).default_backoff().map(move |event| {
             let event = match event {
                 Ok(event) => event.modify(|object| object.meta_mut().managed_fields = None),
                 Err(error) => {
-                    warn!("a watch of {} failed and is restarted: {error}", K::plural(&()));
+                    warn!(resource = %K::plural(&()), %error, "a watch failed and is restarted");
                     return Vec::new();
                 }
             };
             let kept = kept(&cache);
             match event {
-                watcher::Event::Init => listing.clear(),
+                watcher::Event::Init => listing = ObjectStore::default(),
                 watcher::Event::InitApply(object) => {
                     changed(&object);
-                    listing.push(object);
+                    listing.put(&object);
                 }
                 watcher::Event::InitDone => {
                     let names = kept.replace(std::mem::take(&mut listing));
@@ -199,7 +150,7 @@ impl Cache {
                 }
                 watcher::Event::Apply(object) => {
                     changed(&object);
-                    return kept.put(object).into_iter().collect();
+                    return kept.put(&object).into_iter().collect();
                 }
                 watcher::Event::Delete(object) => {
                     changed(&object);
@@ -209,37 +160,5 @@ impl Cache {
             Vec::new()
         });
         names.filter(|names| ready(!names.is_empty())).flat_map(iter).boxed()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn pod(ensemble: &str, name: &str) -> Pod {
-        let metadata =
-            serde_json::json!({ "namespace": "a", "name": name, "labels": { INSTANCE: ensemble } });
-        serde_json::from_value(serde_json::json!({ "metadata": metadata })).expect("a pod")
-    }
-
-    #[test]
-    fn objects_are_found_by_their_ensemble_and_a_new_list_replaces_all() {
-        let kept = Kept::default();
-        let name = |ensemble: &str| ("a".to_owned(), ensemble.to_owned());
-        let names = |ensemble: &str| -> Vec<String> {
-            kept.of(&name(ensemble)).iter().map(kube::ResourceExt::name_any).collect()
-        };
-        assert_eq!(kept.put(pod("zoo", "zoo-0")), Some(name("zoo")));
-        kept.put(pod("zoo", "zoo-1"));
-        kept.put(pod("other", "other-0"));
-        assert_eq!(
-            (names("zoo"), names("other")),
-            (vec!["zoo-0".into(), "zoo-1".into()], vec!["other-0".into()])
-        );
-        kept.remove(&pod("zoo", "zoo-0"));
-        assert_eq!(names("zoo"), ["zoo-1"]);
-        // Pods that were deleted while the watch was down are missing in the new list.
-        assert_eq!(kept.replace(vec![pod("new", "new-0")]), [name("new"), name("other"), name("zoo")]);
-        assert_eq!((names("zoo").len(), names("new").len()), (0, 1));
     }
 }

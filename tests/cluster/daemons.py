@@ -88,7 +88,7 @@ def serve_controllers(machine):
     machine.serve("kube-controller-manager", BIN / "kube-controller-manager", *flags(
         kubeconfig=kubeconfig(place, "system:kube-controller-manager"), leader_elect="false", secure_port=0,
         use_service_account_credentials="true", root_ca_file=place.dir / "ca.crt", service_account_private_key_file=place.dir / "api.key",
-        node_monitor_grace_period=f"{NODE_GRACE_S}s", node_monitor_period="2s",
+        node_monitor_grace_period=f"{NODE_GRACE_S}s", node_monitor_period="2s", kube_api_qps=200, kube_api_burst=300,
     ))  # fmt: skip
     machine.serve("kube-scheduler", BIN / "kube-scheduler", *flags(
         kubeconfig=kubeconfig(place, "system:kube-scheduler"), leader_elect="false", secure_port=0,

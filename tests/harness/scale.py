@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the operator with many ensembles.
 
-    scale.py [--ensembles N] [--idle SECONDS] [--changes N]
+    scale.py [--ensembles N] [--idle SECONDS] [--changes N] [--stuck]
 
 What: a real API server and its controllers, without nodes. A kubelet of this script's own says that pods run, and members of its own answer the
 operator's questions as healthy ones do. Why not real members: thousands of them do not fit on a machine, and they are not what is measured.
@@ -32,13 +32,19 @@ from zkharness.servers import server_binary
 
 CLUSTER = REPO / "tests/cluster/cluster.py"
 VOTERS = 3
-# Addresses of pods: all of them are this machine's while the script runs.
+# Addresses of pods: all of them are local in the script's own network namespace.
 PODS = "10.250.0.0/16"
 MEMBER_PORT = 8080
 NODE = "simulated"
 OPERATOR = "zk-operator"
 ZKE = "/apis/zkensemble.dev/v1alpha1/namespaces/default/zkensembles"
 WORKERS = 8
+# A real answer, with as many digests as a member has after some thousand writes.
+FACTS = json.loads((REPO / "server/member-api/tests/released.json").read_text())
+FACTS["digests"] = [{"zxid": hex((1 << 32) + 128 * n), "digest": hex(n << 40), "version": 2} for n in range(1, 18)]
+FACTS |= dict.fromkeys(("zxid_logged", "zxid_committed", "zxid_applied"), FACTS["digests"][-1]["zxid"]) | {"config": None}
+# The ensemble whose pods never run.
+STUCK = "stuck"
 
 
 class Api:
@@ -109,15 +115,9 @@ class Member(BaseHTTPRequestHandler):
         ensemble, ordinal = address.rpartition(".")[0], int(address.rpartition(".")[2])
         group, own = (ensemble, ordinal // 4), ordinal % 4 + 1
         leader = self.server.leaders.get(group, 1)
-        everyone = list(range(1, VOTERS + 1))
-        zxid = "0x100000001"
         self.answer({
-            "command": "member", "error": None, "version": "0.1.0", "boot_id": self.server.boots.get(address, ""), "my_id": own,
-            "role": "leader" if own == leader else "follower", "leader_id": leader, "accepted_epoch": 1, "current_epoch": 1,
-            "accepted_epoch_disk": 1, "current_epoch_disk": 1, "zxid_logged": zxid, "zxid_committed": zxid, "zxid_applied": zxid, "synced": True,
-            "voters": everyone, "observers": [], "synced_voters": everyone if own == leader else [], "synced_observers": [], "config_version": "0x0",
-            "digests": [{"zxid": zxid, "digest": "0x1", "version": 2}], "digest_mismatches": 0, "disk_free_bytes": 9 << 30,
-            "disk_total_bytes": 10 << 30, "disk_state": "ok", "no_history": False, "draining": False, "fenced": False,
+            **FACTS, "boot_id": self.server.boots.get(address, ""), "my_id": own, "role": "leader" if own == leader else "follower",
+            "leader_id": leader, "synced_voters": FACTS["voters"] if own == leader else [],
         })  # fmt: skip
 
     def do_POST(self):
@@ -155,7 +155,7 @@ class Kubelet:
     def follow(self):
         for event in self.api.watch("/api/v1/namespaces/default/pods"):
             pod = event["object"]
-            if event["type"] in ("ADDED", "MODIFIED"):
+            if event["type"] in ("ADDED", "MODIFIED") and not pod["metadata"]["name"].startswith(STUCK):
                 name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
                 if "deletionTimestamp" in pod["metadata"]:
                     if self.stopped.setdefault(uid, time.monotonic()) and pod["status"]["phase"] == "Running":
@@ -282,6 +282,20 @@ def changes(api, kubelet, ensembles, count):
     return sorted(waits)
 
 
+def create(api, name):
+    spec = {"replicas": VOTERS, "rollout": {"settleSeconds": 2}, "podTemplate": {"nodeSelector": {"simulated": "true"}}}
+    api.call("POST", ZKE, {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": name}, "spec": spec})
+
+
+def report_stuck(options, api):
+    create(api, STUCK)
+    for period in range(3):
+        before = requests(api)
+        time.sleep(options.idle)
+        rate = (requests(api) - before) / options.idle
+        print(f"an ensemble that cannot start, {period * options.idle} to {(period + 1) * options.idle} s old: {rate:.2f} requests/s", flush=True)
+
+
 def measure(options, folder, kubeconfig):
     api = Api(kubeconfig)
     subprocess.run([CLUSTER, "kubectl", "apply", "--server-side", "-f", REPO / "crds/zkensembles.yaml"], check=True, stdout=subprocess.DEVNULL)
@@ -290,15 +304,16 @@ def measure(options, folder, kubeconfig):
     node(api)
     kubelet = Kubelet(api, members)
     config = operators_kubeconfig(api, kubeconfig, folder)
-    spec = {"replicas": VOTERS, "rollout": {"settleSeconds": 2}, "podTemplate": {"nodeSelector": {"simulated": "true"}}}
-    for number in range(options.ensembles):
-        body = {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": f"zoo-{number}"}, "spec": spec}
-        api.call("POST", ZKE, body)
+    for number in range(0 if options.stuck else options.ensembles):
+        create(api, f"zoo-{number}")
     command = [Path(server_binary()).with_name("zk-operator"), "run", "--lease-namespace", "default", "--admin-address", f"127.0.0.1:{free_port()}"]
     with open(folder / "operator.log", "wb") as log:
         operator = subprocess.Popen(command, env={**os.environ, "KUBECONFIG": str(config)}, stderr=log, stdout=log)
     try:
-        report(options, api, kubelet, operator)
+        if options.stuck:
+            report_stuck(options, api)
+        else:
+            report(options, api, kubelet, operator)
     except BaseException:
         print((folder / "operator.log").read_text(errors="replace")[-3000:], file=sys.stderr)
         raise
@@ -313,7 +328,7 @@ def report(options, api, kubelet, operator):
         if operator.poll() is not None or time.monotonic() - began > options.deadline:
             name, why = late.popitem()
             raise RuntimeError(f"{len(late) + 1} of {options.ensembles} ensembles are not ready, such as {name}: {why}")
-        time.sleep(2)
+        time.sleep(10)
     print(f"{options.ensembles} ensembles of {VOTERS}: ready after {time.monotonic() - began:.0f} s", flush=True)
     time.sleep(30)  # until the last event is told and the last status written
     (cpu, _), before = usage(operator.pid), requests(api)
@@ -333,16 +348,20 @@ def main():
     parser.add_argument("--idle", type=int, default=120, metavar="SECONDS", help="how long the idle operator is watched")
     parser.add_argument("--changes", type=int, default=200, help="how many ensembles are restarted")
     parser.add_argument("--deadline", type=int, default=1800, metavar="SECONDS", help="for all ensembles to become ready")
+    parser.add_argument("--stuck", action="store_true", help="measure one ensemble whose pods never run instead")
+    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if not options.isolated:
+        # The routes and ports of the host stay as they are.
+        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv, "--isolated"])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    subprocess.run(["ip", "route", "add", "local", PODS, "dev", "lo"], check=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     subprocess.run([CLUSTER, "up", "--nodes", "0"], check=True)
-    local = ["ip", "route", "replace", "local", PODS, "dev", "lo"]
-    subprocess.run(local, check=True)
     try:
         with tempfile.TemporaryDirectory() as folder:
             measure(options, Path(folder), subprocess.check_output([CLUSTER, "kubeconfig"], text=True).strip())
     finally:
-        subprocess.run([*local[:2], "del", *local[3:]])
         subprocess.run([CLUSTER, "down"], check=True)
 
 
