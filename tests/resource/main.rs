@@ -2,5 +2,6 @@
 
 mod config;
 mod generated;
+mod released;
 mod rules;
 mod strict;

@@ -19,6 +19,7 @@ mod offline_dump;
 mod offline_support;
 mod offline_tools;
 mod reconfig;
+mod released;
 mod standalone;
 mod tls;
 mod unusable_data;
