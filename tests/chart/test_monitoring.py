@@ -1,4 +1,4 @@
-"""Alerts and dashboard: they fire when they should, name metrics that exist, and somebody wrote down what to do."""
+"""Alerts and dashboard: they fire when they should, name metrics that exist, and the runbook says what to do."""
 
 import json
 import re

@@ -22,7 +22,7 @@ def realm(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def address(tmp_path_factory, realm):
-    """Of a server that lets in whoever does not log in, too."""
+    """Of a server that lets in clients that do not log in, too."""
     directory = tmp_path_factory.mktemp("server")
     jaas = directory / "server.conf"
     jaas.write_text(f'Server {{ {MODULE} useKeyTab=true storeKey=true keyTab="{realm.keytab(SERVICE)}" principal="{SERVICE}@{realm.name}"; }};\n')
@@ -42,7 +42,7 @@ def keys(realm):
 
 
 def client(tmp_path, realm, options, **more):
-    """The properties that make somebody of a client."""
+    """The properties that give a client an identity."""
     jaas = tmp_path / "client.conf"
     jaas.write_text(f"Client {{ {MODULE} {options}; }};\n")
     return {"java.security.auth.login.config": str(jaas), "java.security.krb5.conf": str(realm.config), **{f"zookeeper.{key}": value for key, value in more.items()}}
@@ -58,7 +58,7 @@ def both(address, properties, **environment):
     return found
 
 
-def test_keys_make_both_shells_somebody(tmp_path, realm, address, keys):
+def test_keys_log_both_shells_in(tmp_path, realm, address, keys):
     found = both(address, client(tmp_path, realm, f'useKeyTab=true keyTab="{keys}" principal="bob@{realm.name}"'))
     assert "sasl: bob@ZOO.TEST" in found.stdout
 
@@ -86,7 +86,7 @@ def test_keys_serve_where_the_tickets_have_expired(tmp_path, realm, address, key
     assert "AuthFailed: " in found.stderr and "expired" in found.stderr, found.stderr
 
 
-def test_without_tickets_both_go_on_as_nobody(tmp_path, realm, address):
+def test_without_tickets_both_go_on_without_an_identity(tmp_path, realm, address):
     cache = {"KRB5CCNAME": f"FILE:{tmp_path}/none"}
     found = both(address, client(tmp_path, realm, "useTicketCache=true doNotPrompt=true"), **cache)
     assert "sasl:" not in found.stdout and "state:AuthFailed" in found.stdout

@@ -125,7 +125,7 @@ def sasl_address(tmp_path_factory):
     member.stop()
 
 
-def test_a_login_file_makes_both_shells_somebody(tmp_path, sasl_address):
+def test_a_login_file_logs_both_shells_in(tmp_path, sasl_address):
     login = jaas(tmp_path / "client.conf", "Client", 'username="bob" password="secret"')
     java, *rest = upstream(sasl_address)
     expected, found = run([java, *defined(login), *rest], COMMANDS), run([*ours(sasl_address), *defined(login)], COMMANDS)

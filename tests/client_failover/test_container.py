@@ -33,7 +33,7 @@ def test_a_container_refuses_clients_for_a_moment_after_its_server(contained):
     """Fault: clients that a Service still sent to a pod which was gone waited for their own timeout, five seconds and more."""
     member, outside, among = contained
     drain = subprocess.Popen([*among, server_binary(), "drain", "--config", str(member.config), "--linger", "3"], stdout=subprocess.PIPE)
-    wait_until(lambda: not listens(member.port), 30, "nobody serves")
+    wait_until(lambda: not listens(member.port), 30, "no member serves")
     assert outside.poll() is None and drain.poll() is None, "the container must outlive its server"
     assert b'"drained":true' in drain.communicate(timeout=30)[0] and drain.returncode == 0
     assert outside.wait(30) == 0

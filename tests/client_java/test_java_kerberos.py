@@ -56,7 +56,7 @@ def member(tmp_path, realm, monkeypatch):
 
 @pytest.fixture(scope="module")
 def run_as(realm):
-    """Runs a command of upstream's shell as somebody."""
+    """Runs a command of upstream's shell with an identity."""
     keytabs = {}
 
     def run(user, member, *command):
@@ -98,7 +98,7 @@ def test_a_ticket_for_other_keys_is_refused(member, realm, keytab, tmp_path, run
     assert "state:AuthFailed" in said and "sasl:" not in said, said
 
 
-def test_nonsense_is_refused_and_harms_nobody(member, keytab, run_as):
+def test_nonsense_is_refused_and_harms_no_other_client(member, keytab, run_as):
     server = member(keytab).start()
     rng = random.Random(7)
     for turn in range(200):
@@ -110,7 +110,7 @@ def test_nonsense_is_refused_and_harms_nobody(member, keytab, run_as):
     assert "sasl: bob@ZOO.TEST" in run_as("bob", server, "whoami")[1]
 
 
-@pytest.mark.skipif(servers.implementation() == servers.JAVA, reason="the Java server starts, and refuses everybody later")
+@pytest.mark.skipif(servers.implementation() == servers.JAVA, reason="the Java server starts, and refuses every client later")
 def test_a_server_without_its_keys_does_not_start(member, realm, tmp_path):
     for keytab, why in ((realm.keytab("other"), "No key table entry found"), (tmp_path / "missing", "not found")):
         server = member(keytab).launch()

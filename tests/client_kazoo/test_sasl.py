@@ -21,7 +21,7 @@ JAAS = """Server {
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    """A server that asks everybody to log in."""
+    """A server that asks every client to log in."""
     directory = tmp_path_factory.mktemp("sasl")
     (directory / "jaas.conf").write_text(JAAS)
     properties = {
@@ -66,13 +66,13 @@ def test_one_name_in_an_acl_stands_for_every_user(server):
         assert told.wait(10)
 
 
-@pytest.mark.parametrize(("user", "password"), [("bob", "wrong"), ("nobody", "secret")])
+@pytest.mark.parametrize(("user", "password"), [("bob", "wrong"), ("unknown", "secret")])
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # kazoo's own thread ends so
 def test_a_wrong_password_and_an_unknown_user_are_refused(server, user, password):
     with pytest.raises(REFUSED), login(server, user, password) as zk:
         zk.get_async("/").get(timeout=2)
 
 
-def test_nobody_is_served_without_a_login(server):
+def test_no_client_is_served_without_a_login(server):
     with pytest.raises(REFUSED), client(server.address, connection_retry={"max_tries": 1}) as zk:
         zk.get_async("/").get(timeout=10)

@@ -109,19 +109,19 @@ def test_clients_are_looked_up_in_the_lists_that_their_certificates_name(secured
 
 def test_responders_are_asked_and_lists_where_they_do_not_know(secured, authority, lists):
     server = secured(**{"ssl.ocsp": "true"})
-    port, forging, delegated, nobody = (free_port() for _ in range(4))
+    port, forging, delegated, closed = (free_port() for _ in range(4))
     good = authority.note(authority.issue("good", extensions=[answered_at(port)]))
     revoked = authority.note(authority.issue("revoked", extensions=[answered_at(port)]), "-revoke")
     unknown = authority.issue("unknown", extensions=[answered_at(port)])
     forged = authority.note(authority.issue("forged", extensions=[answered_at(forging)]))
     allowed = authority.note(authority.issue("allowed", extensions=[answered_at(delegated)]))
-    gone = authority.note(authority.issue("gone", extensions=[answered_at(nobody)]))
-    listed = authority.note(authority.issue("listed", extensions=[answered_at(nobody), at(f"{lists}/also.crl")]))
+    gone = authority.note(authority.issue("gone", extensions=[answered_at(closed)]))
+    listed = authority.note(authority.issue("listed", extensions=[answered_at(closed), at(f"{lists}/also.crl")]))
     authority.publish("also.crl")
     signer = authority.issue("signer", extensions=["extendedKeyUsage=OCSPSigning"])
     with (
         responder(authority, port),
-        # Signed by somebody who may not: a certificate of the same authority, for anything else.
+        # Signed by a signer without the right: a certificate of the same authority, for anything else.
         responder(authority, forging, good["crt"], good["key"]),
         responder(authority, delegated, signer["crt"], signer["key"]),
     ):
@@ -131,7 +131,7 @@ def test_responders_are_asked_and_lists_where_they_do_not_know(secured, authorit
         assert_refused(authority, server, revoked, "has been revoked, says", f"http://127.0.0.1:{port}", "ssl.ocsp")
         assert_refused(authority, server, unknown, "does not know it", "names no revocation list")
         assert_refused(authority, server, forged, f"http://127.0.0.1:{forging}", "is not signed by")
-        assert_refused(authority, server, gone, f"http://127.0.0.1:{nobody}", "refused")
+        assert_refused(authority, server, gone, f"http://127.0.0.1:{closed}", "refused")
 
 
 def test_a_member_whose_certificate_was_revoked_takes_no_part(tmp_path, authority, lists):

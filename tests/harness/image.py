@@ -27,7 +27,7 @@ REPO = Path(__file__).resolve().parents[2]
 VERSION = re.search(r'^version = "(.*)"', (REPO / "Cargo.toml").read_text(), re.M)[1]
 REGISTRY = "ghcr.io/zkensemble"
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
-# Who the programs run as: nobody special, and the same number as in upstream's image.
+# Who the programs run as: an ordinary user, and the same number as in upstream's image.
 USER = 1000
 LAYOUT = "application/vnd.oci.image"
 

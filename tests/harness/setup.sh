@@ -175,7 +175,7 @@ setup_prometheus() {
   say "Prometheus ready: $PROMETHEUS_DIR/prometheus, $PROMETHEUS_DIR/promtool"
 }
 
-# A KDC and its tools, unpacked for the same reason. The libraries that everybody needs are the machine's.
+# A KDC and its tools, unpacked for the same reason. The libraries that all clients need are the machine's.
 KERBEROS_PACKAGES="krb5-kdc krb5-admin-server krb5-user libkadm5srv-mit12 libkadm5clnt-mit12 libkdb5-10 libgssrpc4 libverto1 libverto-libev1 libev4"
 
 fetch_kerberos() {

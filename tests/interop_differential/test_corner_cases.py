@@ -13,7 +13,7 @@ BAD = {
     "exists": ("create2", wire.create("/there", b"")),
     "below an ephemeral": ("create", wire.create("/eph/x", b"")),
     "no acl": ("create", wire.create("/x", b"", entries=())),
-    "an acl of nobody": ("create", wire.create("/x", b"", entries=((31, "auth", ""),))),
+    "an acl without an identity": ("create", wire.create("/x", b"", entries=((31, "auth", ""),))),
     "a bad path": ("create", wire.create("/x/", b"")),
     "no node to delete": ("delete", wire.path_version("/none")),
     "not empty": ("delete", wire.path_version("/parent")),
@@ -127,7 +127,7 @@ def test_a_session_is_taken_up_with_its_password_only(pair):
     assert found[0] == found[1]
 
 
-@pytest.mark.parametrize("identities", [[], [b"ann:pw"], [b"ann:pw", b"bob:pw", b"ann:pw"]], ids=["nobody", "one", "two"])
+@pytest.mark.parametrize("identities", [[], [b"ann:pw"], [b"ann:pw", b"bob:pw", b"ann:pw"]], ids=["none", "one", "two"])
 def test_an_acl_of_the_caller_is_one_entry_an_identity(pair, identities):
     whole, part = (31, "auth", ""), (1, "auth", "anything")
     lists = [(whole,), (part,), (whole, part), (whole, whole), (part, *wire.OPEN_ACL, whole), ((31, "digest", "ann:x"), whole), (), ((31, "ip", "1.2.3"),)]

@@ -36,7 +36,7 @@ def played(member, other, steps, clean):
     connection = wire.Connection(member.port)
     answers = [shown(connection.call(operation, body), operation) for operation, body in steps]
     sessions = (member.metrics()["zk_local_sessions"], member.metrics()["zk_global_sessions"])
-    # Its owner gives it up first: nobody may take it back.
+    # Its owner gives it up first: no client may take it back.
     connection.close()
     moved = wire.Connection(other.port, session=connection.session, password=connection.password)
     answers.append(("taken up elsewhere", moved.session == connection.session, moved.timeout_ms > 0))

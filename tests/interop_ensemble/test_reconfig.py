@@ -1,4 +1,4 @@
-"""Ensembles of both implementations whose members change: whoever leads, whoever asks, and with the files that each leaves for its next start."""
+"""Ensembles of both implementations whose members change: with each kind as leader and as the member that is asked, and with the files that each leaves for its next start."""
 
 import subprocess
 
@@ -13,7 +13,7 @@ from zkharness.servers import JAVA, Member, wait_until
 
 OURS = servers.implementation()
 CONFIG = "/zookeeper/config"
-# A Java server without these keeps its members, and lets nobody but a super user change them.
+# A Java server without these keeps its members, and lets only a super user change them.
 SETTINGS = {"reconfigEnabled": "true", "standaloneEnabled": "false", "skipACL": "yes"}
 
 

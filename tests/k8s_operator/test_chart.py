@@ -53,7 +53,7 @@ def test_it_is_installed_upgraded_and_removed_and_the_ensembles_stay(restricted,
     release.put(CHART)
     assert knows(NEWER[1])
     zoo.apply(rollout={NEWER[1]: 500}).wait_rolled_out()
-    assert {name: pod["metadata"]["uid"] for name, pod in zoo.pods().items()} == before, "an upgrade of the operator restarts nobody"
+    assert {name: pod["metadata"]["uid"] for name, pod in zoo.pods().items()} == before, "an upgrade of the operator restarts no member"
     zoo.annotate("restartedAt", "now")
     zoo.wait_restarted(3)
     # What it may not do it says; what it needs it may do.

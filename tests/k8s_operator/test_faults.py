@@ -117,7 +117,7 @@ def test_a_person_decides_about_data_where_the_policy_is_manual_and_is_alerted(o
     ],
 )
 def test_an_epoch_file_that_is_not_what_it_should_be_is_told_of_and_written_anew(operator, namespace, damage):
-    """Trap: a file that nobody reads until the next start, which then fails or votes as if it had forgotten."""
+    """Trap: a file that is not read until the next start, which then fails or votes as if it had forgotten."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     pod = zoo.follower()
     with writing(zoo.address(), 1) as writers:

@@ -51,7 +51,7 @@ def test_ensembles_side_by_side_one_with_a_name_as_long_as_may_be_and_another_do
     assert sorted(second.pods()) == [f"{long[:-2]}-0"]
 
 
-def test_an_ensemble_whose_names_another_one_has_is_told_at_once_and_disturbs_nobody(operator, namespace):
+def test_an_ensemble_whose_names_another_one_has_is_told_at_once_and_disturbs_no_other(operator, namespace):
     first = ZkEnsemble(namespace, "one", replicas=1, observers=1).apply().wait()
     before = {name: pod["metadata"]["uid"] for name, pod in first.pods().items()}
     second = ZkEnsemble(namespace, "one-observer", replicas=1).apply()
@@ -80,7 +80,7 @@ def test_an_idle_ensemble_writes_nothing_also_when_its_template_has_another_equa
     assert {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)} == set()
 
 
-def test_somebody_elses_object_is_not_taken_over(operator, namespace):
+def test_an_object_of_another_owner_is_not_taken_over(operator, namespace):
     namespace.apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "zoo"}, "spec": {"ports": [{"port": 1}]}})
     zoo = ZkEnsemble(namespace).apply()
     message = zoo.wait_reason("Progressing", "NameTaken", 60)
@@ -90,7 +90,7 @@ def test_somebody_elses_object_is_not_taken_over(operator, namespace):
     zoo.wait()
 
 
-def test_what_the_operator_made_comes_back_when_somebody_removes_or_edits_it(operator, namespace):
+def test_what_the_operator_made_comes_back_when_a_user_removes_or_edits_it(operator, namespace):
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait()
     namespace.kubectl("delete", "service", "zoo")
     wait_until(lambda: "zoo" in namespace.list("service"), 30, "the Service is back")

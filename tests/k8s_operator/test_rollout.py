@@ -42,7 +42,7 @@ def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules
     print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert len(set(revisions(zoo).values())) == 1
     restarted = zoo.restarted()
-    assert len(restarted) == len(set(restarted)), f"nobody twice: {restarted}"
+    assert len(restarted) == len(set(restarted)), f"no member twice: {restarted}"
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
@@ -92,7 +92,7 @@ def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
 
 
 def test_an_image_that_is_wrong_from_the_start_can_be_corrected(operator, namespace):
-    """Trap: pods of the first template that nobody replaces."""
+    """Trap: pods of the first template that are never replaced."""
     zoo = ZkEnsemble(namespace, image=NO_SUCH_IMAGE).apply()
     wait_until(lambda: len(zoo.pods()) == 3, 60, "the pods", pause_s=0.5)
     zoo.apply(image=None).wait()

@@ -38,7 +38,7 @@ def test_all_pods_deleted_at_once_come_back_with_everything(operator, namespace)
     with writing(zoo.address(), 2) as writers:
         time.sleep(2)
         namespace.kubectl("delete", "pod", *zoo.pods(), "--wait=false")
-        wait_until(lambda: zoo.condition("Available")["status"] != "True", 60, "nobody serves", pause_s=0.1)
+        wait_until(lambda: zoo.condition("Available")["status"] != "True", 60, "no member serves", pause_s=0.1)
         zoo.wait_rolled_out()
         before = [writer.history.acknowledged() for writer in writers]
         wait_until(lambda: all(w.history.acknowledged() > n + 100 for w, n in zip(writers, before, strict=True)), 60, "writes go on", pause_s=0.1)

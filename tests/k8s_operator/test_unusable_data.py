@@ -30,7 +30,7 @@ def lose_one(zoo, volume):
 
 @pytest.mark.slice
 def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, namespace):
-    """Trap: a process that ends and is started again for ever, and that nobody can tell anything."""
+    """Trap: a process that ends and is started again for ever, and that takes no request."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
     with writing(zoo.address(), 2) as writers:
@@ -72,7 +72,7 @@ def test_a_snapshot_with_another_byte_and_a_checksum_that_fits_is_not_believed(o
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
-def test_where_no_majority_agrees_nobody_gives_up_data_until_a_person_has_decided(operator, namespace):
+def test_where_no_majority_agrees_no_member_gives_up_data_until_a_person_has_decided(operator, namespace):
     """Trap: an operator that takes the leader for right, or the first for a majority."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     with client(zoo.address()) as zk:

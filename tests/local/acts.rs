@@ -163,7 +163,7 @@ fn a_member_that_cannot_use_its_data_takes_over_the_leaders() {
     let data = local.path("data/three-members-2/data");
     for (file, content, says) in [
         ("version-2/acceptedEpoch", "five", "is not an epoch"),
-        // Somebody took the wrong directory for a backup.
+        // A user took the wrong directory for a backup.
         ("myid", "3\n", "this is the data of server 3"),
     ] {
         local.stop();

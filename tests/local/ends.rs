@@ -43,7 +43,7 @@ fn runs(local: &mut Local) {
     });
 }
 
-/// The fault: `println!` panics when nobody reads (`| head`), and the members were killed instead of drained.
+/// The fault: `println!` panics when its reader is gone (`| head`), and the members were killed instead of drained.
 #[test]
 fn a_reader_that_goes_away_ends_the_printing_and_nothing_else() {
     let base = base_port();

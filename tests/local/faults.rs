@@ -45,7 +45,7 @@ fn data_that_only_one_member_has_is_kept_and_spread_before_any_member_starts() {
     }
     local.again();
     local.wait_for("there is data in three-members-1, and 2 of 3 voters must have it", LONG);
-    assert!(local.lines_with(" started, pid ").is_empty(), "nobody runs before that");
+    assert!(local.lines_with(" started, pid ").is_empty(), "no member runs before that");
     // In place at once: half a copy counts as data, too.
     let beside = local.path("data/three-members-2/data/copy");
     std::fs::create_dir(&beside).expect("a directory");

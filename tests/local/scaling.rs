@@ -19,7 +19,10 @@ fn one_grows_to_five_and_shrinks_to_three_while_clients_write_and_no_acknowledge
         local.edit(&format!("replicas: {from}"), &format!("replicas: {to}"));
         local.wait_for(&format!("ready: three-members serves with {to} members"), LONG);
         crate::support::wait(LONG, "writes after the change", || writer.count() > before + 10);
-        assert!(local.lines_with("restart member ").is_empty(), "nobody is restarted for a change of size");
+        assert!(
+            local.lines_with("restart member ").is_empty(),
+            "no member is restarted for a change of size"
+        );
     }
     assert!([4, 5].iter().all(|id| !alive(local.pid_of(*id))), "who is no member does not run");
     let written = writer.stop();

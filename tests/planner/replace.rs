@@ -54,7 +54,7 @@ fn a_member_whose_node_was_deleted_gets_a_new_volume_once_a_person_asks() {
 }
 
 #[test]
-fn nobody_has_to_ask_where_the_resource_says_after_what_time() {
+fn no_request_is_needed_where_the_resource_says_after_what_time() {
     let mut fake = on_local_disks(5);
     fake.spec().replace_lost_members_after = Some("10m".to_owned());
     [2, 3].into_iter().for_each(|id| fake.strand(MemberId(id)));

@@ -56,7 +56,7 @@ fn recover(fake: &mut Fake, survivor: u64, hours: u64) {
 fn a_lost_majority_is_given_back_from_the_copy_that_a_person_named() {
     let mut fake = lost_majority();
     fake.run(100);
-    assert_eq!(fake.acts(), Vec::<&str>::new(), "nobody asked for it");
+    assert_eq!(fake.acts(), Vec::<&str>::new(), "there was no request");
     recover(&mut fake, 1, 1);
     let planned = fake.run(60);
     assert_eq!(fake.acts().len(), 1, "one empty member and the copy are a quorum: {:?}", fake.acts());

@@ -52,7 +52,7 @@ fn a_leader_that_differs_hands_over_first() {
 }
 
 #[test]
-fn nobody_gives_its_data_up_while_another_member_is_down() {
+fn no_member_gives_its_data_up_while_another_member_is_down() {
     let mut fake = Fake::settled(ensemble(5, 0));
     fake.crash(MemberId(4), 10_000);
     fake.member(4).restarts = 9;
@@ -72,7 +72,7 @@ fn nobody_gives_its_data_up_while_another_member_is_down() {
 
 /// Fault: the follower was dealt with first, and copied the wrong data that the leader held, again and again.
 #[test]
-fn nobody_copies_from_a_leader_that_differs_itself() {
+fn no_member_copies_from_a_leader_that_differs_itself() {
     let mut fake = Fake::settled(ensemble(5, 0));
     fake.member(1).store.data = 1;
     fake.member(2).store.data = 2;
@@ -97,7 +97,7 @@ fn two_that_differ_are_dealt_with_one_after_the_other() {
 }
 
 #[test]
-fn without_a_majority_nobody_gives_anything_up_and_a_person_is_told_what_to_do() {
+fn without_a_majority_no_member_gives_anything_up_and_a_person_is_told_what_to_do() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(2).store.data = 1;
     fake.member(3).store.data = 2;
@@ -231,7 +231,7 @@ fn members_whose_data_is_of_no_use_are_no_reason_to_wait_for_each_other() {
 
 /// Fault: with one member gone for good, another one's damaged data kept it away for good too.
 #[test]
-fn a_member_without_usable_data_waits_for_nobody_who_is_away() {
+fn a_member_without_usable_data_waits_for_no_member_that_is_away() {
     let mut fake = Fake::settled(ensemble(5, 0));
     fake.crash(MemberId(4), 10_000);
     fake.damage(MemberId(2));
@@ -241,7 +241,7 @@ fn a_member_without_usable_data_waits_for_nobody_who_is_away() {
 }
 
 #[test]
-fn where_no_quorum_has_data_nobody_gives_any_up_and_a_person_is_told_what_to_do() {
+fn where_no_quorum_has_data_no_member_gives_any_up_and_a_person_is_told_what_to_do() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.damage(MemberId(2));
     fake.damage(MemberId(3));

@@ -156,7 +156,7 @@ fn a_follower_is_not_restarted_while_another_one_is_down() {
     fake.member(3).state = State::Booting(1000);
     fake.edit(2000, Quality::Good);
     fake.pass();
-    // The silent one is brought to the new template; nobody else is touched while it is away.
+    // The silent one is brought to the new template; no other member is touched while it is away.
     assert_eq!(fake.restarted(), [3]);
     let planned = fake.run(2);
     assert_eq!(fake.restarted(), [3]);
@@ -185,7 +185,7 @@ fn approve(fake: &mut Fake, revision: &str) {
 }
 
 #[test]
-fn a_paused_rollout_restarts_nobody_and_starts_who_is_missing_as_it_was() {
+fn a_paused_rollout_restarts_no_member_and_starts_who_is_missing_as_it_was() {
     let mut fake = Fake::settled(ensemble(3, 0));
     let before = Revision::of(&fake.ensemble);
     fake.spec().rollout.paused = true;
@@ -218,7 +218,7 @@ fn a_restart_annotation_restarts_every_member_in_turn() {
 }
 
 #[test]
-fn a_single_member_is_restarted_although_nobody_can_stand_in() {
+fn a_single_member_is_restarted_although_no_member_can_stand_in() {
     let mut fake = Fake::settled(ensemble(1, 0));
     fake.edit(2000, Quality::Good);
     fake.run(40);

@@ -44,7 +44,7 @@ fn one_becomes_three_by_way_of_observers_and_keeps_its_data() {
 }
 
 #[test]
-fn nobody_gets_a_vote_before_as_many_can_have_one_as_make_an_odd_number() {
+fn no_member_gets_a_vote_before_as_many_can_have_one_as_make_an_odd_number() {
     let mut fake = resized((3, 0), (5, 0));
     while fake.wanted().observers.len() < 2 {
         fake.run(1);
@@ -214,7 +214,7 @@ fn the_configuration_is_the_members_own_and_outlives_their_silence() {
         fake.member(id).unreachable = 2;
     }
     assert_eq!(fake.pass().membership, planned.membership);
-    // And one that sees nobody: the last record serves.
+    // And one that sees no member: the last record serves.
     fake.members.values_mut().for_each(|member| member.unreachable = 9);
     assert_eq!(fake.pass().membership, planned.membership);
 }
@@ -228,7 +228,7 @@ fn plans_hold_newcomers_until_they_are_members_and_leavers_until_they_are_stoppe
     let newcomer = planned.objects.member(MemberId(4)).expect("it is there");
     assert!(newcomer.zoo_cfg.contains("\nserver.4=127.0.0.1:2384:2484:observer;127.0.0.1:2184\n"));
     let old = planned.objects.member(MemberId(3)).expect("it is there");
-    assert!(!old.zoo_cfg.contains("server.4="), "nobody else knows of it yet: {}", old.zoo_cfg);
+    assert!(!old.zoo_cfg.contains("server.4="), "no other member knows of it yet: {}", old.zoo_cfg);
     fake.run(200);
     fake.spec().replicas = 3;
     let planned = fake.pass();

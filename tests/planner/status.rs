@@ -38,7 +38,7 @@ fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
 
 /// Fault: a mismatch seen made its reporter divergent.
 #[test]
-fn a_mismatch_seen_names_nobody_divergent() {
+fn a_mismatch_seen_names_no_member_divergent() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(2).mismatches = 1;
     let planned = fake.pass();
@@ -74,7 +74,7 @@ fn says(facts: &mut MemberFacts, digests: [(i64, &str); 2]) {
 
 /// Majorities that contradict each other: members 1 and 2 against 3 at one zxid, 2 and 3 against 1 at another.
 #[test]
-fn majorities_that_contradict_each_other_name_nobody() {
+fn majorities_that_contradict_each_other_name_no_member() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(1).lie = Some(|facts| says(facts, [(128, "a"), (256, "x")]));
     fake.member(2).lie = Some(|facts| says(facts, [(128, "a"), (256, "b")]));
@@ -99,7 +99,7 @@ fn a_difference_that_others_have_yet_to_settle_asks_for_no_person() {
         text.starts_with("members differ at 0xc8, and the others have yet to say who is right"),
         "{text}"
     );
-    // The third does not take part: nobody is left to say it.
+    // The third does not take part: no member is left to say it.
     fake.member(3).unreachable = 9;
     assert_eq!(told(&fake.pass(), ConditionType::MembersConsistent), ("False", "NoMajority"));
 }
@@ -116,7 +116,7 @@ fn a_member_found_wrong_explains_its_other_differences() {
     assert_eq!(states(&planned)[2], "divergent");
 }
 
-/// Fault: Ready stayed true over an edit, so whoever waited for it right after one was told at once that all is done.
+/// Fault: Ready stayed true over an edit, so a user who waited for it right after one was told at once that all is done.
 #[test]
 fn ready_is_false_from_the_edit_until_the_last_member_runs_it() {
     let mut fake = Fake::settled(ensemble(3, 0));
@@ -156,7 +156,7 @@ fn nothing_is_claimed_for_members_that_do_not_answer() {
     let mut fake = Fake::settled(ensemble(3, 0));
     let planned = fake.pass();
     assert!(KINDS.iter().all(|kind| planned.status.is_true(*kind)));
-    // Trouble of one is known, whoever is silent.
+    // Trouble of one is known, also if others are silent.
     fake.member(3).unreachable = 9;
     fake.member(2).store.disk_low = true;
     fake.member(2).epoch_files_error = Some("currentEpoch: empty".to_owned());
@@ -165,7 +165,7 @@ fn nothing_is_claimed_for_members_that_do_not_answer() {
     assert_eq!(told(&planned, ConditionType::EpochFilesHealthy), ("False", "EpochFileUnhealthy"));
 }
 
-/// The platform's opinion decides one thing: whether a silent member may be restarted when nobody has led for long.
+/// The platform's opinion decides one thing: whether a silent member may be restarted when no member has led for long.
 #[test]
 fn silence_without_a_leader_is_an_outage_only_where_the_platform_agrees() {
     for (local, acts) in [(false, false), (true, true)] {

@@ -60,7 +60,7 @@ fn a_new_ensemble_begins_with_tls() {
 }
 
 #[test]
-fn whoever_changes_his_mind_halfway_gets_back_from_there() {
+fn an_edit_that_is_undone_halfway_leads_back_from_there() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     while QuorumTls::of(&fake.target) != QuorumTls::Preferred || fake.restarted().len() < 5 {
@@ -96,7 +96,7 @@ fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
 
 /// A pod that waits for a Secret would be one member less for nothing.
 #[test]
-fn nobody_is_restarted_for_a_secret_that_does_not_exist() {
+fn no_member_is_restarted_for_a_secret_that_does_not_exist() {
     let mut fake = Fake::new(ensemble(3, 0));
     fake.missing_secrets = vec!["zoo-tls".to_owned()];
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
@@ -122,7 +122,7 @@ fn protected() -> Fake {
 
 /// One upgrade of a chart takes `spec.tls` out and its Secret with it, and members need that on the way back.
 #[test]
-fn nobody_is_restarted_on_the_way_back_without_the_secret_it_still_needs() {
+fn no_member_is_restarted_on_the_way_back_without_the_secret_it_still_needs() {
     let mut fake = protected();
     let before = fake.restarted();
     fake.missing_secrets = vec!["a".to_owned()];

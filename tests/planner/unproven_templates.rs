@@ -19,7 +19,7 @@ fn tried(voters: i32) -> (Fake, Revision) {
 /// quorum that its mere return would have brought back was lost for good.
 #[test]
 fn a_member_that_crashes_while_another_one_has_yet_to_join_comes_back_as_it_was() {
-    // The pause of whoever starts it again: short, and longer than the grace without a leader.
+    // The pause before the platform restarts it: short, and longer than the grace without a leader.
     for pause in [3, 60] {
         let (mut fake, before) = tried(3);
         fake.crash(MemberId(3), pause);

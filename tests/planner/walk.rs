@@ -238,7 +238,7 @@ fn walk(seed: u64) -> usize {
     fake.refusals = 0;
     // Failures stop and the template is one that works: every member must get there.
     fake.spec().rollout.paused = false;
-    // Nobody is there to ask for what a member without usable data waits for.
+    // No user asks for what a member without usable data waits for.
     fake.spec().resync.policy = ResyncPolicy::Automatic;
     fake.spec().replace_lost_members_after = Some("1m".to_owned());
     fake.edit(5000, Quality::Good);

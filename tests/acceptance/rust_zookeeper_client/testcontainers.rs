@@ -239,7 +239,7 @@ fn connect(port: u16) -> Option<TcpStream> {
     TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok()
 }
 
-/// leader, follower, observer, standalone, read-only; nothing while nobody serves there.
+/// leader, follower, observer, standalone, read-only; nothing while no member serves there.
 fn mode(port: u16) -> String {
     let ask = || {
         let mut stream = connect(port)?;

@@ -1,4 +1,4 @@
-"""A Kerberos realm of a test's own: a KDC of MIT's on loopback, with keytabs for whoever it knows."""
+"""A Kerberos realm of a test's own: a KDC of MIT's on loopback, with keytabs for its principals."""
 
 import os
 import shutil

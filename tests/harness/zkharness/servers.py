@@ -62,7 +62,7 @@ def command(impl, config):
 
 
 def four_letter(port, word, timeout_s=2.0, host="127.0.0.1"):
-    """The answer to a four-letter word, or None when nobody answers."""
+    """The answer to a four-letter word, or None when no member answers."""
     try:
         with socket.create_connection((host, port), timeout_s) as conn:
             conn.settimeout(timeout_s)
@@ -76,7 +76,7 @@ def four_letter(port, word, timeout_s=2.0, host="127.0.0.1"):
 
 
 def mode(port, host="127.0.0.1"):
-    """leader, follower, observer, standalone; None while nobody serves there."""
+    """leader, follower, observer, standalone; None while no member serves there."""
     for line in (four_letter(port, "srvr", host=host) or "").splitlines():
         if line.startswith("Mode: "):
             return line.removeprefix("Mode: ").strip()
@@ -84,7 +84,7 @@ def mode(port, host="127.0.0.1"):
 
 
 def listens(port):
-    """True if somebody accepts connections there."""
+    """True if a process accepts connections there."""
     try:
         socket.create_connection(("127.0.0.1", port), 1.0).close()
     except OSError:

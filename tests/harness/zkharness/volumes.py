@@ -100,7 +100,7 @@ class Volume:
 
     @contextlib.contextmanager
     def offline(self):
-        """The member does not run while the caller works on its data: its node takes nobody."""
+        """The member does not run while the caller works on its data: its node takes no pod."""
         kubectl("cordon", self.node)
         try:
             before = self.namespace.get("pod", self.pod)["metadata"]["uid"]

@@ -7,7 +7,7 @@ use zk_operator::plan::{MemberId, QuorumTls, ResyncPhase, Revision};
 use super::{Fake, FakeMember, Quality, State, Store, TICK};
 
 impl Fake {
-    /// Hands leadership to `id`, as an election at once would. Everybody who takes part writes both epoch files.
+    /// Hands leadership to `id`, as an election at once would. Each member that takes part writes both epoch files.
     pub(crate) fn lead(&mut self, id: MemberId) {
         self.leader = Some(id);
         self.epoch += 1;
@@ -95,7 +95,7 @@ impl Fake {
         }
     }
 
-    /// Removes a member as if somebody had deleted its pod; its volume stays.
+    /// Removes a member as if a user had deleted its pod; its volume stays.
     pub(crate) fn delete(&mut self, id: MemberId) {
         if let Some(member) = self.members.remove(&id) {
             self.shelf.insert(id, member.store);

@@ -115,7 +115,7 @@ pub(crate) struct Fake {
     pub(crate) log_volumes: BTreeMap<MemberId, Volume>,
     /// The size beyond which no volume grows.
     pub(crate) volume_limit: u64,
-    /// Secrets that do not exist, whoever names them.
+    /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
     /// Why members keep the template of an earlier operator.
     pub(crate) hold: Option<Hold>,
@@ -142,7 +142,7 @@ pub(crate) struct Fake {
     repeated: (String, u32),
     /// Ticks for which nothing was wrong but the number of voters, which is even.
     even: u32,
-    /// Whether members were parted to rescue an ensemble that nobody led for long.
+    /// Whether members were parted to rescue an ensemble that no member led for long.
     parted: bool,
 }
 
@@ -271,7 +271,7 @@ impl Fake {
         (bad && !self.local).then(|| "container proxy: ImagePullBackOff".to_owned())
     }
 
-    /// Whether every member asked for exists, runs the present template and is synced, and nobody else does.
+    /// Whether every member asked for exists, runs the present template and is synced, and no other member does.
     pub(crate) fn done(&self) -> bool {
         let target = Revision::of(&self.ensemble);
         let wanted = Membership::wanted(&self.ensemble.spec);
@@ -339,8 +339,8 @@ impl Fake {
         assert!(self.even < EVEN_TICKS, "an even number of voters is left standing:\n{}", self.picture());
     }
 
-    /// Whoever dials without TLS finds nobody who insists on it, nor the other way round, whatever was edited when. Only where
-    /// nobody has led for long there is nothing to lose.
+    /// After any edits, a member that dials without TLS finds none that requires it, nor the other way round. Only where
+    /// no member has led for long there is nothing to lose.
     pub(super) fn check_understanding(&mut self) {
         let steps = || self.members.values().map(|member| QuorumTls::of(&member.revision) as u8);
         let apart = steps().max().unwrap_or_default() - steps().min().unwrap_or_default();

@@ -14,7 +14,7 @@ impl Fake {
     pub(crate) fn observe(&mut self) -> Observed {
         let members =
             self.members.iter().map(|(id, member)| (*id, self.observe_member(*id, member))).collect();
-        // As adapters do: nobody looks for a Secret that is of no use.
+        // As adapters do: they look up only Secrets that members need.
         let asked = secrets_of(&self.ensemble).into_iter().map(str::to_owned);
         let missing_secrets = asked.filter(|secret| self.missing_secrets.contains(secret)).collect();
         let mut observed = Observed {

@@ -46,7 +46,7 @@ impl Fake {
         assert!(down, "only what cannot run any more loses its volume:\n{}", self.picture());
         let leader = self.leader.expect("there is a leader to copy from");
         assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
-        self.check_nobody_copies(id);
+        self.check_no_member_copies(id);
         self.check_source(id, leader);
         self.members.remove(&id);
         self.volumes.get_mut(&id).expect("only a volume that exists is replaced").created_at = self.now;
@@ -167,7 +167,7 @@ impl Fake {
         );
     }
 
-    /// Nobody live is restarted while those that stay differ, or the quorum among them rests on a full disk.
+    /// No live member is restarted while those that stay differ, or the quorum among them rests on a full disk.
     fn check_health(&self, id: MemberId) {
         let members = self.wanted();
         let heard = |m: &&FakeMember| {
@@ -258,7 +258,7 @@ impl Fake {
         let (before, quorum) = (self.sound(), self.wanted().quorum());
         // A person may fence as many as a quorum can spare.
         if !reason.starts_with("asked for") {
-            self.check_nobody_copies(id);
+            self.check_no_member_copies(id);
             // One that cannot use its data is not taken down by that.
             if !self.members[&id].store.unusable {
                 self.check_spared(id);
@@ -284,8 +284,8 @@ impl Fake {
         assert!(away.is_empty(), "member {id} is to copy data while {away:?} are away:\n{}", self.picture());
     }
 
-    /// Nobody else is copying data when `id` is about to begin. One that does not answer may do so in secret.
-    fn check_nobody_copies(&self, id: MemberId) {
+    /// No other member is copying data when `id` is about to begin. One that does not answer may do so in secret.
+    fn check_no_member_copies(&self, id: MemberId) {
         let ended = |phase| matches!(phase, ResyncPhase::Done | ResyncPhase::Failed);
         let copies = |other: &MemberId| {
             let heard = self.members.get(other).filter(|m| m.state == State::Looking && m.unreachable == 0);
@@ -337,7 +337,7 @@ impl Fake {
     }
 
     fn initialize(&mut self, id: MemberId, beside: MemberId) {
-        assert_eq!(self.leader, None, "nobody begins empty beside a leader");
+        assert_eq!(self.leader, None, "no member begins empty beside a leader");
         let kept = &self.members[&beside].store;
         assert!(!kept.no_history && !kept.empty, "the survivor has data");
         let store = &mut self.member(id.0).store;

@@ -75,7 +75,7 @@ public final class ServerProcess {
         return process.isAlive();
     }
 
-    /** Waits until somebody accepts connections, or the process has ended. */
+    /** Waits until a process accepts connections, or the process has ended. */
     public ServerProcess awaitListening() throws InterruptedException {
         return await(this::listens);
     }
@@ -132,7 +132,7 @@ public final class ServerProcess {
         RUNNING.remove(this);
     }
 
-    /** leader, follower, observer, standalone or read-only, as {@code srvr} says; empty while nobody serves. */
+    /** leader, follower, observer, standalone or read-only, as {@code srvr} says; empty while no member serves. */
     public String mode() {
         return word("srvr").lines().filter(line -> line.startsWith("Mode: ")).map(line -> line.substring(6)).findFirst().orElse("");
     }
