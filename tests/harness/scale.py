@@ -69,8 +69,10 @@ class Api:
 
     def call(self, method, path, body=None, kind="application/json", allowed=()):
         """The answer. Codes in `allowed` are no errors."""
-        if not hasattr(self.own, "connection"):
+        # The API server closes a connection that is idle for 90 s.
+        if not hasattr(self.own, "connection") or time.monotonic() - self.own.used > 30:
             self.own.connection = self.connect()
+        self.own.used = time.monotonic()
         answer = self.send(self.own.connection, method, path, body, kind)
         text = answer.read().decode()
         if answer.status >= 400 and answer.status not in allowed:
