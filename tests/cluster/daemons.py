@@ -10,7 +10,7 @@ import secrets
 from machine import BIN, HERE, KUBERNETES, run
 
 DOMAIN = "cluster.local"
-# A second name of the same cluster, for what has to work where the domain is another one.
+# A second domain of the same cluster, for tests of another cluster domain.
 OTHER_DOMAIN = "other.example"
 ADMIN = "admin"
 # Seconds until a node that says nothing is not ready, and until its pods are then given up: shorter than by default (50, 300).
@@ -82,18 +82,21 @@ def serve_api(machine):
     ))  # fmt: skip
 
 
-def serve_controllers(machine):
-    """What needs the API: controllers, scheduler, names."""
+def serve_controllers(machine, has_nodes=True):
+    """Starts the daemons that need the API: controllers, scheduler and DNS."""
     place = machine.place
     machine.serve("kube-controller-manager", BIN / "kube-controller-manager", *flags(
         kubeconfig=kubeconfig(place, "system:kube-controller-manager"), leader_elect="false", secure_port=0,
         use_service_account_credentials="true", root_ca_file=place.dir / "ca.crt", service_account_private_key_file=place.dir / "api.key",
         node_monitor_grace_period=f"{NODE_GRACE_S}s", node_monitor_period="2s", kube_api_qps=200, kube_api_burst=300,
+        # Without nodes no volume is bound and no traffic flows. With thousands of pods, these controllers would keep a core busy.
+        controllers="*" if has_nodes else "*,-persistentvolume-binder,-endpoint,-endpointslice",
     ))  # fmt: skip
     machine.serve("kube-scheduler", BIN / "kube-scheduler", *flags(
         kubeconfig=kubeconfig(place, "system:kube-scheduler"), leader_elect="false", secure_port=0,
     ))  # fmt: skip
-    # For what comes from the host, so that it does not depend on a node. A proxy has to be one: it takes the place of the first.
+    # The proxy for traffic from the host, so that it depends on no node. A proxy needs a node name, so it uses that of the
+    # first.
     serve_services(machine, f"{place.name}-n1")
     names = machine.dir / "Corefile"
     names.write_text(f""".:53 {{
@@ -140,7 +143,7 @@ def may_lower_oom_score():
 
 
 def serve_node(machine):
-    """What needs the API and containers: kubelet, services, volumes."""
+    """Starts the daemons that need the API and containerd: kubelet, proxy and provisioner."""
     place = machine.place
     user = kubeconfig(place, f"system:node:{machine.host}")
     kubelet = write_json(machine.dir / "kubelet.json", {

@@ -42,7 +42,7 @@ def hierarchies():
 
 
 def make_groups(node):
-    # A kubelet looks long for the containers of what a power cut left.
+    # Otherwise the kubelet searches for long for the containers of groups that a power cut left.
     remove_groups(f"{node.place.name}/{node.name}")
     for root in hierarchies():
         for group in (root / node.place.name, root / node.place.name / node.name):
@@ -93,7 +93,7 @@ def up(place, count):
     with ThreadPoolExecutor() as pool:
         booted = pool.map(boot_node, nodes)
         wait_for("the API answers", lambda: answers(place, "get", "--raw=/readyz"), READY_TIMEOUT_S, control.dir)
-        daemons.serve_controllers(control)
+        daemons.serve_controllers(control, has_nodes=bool(nodes))
         kubectl(place, "apply", "-f", HERE / "storage.yaml")
         list(booted)
     connect(place, nodes)
@@ -177,7 +177,7 @@ def load_images(place, archives):
 
 
 def load_image(node, archive):
-    """Imports an archive. Its images are pinned: there is no registry to pull one from again that a full disk cost."""
+    """Imports an archive and pins its images. If a full disk removed one, there would be no registry to pull it from."""
     ctr = [BIN / "ctr", "-n", "k8s.io", "images"]
     with open(archive, "rb") as file:
         node.run(*ctr, "import", "-", stdin=file)

@@ -51,7 +51,7 @@ class Api:
     """Requests of one thread each over a connection of its own."""
 
     def __init__(self, kubeconfig):
-        # What this repository's cluster writes is JSON.
+        # The test cluster writes its kubeconfig as JSON.
         config = json.loads(Path(kubeconfig).read_text())
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         self.host = cluster["server"].removeprefix("https://")
@@ -93,7 +93,7 @@ class Api:
 
 
 def address_of(pod):
-    """From the name of the ensemble and the ordinal of the pod."""
+    """The address of a pod, computed from the name of its ensemble and its ordinal."""
     number, ordinal = map(int, re.fullmatch(r"zoo-(\d+)-(\d+)", pod).groups())
     return f"10.250.{number // 64}.{number % 64 * 4 + ordinal}"
 
@@ -107,6 +107,11 @@ class Members(socketserver.ThreadingTCPServer):
         super().__init__(("0.0.0.0", MEMBER_PORT), Member)  # noqa: S104 it needs every address of PODS
         self.leaders = {}
         self.boots = {}
+
+    def handle_error(self, request, client_address):
+        # The end of the operator resets its connections.
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
 
 
 class Member(BaseHTTPRequestHandler):
@@ -162,7 +167,7 @@ class Kubelet:
                 if "deletionTimestamp" in pod["metadata"]:
                     if self.stopped.setdefault(uid, time.monotonic()) and pod["status"]["phase"] == "Running":
                         self.work.put((self.end, name, uid))
-                elif self.uids.get(name) != uid or outrun(pod):
+                elif self.uids.get(name) != uid:
                     self.uids[name] = uid
                     self.work.put((self.run, name, uid))
 
@@ -191,12 +196,6 @@ class Kubelet:
     def end(self, name, uid):
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
         self.api.call("DELETE", f"/api/v1/namespaces/default/pods/{name}", options, allowed=(404, 409))
-
-
-def outrun(pod):
-    """Whether the scheduler gave up a pod that runs already. It does not look at pods with a node, and may have begun before."""
-    conditions = pod["status"].get("conditions", [])
-    return pod["status"]["phase"] == "Running" and any(c["type"] == "PodScheduled" and c["status"] == "False" for c in conditions)
 
 
 def node(api):
@@ -285,7 +284,7 @@ def changes(api, kubelet, ensembles, count):
 
 
 def create(api, name):
-    spec = {"replicas": VOTERS, "rollout": {"settleSeconds": 2}, "podTemplate": {"nodeSelector": {"simulated": "true"}}}
+    spec = {"replicas": VOTERS, "rollout": {"settleSeconds": 2}, "podTemplate": {"schedulerName": NODE}}
     api.call("POST", ZKE, {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": name}, "spec": spec})
 
 
