@@ -6,10 +6,10 @@ kind: ZkEnsemble
 metadata:
   name: migrated
 spec:
-  # As many voters as the ensemble has that is moved.
+  # The number of voters of the existing ensemble.
   replicas: 3
   storage:
     size: 20Gi
   config:
-    # As in the present zoo.cfg: session timeouts follow from it.
+    # Use the value of the existing zoo.cfg, because session timeouts depend on it.
     tickTime: "2000"

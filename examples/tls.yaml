@@ -24,7 +24,7 @@ spec:
       secretName: secured-tls
       # Need: clients show a certificate that ca.crt vouches for. None: they need not.
       clientAuth: Need
-      # Port 2181 goes on to serve those who speak no TLS yet. With false it takes TLS only.
+      # With true, port 2181 still serves clients without TLS. With false, it accepts only TLS.
       plaintext: true
     quorum:
       secretName: secured-tls

@@ -12,7 +12,7 @@ from zkharness import servers  # noqa: E402
 from zkharness.kubernetes import Namespace, kubectl  # noqa: E402
 from zkharness.operators import CRD, Operator  # noqa: E402
 
-# What the printed lines of a measurement begin with.
+# The start of each printed measurement.
 MEASURED = "longest gap"
 
 
@@ -107,7 +107,7 @@ def pytest_runtest_makereport(item):
 
 
 def pytest_terminal_summary(terminalreporter):
-    """What tests measured is told also when they pass."""
+    """Prints the measurements of tests, also of those that pass."""
     found = [(report.nodeid, line) for report in terminalreporter.getreports("passed") for line in report.capstdout.splitlines()]
     for test, line in found:
         if line.startswith(MEASURED):

@@ -1,27 +1,27 @@
-# Values of the operator's chart. values.schema.json refuses what is not one of them.
+# Values of the operator's chart. values.schema.json refuses unknown keys.
 
 image:
   registry: ghcr.io
   repository: zkensemble/zk-operator
   # The chart's appVersion unless set.
   tag: ""
-  # As sha256:..., instead of a tag.
+  # A digest such as sha256:..., which replaces the tag.
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# One is enough: ensembles serve without their operator. With more the others wait for the lease.
+# One replica is enough, because ensembles serve without their operator. Further replicas wait for the lease.
 replicas: 1
 
 leaderElection:
-  # Off only for a single replica whose old pod is gone before the new one starts.
+  # Turn it off only for a single replica whose old pod is gone before the new one starts.
   enabled: true
 
-# Namespaces whose ensembles are looked after; none stands for all. With a list the operator gets a Role in each of them and
-# no ClusterRole.
+# Namespaces whose ensembles the operator manages. An empty list means all. With a list, the operator gets a Role in each
+# namespace and no ClusterRole.
 watchNamespaces: []
 
-# Ensembles looked at at the same time.
+# The number of ensembles that the operator works on at the same time.
 concurrency: 10
 
 # Ensembles that a new version of the operator changes at the same time. It restarts their members one by one, and goes on with the
@@ -29,7 +29,7 @@ concurrency: 10
 maxConcurrentRollouts: 1
 
 crds:
-  # As a part of the release, so an upgrade brings the new definition.
+  # Installs the definition as a part of the release, so that an upgrade updates it.
   install: true
   # Whether `helm uninstall` leaves the definition. Without it every ZkEnsemble is deleted, and its members with it.
   keep: true
@@ -62,7 +62,7 @@ metrics:
     enabled: false
     interval: 15s
     labels: {}
-  # Scrapes the members of all ensembles that are looked after.
+  # Scrapes the members of all ensembles that the operator manages.
   podMonitor:
     enabled: false
     interval: 15s
@@ -77,16 +77,16 @@ dashboards:
   enabled: false
   label: grafana_dashboard
   labelValue: "1"
-  # The release's unless set.
+  # The release's namespace unless set.
   namespace: ""
 
 podDisruptionBudget:
-  # Makes sense with two replicas or more.
+  # Useful with two replicas or more.
   enabled: false
   minAvailable: 1
 
 networkPolicy:
-  # Lets nothing in but requests to the metrics port.
+  # Allows only requests to the metrics port.
   enabled: false
 
 resources:

@@ -1,4 +1,4 @@
-"""What the programs share that run another project's server on an ensemble whose members are restarted one by one."""
+"""Shared code of the programs that run another project's server during a rolling restart."""
 
 import contextlib
 import sys
@@ -16,7 +16,7 @@ PATIENCE_S = 90
 
 @contextlib.contextmanager
 def case(name):
-    """Says how it ended. What comes after a failure would fail too, so it ends the program."""
+    """Prints the result of a case. A failure ends the program, because later cases would fail too."""
     try:
         yield
     except BaseException as error:

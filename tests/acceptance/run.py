@@ -48,7 +48,7 @@ def concerns(test, names):
 
 
 def run(suite, server, tests):
-    """Runs a suite and adds what should have run and did not."""
+    """Runs a suite, and reports tests that did not run as failed."""
     directory = LOGS / server / suite.name
     directory.mkdir(parents=True, exist_ok=True)
     expected = len(tests) if tests else suite.tests
@@ -59,7 +59,7 @@ def run(suite, server, tests):
 
 
 def whole(outcomes, expected):
-    """With a failure for all that should have run and did not."""
+    """Adds a failure for the tests that should have run and did not."""
     found = {test: outcome for test, outcome in outcomes.items() if test != MISSING}
     missing = expected - len(found)
     return found | {MISSING: Outcome(FAILED, f"{missing} of {expected} tests did not run", missing)} if missing > 0 else found
@@ -86,7 +86,7 @@ def summary(outcomes):
 
 
 class Results:
-    """What came of each suite with each server, told and written as soon as it is there."""
+    """The results of each suite with each server. Each is printed and written when it arrives."""
 
     def __init__(self):
         self.found = {}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""with_realm.py COMMAND...: runs it beside a KDC that knows whom kazoo's tests log in as."""
+"""with_realm.py COMMAND...: runs the command beside a KDC that has the principals of kazoo's tests."""
 
 import os
 import subprocess

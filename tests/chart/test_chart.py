@@ -25,7 +25,7 @@ def render(*arguments):
 
 
 def without_files(rendered):
-    """What files the chart carries is no news; that each arrives unchanged is."""
+    """Leaves out the content of the chart's files. It only matters that each arrives unchanged."""
     for name, indent in (("alerts.yaml", 2), ("dashboard.json", 4)):
         text = (CHART / "files" / name).read_text().replace("\n", "\n" + " " * indent)
         rendered = rendered.replace(text, f"# files/{name}\n")

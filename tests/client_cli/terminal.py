@@ -1,4 +1,4 @@
-"""A program on a terminal of its own, as a person has it before them."""
+"""Runs a program on a pseudo-terminal."""
 
 import os
 import pty
@@ -7,7 +7,7 @@ import select
 import subprocess
 import time
 
-# Colours, cursor movements and modes: what a terminal does and does not show.
+# Escape sequences for colours, cursor movements and modes.
 CONTROL = re.compile(r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|[()][A-Z0-9]|[=>])")
 PATIENCE_S = 60
 
@@ -27,7 +27,7 @@ class Terminal:
         os.write(self.file, keys.encode())
 
     def wait_for(self, text):
-        """Waits until `text` is shown behind what was waited for last, and returns what came before it."""
+        """Waits until `text` appears after the last match, and returns the output before it."""
         end = time.monotonic() + PATIENCE_S
         while (found := self.seen.find(text, self.at)) < 0:
             left = end - time.monotonic()
@@ -46,7 +46,7 @@ class Terminal:
         return bool(part)
 
     def exit_code(self):
-        """Of the program, which must be about to end."""
+        """The exit code of the program, which must be about to end."""
         while self._read(PATIENCE_S):
             pass
         return self.process.wait(PATIENCE_S)

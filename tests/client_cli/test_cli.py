@@ -12,7 +12,7 @@ from zkharness import java, servers
 
 RUN_TIMEOUT_S = 120
 QUIET = Path(__file__).with_name("logback.xml")
-# What cannot be the same: where each connected to, the welcome, and events, which upstream prints from a thread of their own.
+# Lines that must differ: the address, the welcome, and events, which upstream prints from another thread.
 OWN = re.compile(r"(Connecting to|Welcome to|JLine support|WATCHER::|WatchedEvent) ?.*")
 DATE = re.compile(r"(?<=time = )[A-Z][a-z]{2} [A-Z][a-z]{2} \d\d \d\d:\d\d:\d\d [A-Z0-9+-]+ \d{4}$", re.M)
 SESSION = re.compile(r"(?<=ephemeralOwner = )0x[0-9a-f]{4,}")
@@ -38,7 +38,7 @@ def addresses(tmp_path):
 
 
 def shown(text):
-    """What both have to print."""
+    """The part of the output that must be equal."""
     lines = [line for line in text.splitlines() if line and not OWN.fullmatch(line)]
     return SESSION.sub("SESSION", DATE.sub("DATE", "\n".join(lines))).splitlines()
 
@@ -216,7 +216,7 @@ def test_one_command_exits_with_the_same_code(addresses, words):
 
 
 def test_a_shell_that_leaves_while_it_connects_ends(standalone):
-    """Fault: it kept the session alive for ever, for what was to be closed was not there yet."""
+    """Fault: the shell kept the session alive for ever, because it closed the connection before that existed."""
     for _ in range(20):
         assert run([*ours(standalone.address), "nonsense"]).returncode == 127
 

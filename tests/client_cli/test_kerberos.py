@@ -22,7 +22,7 @@ def realm(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def address(tmp_path_factory, realm):
-    """Of a server that lets in clients that do not log in, too."""
+    """The address of a server that also accepts clients without a login."""
     directory = tmp_path_factory.mktemp("server")
     jaas = directory / "server.conf"
     jaas.write_text(f'Server {{ {MODULE} useKeyTab=true storeKey=true keyTab="{realm.keytab(SERVICE)}" principal="{SERVICE}@{realm.name}"; }};\n')
@@ -49,7 +49,7 @@ def client(tmp_path, realm, options, **more):
 
 
 def both(address, properties, **environment):
-    """What the same commands come to in upstream's shell and in ours."""
+    """The results of the same commands in upstream's shell and in ours."""
     java, *rest = upstream(address)
     expected = run([java, *defined(properties), *rest], COMMANDS, **environment)
     found = run([*ours(address), *defined(properties)], COMMANDS, **environment)

@@ -1,4 +1,4 @@
-"""The prompt as a person has it: on a terminal, with completion, a history and the control keys."""
+"""The prompt on a terminal: completion, history and control keys."""
 
 import subprocess
 
@@ -25,7 +25,7 @@ def terminal(tmp_path, member):
 
     def open_one():
         opened.append(Terminal(ours(member.address), HOME=str(tmp_path)))
-        # Not yet connected, if the machine is slow.
+        # On a slow machine the shell is not connected yet.
         opened[-1].wait_for(") 0] ")
         return opened[-1]
 
@@ -50,7 +50,7 @@ def test_commands_and_paths_are_completed(member, terminal):
 
 
 def test_what_is_typed_ahead_or_pasted_is_done_line_by_line(member, terminal):
-    """Fault: what came with the end of a line was lost."""
+    """Fault: input that arrived together with the end of a line was lost."""
     shell = terminal()
     shell.type("create /one" + ENTER + "create /two" + ENTER + "ls /" + ENTER)
     shell.wait_for("[one, two, zookeeper]")

@@ -1,4 +1,4 @@
-"""zk-cli over TLS and with a login, told so as upstream's zkCli.sh is: by a file, or by properties."""
+"""zk-cli with TLS and logins, configured as upstream's zkCli.sh is: by a file or by properties."""
 
 import os
 import subprocess
@@ -11,7 +11,7 @@ from zkharness.ports import free_port
 from zkharness.revocation import RevokingAuthority, published
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule required"
-# Upstream's client speaks TLS by Netty alone, and has to be told so.
+# Upstream's client supports TLS only with Netty, which is not its default.
 NETTY = {"zookeeper.clientCnxnSocket": "org.apache.zookeeper.ClientCnxnSocketNetty"}
 SERVER_NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
 COMMANDS = f"whoami\ncreate /own {'x' * 200_000} auth::cdrwa\nget /own\ngetAcl /own\ndelete /own\n"
@@ -97,7 +97,7 @@ def test_a_server_by_another_name_is_believed_only_on_request(tmp_path, authorit
 
 
 def test_an_authority_may_take_its_time(tmp_path):
-    """Fault: whatever took more than 2 s was given up, and begun anew with the next connection."""
+    """Fault: a fetch that took more than 2 s was abandoned, and started again with the next connection."""
     authority = RevokingAuthority(tmp_path)
     with published(tmp_path, delay_s=3) as lists:
         authority.publish("now.crl")

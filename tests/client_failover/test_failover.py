@@ -11,7 +11,7 @@ from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
 WRITERS = 4
 ROUNDS = 5
-# Of load between two failures.
+# Seconds of load between two failures.
 QUIET_S = 1.5
 
 

@@ -1,4 +1,4 @@
-"""Two of three members lost their disks and began anew: what they take in is not undone by the third."""
+"""Two of three members lost their disks and started empty. The third must not undo their new writes."""
 
 import shutil
 import subprocess
@@ -10,7 +10,7 @@ from zkharness.servers import OURS, server_binary, wait_until
 
 
 def test_a_member_with_old_data_stays_out_until_it_gives_it_up(make_ensemble):
-    """Fault: the leader left for it, it won the election, and what had been acknowledged since was gone."""
+    """Fault: the leader stepped down for the old member, which won the election. The newer writes were lost."""
     ensemble = make_ensemble([OURS] * 3)
     ensemble.start()
     with client(ensemble.hosts) as zk:

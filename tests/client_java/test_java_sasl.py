@@ -1,4 +1,4 @@
-"""The Java client logs in with SASL, and does then what it does without."""
+"""The Java client logs in with SASL, and then runs the same cases as without a login."""
 
 import subprocess
 

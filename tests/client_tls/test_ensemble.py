@@ -1,4 +1,4 @@
-"""What `spec.tls` and `spec.auth` make of a running ensemble, by `zk-operator local` and while clients write."""
+"""Applies `spec.tls` and `spec.auth` to a running ensemble with `zk-operator local`, while clients write."""
 
 import contextlib
 import socket
@@ -17,7 +17,7 @@ from zkharness.ports import free_port
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
-# From the base port of local mode to those of the members' other ports.
+# Offsets from the base port of local mode to the other ports of members.
 QUORUM, ELECTION, SECURE = 200, 300, 400
 RESOURCE = {
     "apiVersion": "zkensemble.dev/v1alpha1",
@@ -95,7 +95,7 @@ def put(folder, files):
 
 
 def shown(port, authority, identity):
-    """The certificate that a server shows to one that it believes."""
+    """The certificate that a server shows to a trusted client."""
     context = ssl.create_default_context(cafile=authority.trust["pem"])
     context.load_cert_chain(identity["pem"])
     with socket.create_connection(("127.0.0.1", port), 5) as plain, context.wrap_socket(plain, server_hostname="127.0.0.1") as secure:

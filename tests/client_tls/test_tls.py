@@ -54,7 +54,7 @@ def test_kazoo_is_who_its_certificate_says(secured, authority, client_store, kin
 
 
 def aged(authority, way):
-    """The server's key in a PEM file, protected as openssl does it when told `way`."""
+    """The server's key in a PEM file, encrypted by openssl with the options `way`."""
     store = authority.issue("aged")
     encrypted = f"{store.base}-encrypted.pem"
     certificates.run("openssl", "pkcs8", "-topk8", *way, "-in", store["key"], "-out", encrypted, "-passout", f"pass:{certificates.PASSWORD}")

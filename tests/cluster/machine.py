@@ -22,7 +22,7 @@ KUBERNETES = places.kubernetes()
 BIN = KUBERNETES / "bin"
 # Address ranges for this many clusters side by side: 10.200.0.0/16 and up.
 CLUSTERS_MAX = 50
-# Of a node, sparse: images, volumes and logs of a test fit, and a test can fill it without harm to the host.
+# The size of a node's sparse disk. Images, volumes and logs of a test fit, and a test can fill it without harm to the host.
 DISK_BYTES = 8 << 30
 HIDDEN = ("/run", "/var/lib", "/var/log")
 
@@ -75,7 +75,7 @@ class Place:
 
     @property
     def pods(self):
-        """Of all nodes. The host is not among them: what comes from outside is answered by the node that it came to."""
+        """The pod addresses of all nodes. The host is outside of this range, so a node answers the host's connections itself."""
         return f"{self.prefix}.64.0/18"
 
     @property
@@ -116,7 +116,7 @@ class Machine:
         return self.place.dir / self.name
 
     def pid(self):
-        """Of its first process, or None when it is off."""
+        """The pid of its first process, or None when it is off."""
         try:
             pid, started = (self.dir / "pid").read_text().split()
             return int(pid) if started == start_time(pid) else None
@@ -156,7 +156,7 @@ class Machine:
         self.run("ip", "link", "set", "eth0", "up")
 
     def command(self, *command):
-        """What runs `command` inside."""
+        """The command line that runs `command` in this machine."""
         pid = self.pid()
         if not pid:
             raise RuntimeError(f"{self.name} is off")

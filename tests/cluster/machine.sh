@@ -19,7 +19,8 @@ if [ $# -gt 2 ]; then
     mount --bind "/run/disk/$folder" "/var/$folder"
   done
   mkdir -p /var/log/pods /var/log/containers
-  # A kubelet writes these, and they hold for the whole kernel: it is shown what it wants to read, and the host keeps its own.
+  # A kubelet writes these settings, and they apply to the whole kernel. The machine shows it the wanted values, and the host
+  # keeps its own.
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1; do
     shown=/run/$(basename "${setting%=*}")
     echo "${setting#*=}" >"$shown"

@@ -138,7 +138,7 @@ def tend(api, node, claim, volumes, classes):
             make(name, size(wanted))
             api.call("POST", PERSISTENT, volume(name, claim, storage_class, node))
     elif name in volumes and size(wanted) > SIZE_MAX:
-        # As external-resizer says it.
+        # The condition that external-resizer sets.
         fault = {"type": "ControllerResizeError", "status": "True", "message": f"no storage has {wanted}"}
         if not claim["status"].get("conditions"):
             api.merge(path, {"status": {"conditions": [fault]}})

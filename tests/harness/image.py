@@ -27,7 +27,7 @@ REPO = Path(__file__).resolve().parents[2]
 VERSION = re.search(r'^version = "(.*)"', (REPO / "Cargo.toml").read_text(), re.M)[1]
 REGISTRY = "ghcr.io/zkensemble"
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
-# Who the programs run as: an ordinary user, and the same number as in upstream's image.
+# The user of the programs: not root, and with the same id as in upstream's image.
 USER = 1000
 LAYOUT = "application/vnd.oci.image"
 
@@ -48,7 +48,7 @@ class Image:
         self.files[str(path).lstrip("/")] = (mode, content if isinstance(content, bytes) else content.encode())
 
     def layer(self):
-        """The file system as a tar. Parents come before what they hold, and nothing tells when or by whom it was made."""
+        """The file system as a tar archive. Directories come before their content, and it records neither time nor author."""
         folders = {str(parent): (0o755, 0, 0) for path in [*self.files, *self.folders] for parent in Path(path).parents if parent.name}
         entries = {path: (*rights, None) for path, rights in (folders | self.folders).items()}
         entries |= {path: (mode, 0, 0, content) for path, (mode, content) in self.files.items()}
@@ -140,7 +140,7 @@ def operator(binaries):
 
 
 def pause(binaries):
-    """What a node of the test cluster holds the namespaces of a pod with."""
+    """The image that holds the namespaces of a pod in the test cluster."""
     image = Image("localhost/pause:1", ["pause"])
     image.add("usr/bin/pause", (binaries / "pause").read_bytes(), 0o755)
     return image

@@ -88,8 +88,8 @@ setup_java() {
 PYTHON_PACKAGES="kazoo==$KAZOO_VERSION pure-sasl==$PURE_SASL_VERSION pytest==$PYTEST_VERSION pytest-timeout==$PYTEST_TIMEOUT_VERSION
 PyYAML==$PYYAML_VERSION ruff==$RUFF_VERSION mypy==$MYPY_VERSION"
 
-# A venv is bound to its path, so it is made in place. A file that comes last says what is in it; what was added to the list since
-# is added to the venv, which others may be using.
+# A venv is bound to its path, so it is made in place. A file that is written last lists its packages. New packages are added
+# to the existing venv, because other runs may be using it.
 make_venv() {
   say "python venv with $PYTHON_PACKAGES"
   [ -e "$VENV_DIR/.complete" ] || { rm -rf "$VENV_DIR" && python3 -m venv "$VENV_DIR"; } || return 1

@@ -14,7 +14,7 @@ COMMANDS = (
     "configuration connections dirs dump environment get_trace_mask hash initial_configuration is_read_only last_snapshot leader monitor "
     "observers ruok server_stats set_trace_mask stats system_properties voting_view watch_summary watches watches_by_path zabstate"
 ).split()
-# What each server has for itself: places, times, sizes, the machine's and the implementation's own.
+# Fields that differ between servers: paths, times, sizes, and properties of the machine and the implementation.
 OWN = re.compile(
     r"client_port|data_dir|data_log_dir|.*_size|.*latency.*|version|remote_socket_address|established|last_response_time|uptime|session_id"
     r"|initial_configuration|timestamp|interest_ops|client_response.*|.*buffer.*|digests|packets_.*|java\..*|os\..*|user\..*|host\.name|zookeeper\..*"
@@ -75,7 +75,7 @@ def command(member, name):
 
 
 def comparable(key, value):
-    """A value without what only one server can have: of that its type alone."""
+    """Replaces each value that differs between servers by its type."""
     if key == "expiry_time_to_session_ids":
         return sum(map(len, value.values()))
     if key in BY_SESSION:

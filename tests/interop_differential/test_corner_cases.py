@@ -1,4 +1,4 @@
-"""What a random history meets too seldom: each error at each place of a multi, watches in several frames, sessions taken up by the wrong client."""
+"""Cases that a random history rarely has: each error at each place of a multi, watches in several frames, sessions resumed by the wrong client."""
 
 import struct
 
@@ -65,7 +65,7 @@ def test_watches_come_back_in_several_frames(pair):
     pieces = [set_watches2(last, data=paths[n : n + 20], child=[*paths[n : n + 20]], recursive=["/w"]) for n in range(0, 60, 20)]
     steps += [("setWatches2", piece) for piece in pieces]
     steps += [("setData", wire.set_data(paths[5], b"1")), ("create", wire.create(f"{paths[25]}/x", b"")), ("delete", wire.path_version(paths[45]))]
-    # From before the changes: what was missed is told at once.
+    # The zxid is from before the changes, so the server sends the missed events at once.
     steps.append(("setWatches2", set_watches2(last, data=paths[:10], exist=["/w/none", paths[6]], child=paths[20:30], persistent=paths[40:50])))
     steps.append(("setWatches", struct.pack(">q", last) + b"".join(map(wire.strings, (paths[:10], ["/w/none", paths[45]], paths[20:30])))))
     assert_script_is_same(pair, steps)
@@ -143,7 +143,7 @@ def test_an_acl_of_the_caller_is_one_entry_an_identity(pair, identities):
         for identity in identities:
             assert connection.call("auth", wire.auth("digest", identity), wire.XID_AUTH).error == 0
         replies = [(operation, connection.call(operation, body)) for operation, body in steps]
-        # In which order Java names the identities of a client is a matter of hash maps.
+        # Java lists the identities of a client in the order of a hash map.
         acls = [sorted(reply.decode("getACL")[0]) for operation, reply in replies if operation == "getACL" and reply.error == 0]
         found.append(([(operation, reply.error) for operation, reply in replies], acls))
     assert found[0] == found[1]

@@ -1,4 +1,4 @@
-"""Feeds a history to a server and writes down what it answers, with what must differ between two servers made equal.
+"""Sends a history to a server and records its answers. Values that differ between servers are normalised.
 
 Made equal: times (kept: whether a node was changed after it was made in the same reply's stat), session ids (as the number of the session in
 the history), the order of children. Compared as they are: zxids, versions, errors, lengths, data, watches, which reply follows which.
@@ -88,13 +88,13 @@ class Transcript:
         return connection
 
     def _settle(self, index):
-        """A read after everything: what events were owed have come before its reply."""
+        """Sends a last read. All pending events arrive before its reply."""
         connection = self.connections[index]
         reply = connection.call("exists", wire.path_watch("/"))
         return self._equal(reply.decode("exists")), self._events(connection)
 
     def _events(self, connection):
-        # One change can owe a session several events; in which order the kinds come is a matter of hash maps.
+        # One change can send a session several events. Their order depends on hash maps.
         return sorted((e.zxid, e.kind, e.state, e.path) for e in connection.take_events())
 
     def _equal(self, value):

@@ -1,4 +1,4 @@
-"""The offline tools say of a Java server's snapshots what upstream's tools say."""
+"""For the snapshots of a Java server, the offline tools print the same as upstream's tools."""
 
 import subprocess
 

@@ -31,7 +31,7 @@ def test_an_ensemble_migrates_to_tls_without_downtime(make_ensemble, tmp_path):
     assert_nothing_lost(ensemble.hosts, [writer.history for writer in writers])
     assert_equal_trees(ensemble.members)
     assert_no_digest_mismatch(ensemble.members)
-    # What speaks no TLS is let in no more.
+    # Members now refuse a member without TLS.
     ensemble[1].stop()
     ensemble[1].config.write_text(plain[ensemble[1]])
     ensemble[1].launch()

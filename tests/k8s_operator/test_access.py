@@ -33,7 +33,7 @@ def test_only_users_who_may_get_them_see_metrics_and_page(crd, namespace, role, 
         token = {"Authorization": f"Bearer {namespace.kubectl('create', 'token', 'viewer').strip()}"}
         assert (seen("/metrics", **token), seen("/", **token)) == (403, 403)
         kubectl("create", "clusterrolebinding", role, f"--clusterrole={role}", f"--serviceaccount={namespace.name}:viewer")
-        # What was refused is remembered for a moment.
+        # The operator remembers a refusal for a moment.
         wait_until(lambda: seen("/metrics", **token) == 200, 30, "the metrics are shown", pause_s=0.5)
         wait_until(lambda: seen("/", **token) == 200, 30, "the page is shown", pause_s=0.5)
     finally:

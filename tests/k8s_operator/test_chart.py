@@ -10,7 +10,7 @@ from zkharness.kubernetes import kubectl
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
-# Of the earlier release's definition: a field that it did not have yet.
+# A field that the definition of the earlier release lacks.
 NEWER = ("rollout", "maxLagZxids")
 
 
@@ -41,7 +41,7 @@ def restricted(namespace):
 
 @pytest.mark.parametrize("everywhere", [pytest.param(False, marks=pytest.mark.slice), True])
 def test_it_is_installed_upgraded_and_removed_and_the_ensembles_stay(restricted, tmp_path, everywhere):
-    """Trap: charts whose removal takes the definition with it, and so every ensemble and its data."""
+    """Risk: charts whose removal takes the definition with it, and so every ensemble and its data."""
     release = Release(restricted, *([] if everywhere else [f"watchNamespaces={{{restricted.name}}}"]))
     release.put(earlier(tmp_path))
     assert not knows(NEWER[1])
@@ -56,8 +56,7 @@ def test_it_is_installed_upgraded_and_removed_and_the_ensembles_stay(restricted,
     assert {name: pod["metadata"]["uid"] for name, pod in zoo.pods().items()} == before, "an upgrade of the operator restarts no member"
     zoo.annotate("restartedAt", "now")
     zoo.wait_restarted(3)
-    # What it may not do it says; what it needs it may do.
-    # Nothing may be made in a namespace that goes, whatever one's role.
+    # The log shows each missing permission. A namespace that is being deleted refuses new objects for every role.
     refused = [line for line in release.log().splitlines() if "forbidden" in line and "is being terminated" not in line]
     assert not refused
     account = f"--as=system:serviceaccount:{restricted.name}:zk-operator"

@@ -14,7 +14,7 @@ FREEZE = 'for pid in $(pgrep -x zk-server); do grep -q "$0" "/proc/$pid/cgroup" 
 
 
 def drain_node(node, zoo, limit_s=60):
-    """As a person empties a node, but only of this ensemble."""
+    """Drains a node with kubectl, but only of the pods of this ensemble."""
     kubectl("drain", node, f"--pod-selector=app.kubernetes.io/instance={zoo.name}", f"--timeout={limit_s}s", timeout_s=limit_s + 10)
 
 
@@ -41,7 +41,7 @@ def end_leader(namespace, zoo, zk, end):
 
 @pytest.mark.slice
 def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_is_emptied(operator, namespace):
-    """And no other member can be sent away before it is back."""
+    """No other member can be evicted until the leader is back."""
     zoo = ZkEnsemble(namespace, "drained").apply().wait_rolled_out()
     nodes = {name: pod["spec"]["nodeName"] for name, pod in zoo.pods().items()}
     assert len(set(nodes.values())) == 3, nodes

@@ -1,4 +1,4 @@
-"""What members have on their disks is not what it should be: seen, told, and put right while clients write."""
+"""Members have wrong data on their disks. The operator finds, reports and repairs that while clients write."""
 
 import json
 import subprocess
@@ -48,7 +48,7 @@ def a_write(address):
 
 
 def an_end_of_a_session(address):
-    """The same; what is lost would have removed a node."""
+    """The same, but the lost transaction would have removed a node."""
     with client(address) as zk:
         zk.create("/held", b"", ephemeral=True)
         return zk.create("/last", b"", include_data=True)[1].czxid + 1
@@ -68,7 +68,7 @@ def make_divergent(zoo, lose=a_write):
 
 @pytest.mark.slice
 def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(operator, namespace):
-    """Trap: a member that differs and goes on serving, because every file of it is in order."""
+    """Risk: a member that differs and goes on serving, because every file of it is in order."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     with writing(zoo.address(), 2) as writers:
         volume = make_divergent(zoo)
@@ -82,7 +82,7 @@ def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(op
 
 
 def test_a_node_that_outlived_its_session_at_one_member_is_found(operator, namespace):
-    """Trap: a lock that one member says is held, and for ever."""
+    """Risk: a lock that one member says is held, and for ever."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     volume = make_divergent(zoo, an_end_of_a_session)
     zoo.wait_resynced(volume.pod)
@@ -117,7 +117,7 @@ def test_a_person_decides_about_data_where_the_policy_is_manual_and_is_alerted(o
     ],
 )
 def test_an_epoch_file_that_is_not_what_it_should_be_is_told_of_and_written_anew(operator, namespace, damage):
-    """Trap: a file that is not read until the next start, which then fails or votes as if it had forgotten."""
+    """Risk: a file that is not read until the next start, which then fails or votes as if it had forgotten."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     pod = zoo.follower()
     with writing(zoo.address(), 1) as writers:
@@ -132,7 +132,7 @@ def test_an_epoch_file_that_is_not_what_it_should_be_is_told_of_and_written_anew
 
 @pytest.mark.parametrize("damage", ["echo 0 > acceptedEpoch", "rm acceptedEpoch currentEpoch"])
 def test_a_member_starts_with_epoch_files_that_its_log_proves_wrong(operator, namespace, damage):
-    """Trap: one that believes them could promise an epoch twice, and one that refuses them is lost for nothing."""
+    """Risk: a member that trusts the files could promise an epoch twice, and one that refuses them stays down without need."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with writing(zoo.address(), 1) as writers:
         zoo.hand_over()
@@ -146,7 +146,7 @@ def test_a_member_starts_with_epoch_files_that_its_log_proves_wrong(operator, na
 
 
 def test_epoch_files_that_cannot_be_written_keep_their_member_out_until_they_can(operator, namespace):
-    """Trap: a member that takes part in an epoch which it will have forgotten after a restart."""
+    """Risk: a member that takes part in an epoch which it will have forgotten after a restart."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
     with writing(zoo.address(), 1) as writers:

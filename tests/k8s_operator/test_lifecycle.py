@@ -1,4 +1,4 @@
-"""From `kubectl apply` to a serving ensemble, and to its end: what people do first and last."""
+"""The life of an ensemble, from `kubectl apply` to its deletion."""
 
 import json
 import time
@@ -60,7 +60,7 @@ def test_an_ensemble_whose_names_another_one_has_is_told_at_once_and_disturbs_no
     assert message in namespace.zk("status", "one-observer") and "cannot start" in namespace.zk("status", "one-observer")
     second.delete()
     assert {name: pod["metadata"]["uid"] for name, pod in first.pods().items()} == before
-    # The other way round: who serves goes on, and learns why it gets no observers.
+    # The other way round: the serving ensemble continues, and its status says why it gets no observers.
     third, fourth = ZkEnsemble(namespace, "two", replicas=1).apply().wait(), ZkEnsemble(namespace, "two-observer", replicas=1).apply().wait()
     third.apply(observers=1)
     assert "set spec.observers to 0" in third.wait_reason("ScaleAllowed", "NameTaken")
@@ -72,7 +72,7 @@ def test_an_idle_ensemble_writes_nothing_also_when_its_template_has_another_equa
     zoo = ZkEnsemble(namespace, resources={"requests": {"cpu": "0.01", "memory": "65536Ki"}}).apply().wait_rolled_out()
     zoo.apply(resources={"requests": {"cpu": "10m", "memory": "64Mi"}}).wait_rolled_out()
     assert zoo.restarted() == []
-    # What the last change brought about settles first.
+    # Wait for the effects of the last change first.
     time.sleep(15)
     before = zoo.versions()
     time.sleep(IDLE_S)

@@ -24,7 +24,7 @@ def lost_during_a_restart(zoo):
 
 
 def test_a_node_that_is_lost_during_a_restart_is_named_with_the_remedy_and_the_restart_ends(operator, namespace):
-    """Trap: its pod stays Terminating for as long as the node object exists, and everything waits for it."""
+    """Risk: its pod stays Terminating for as long as the node object exists, and everything waits for it."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with lost_during_a_restart(zoo) as (_, node, message):
         assert f"kubectl delete node {node}" in message, message
@@ -33,7 +33,7 @@ def test_a_node_that_is_lost_during_a_restart_is_named_with_the_remedy_and_the_r
 
 
 def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator, namespace):
-    """Trap: the volume of the member is on the node, and its pod waits for ever for a place to run."""
+    """Risk: the volume of the member is on the node, and its pod waits for ever for a place to run."""
     zoo = ZkEnsemble(namespace, replaceLostMembersAfter="10s").apply().wait_rolled_out()
     with lost_during_a_restart(zoo) as (pod, node, _):
         namespace.kubectl("delete", "node", node)

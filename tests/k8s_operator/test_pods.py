@@ -11,11 +11,11 @@ from zkharness.resources import ZkEnsemble
 
 
 def test_members_keep_their_data_when_they_run_as_another_user(operator, namespace):
-    """Trap: files that only the earlier user may write."""
+    """Risk: files that only the earlier user may write."""
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.create("/kept", b"here")
-    # As OpenShift chooses it.
+    # The ids that OpenShift would assign.
     for context in ({"runAsUser": 1000680000, "runAsGroup": 0}, None):
         zoo.apply(podTemplate={"securityContext": context}).wait_rolled_out()
         assert zoo.served_by("zoo-0", "/kept") == b"here"
@@ -60,7 +60,7 @@ def test_the_api_server_names_a_refused_key_and_the_reason(crd, namespace, key, 
 
 
 def test_only_the_operators_token_gets_a_snapshot(operator, namespace):
-    """Trap: while `/` has its first ACL, any client can give itself the permissions that the command asks for."""
+    """Risk: while `/` has its first ACL, any client can give itself the permissions that the command asks for."""
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.set_acls("/", [make_digest_acl("eve", "secret", all=True)])

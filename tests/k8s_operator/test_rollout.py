@@ -30,7 +30,7 @@ def test_a_restart_takes_the_leader_last_and_costs_writers_moments(operator, nam
 
 
 def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules(operator, namespace):
-    """Trap: an order that was laid down at the beginning, which then takes the new leader too soon."""
+    """Risk: an order that was laid down at the beginning, which then takes the new leader too soon."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     old = zoo.leader()
     with writing(zoo.address(), 2) as writers:
@@ -47,7 +47,7 @@ def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules
 
 
 def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespace):
-    """Trap: one that begins anew with the first member, while the one before is not back."""
+    """Risk: a new operator starts again with the first member, while the last restarted one is not back."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with writing(zoo.address(), 2) as writers:
         zoo.apply(config={"snapCount": "5000"})
@@ -81,7 +81,7 @@ def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_
 
 
 def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
-    """Trap: a server that joins passes for a pod that is ready, and the Service ends up without one."""
+    """Risk: a server that joins passes for a pod that is ready, and the Service ends up without one."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     zoo.apply(podTemplate={"sidecars": [{"name": "proxy", "image": NO_SUCH_IMAGE}]})
     message = zoo.wait_reason("Ready", "MemberNotReady")
@@ -92,7 +92,7 @@ def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
 
 
 def test_an_image_that_is_wrong_from_the_start_can_be_corrected(operator, namespace):
-    """Trap: pods of the first template that are never replaced."""
+    """Risk: pods of the first template that are never replaced."""
     zoo = ZkEnsemble(namespace, image=NO_SUCH_IMAGE).apply()
     wait_until(lambda: len(zoo.pods()) == 3, 60, "the pods", pause_s=0.5)
     zoo.apply(image=None).wait()

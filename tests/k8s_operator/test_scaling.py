@@ -10,7 +10,7 @@ from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
 
 def scale(zoo, replicas):
-    """As people do it; the writers go on meanwhile."""
+    """Scales with kubectl, while the writers continue."""
     zoo.kubectl("scale", f"--replicas={replicas}")
     zoo.spec["replicas"] = replicas
     zoo.wait_rolled_out()
@@ -46,7 +46,7 @@ def test_all_pods_deleted_at_once_come_back_with_everything(operator, namespace)
 
 
 def test_a_majority_that_lost_its_volumes_is_recovered_from_the_copy_that_a_person_names(operator, namespace):
-    """Trap: members without data that elect each other and take the last copy from the one that has it."""
+    """Risk: members without data that elect each other and take the last copy from the one that has it."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.create("/kept", b"here")
@@ -63,7 +63,7 @@ def test_a_majority_that_lost_its_volumes_is_recovered_from_the_copy_that_a_pers
 
 
 def test_a_resource_that_is_made_again_smaller_finds_all_members_and_shrinks_in_order(operator, namespace):
-    """Trap: three of five volumes taken for the whole ensemble, where two of them need not have what three had acknowledged."""
+    """Risk: three of five volumes taken for the whole ensemble, where two of them need not have what three had acknowledged."""
     zoo = ZkEnsemble(namespace, replicas=5).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.create("/kept", b"here")
@@ -78,7 +78,7 @@ def test_a_resource_that_is_made_again_smaller_finds_all_members_and_shrinks_in_
 
 
 def test_the_last_copy_is_recovered_after_the_resource_was_made_again(operator, namespace):
-    """Trap: the start of an ensemble waits for volumes that are gone, and the request to go on without them waits for the start."""
+    """Risk: the start of an ensemble waits for volumes that are gone, and the request to go on without them waits for the start."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.create("/kept", b"here")

@@ -37,7 +37,7 @@ def test_clients_reach_each_member_by_its_own_service(operator, namespace):
 
 
 def test_a_service_that_is_refused_holds_nothing_else_up(operator, namespace):
-    """Trap: members that are not started or replaced because a quota allows no further Service."""
+    """Risk: members that are not started or replaced because a quota allows no further Service."""
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "ports"}, "spec": {"hard": {"services.nodeports": "1"}}}
     namespace.apply(quota)
     wait_until(lambda: "hard" in namespace.get("resourcequota", "ports").get("status", {}), 30, "the quota is in force", pause_s=0.5)

@@ -38,7 +38,7 @@ def test_a_size_that_no_volume_gets_is_told_of_and_can_be_taken_back(operator, n
 
 
 def test_an_ensemble_whose_first_volumes_are_too_large_begins_with_smaller_ones(operator, namespace):
-    """Trap: the API server refuses every change of a claim that has no volume."""
+    """Risk: the API server refuses every change of a claim that has no volume."""
     zoo = ZkEnsemble(namespace, replicas=1, storage={"size": "100000Ti"}).apply()
     wait_until(lambda: namespace.list("pvc") and zoo.status().get("volumes"), 60, "the claim is there", pause_s=0.5)
     zoo.apply(storage={"size": "128Mi"}).wait()
@@ -55,7 +55,7 @@ def test_a_class_that_does_not_let_volumes_grow_is_told_of_and_keeps_nothing_els
 
 
 def test_volumes_for_logs_that_cannot_grow_are_told_of_for_as_long_as_they_cannot(operator, namespace):
-    """Trap: an event alone, which is gone in an hour."""
+    """Risk: an event alone, which is gone in an hour."""
     log = {"size": "128Mi", "storageClassName": "fixed"}
     zoo = ZkEnsemble(namespace, replicas=1, storage={"log": log}).apply().wait_rolled_out()
     zoo.apply(storage={"log": {"size": "192Mi"}})
@@ -65,7 +65,7 @@ def test_volumes_for_logs_that_cannot_grow_are_told_of_for_as_long_as_they_canno
 
 
 def test_a_node_whose_disk_is_nearly_full_evicts_its_member_which_comes_back_when_there_is_room(operator, namespace):
-    """Trap: a pod that was evicted is there and runs nothing."""
+    """Risk: a pod that was evicted is there and runs nothing."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     pod = zoo.follower()
     node = zoo.pods()[pod]["spec"]["nodeName"]
@@ -86,14 +86,14 @@ def test_a_node_whose_disk_is_nearly_full_evicts_its_member_which_comes_back_whe
 
 
 def away(zoo, pod):
-    """What the resource says of a member that no node has."""
+    """The status of a member whose pod has no node."""
     state = next(member["state"] for member in zoo.status()["members"] if member["name"] == pod)
     return state if "Evicted" in state or "no node takes it" in state else None
 
 
 @pytest.mark.slice
 def test_a_leader_whose_disk_fills_hands_over_and_its_volume_grows(operator, namespace):
-    """Trap: growth that waits until all members are healthy, although the full disk is what makes them unhealthy."""
+    """Risk: growth that waits until all members are healthy, although the full disk is what makes them unhealthy."""
     auto = {"threshold": 80, "step": "128Mi", "max": "256Mi"}
     zoo = ZkEnsemble(namespace, storage={"autoExpand": auto}).apply().wait_rolled_out()
     leader = zoo.leader()

@@ -1,4 +1,4 @@
-"""Members that cannot use what is on their volumes, and members of whom no majority says whose data is right."""
+"""Members that cannot use their volumes, and ensembles in which no majority has the same data."""
 
 import time
 
@@ -9,7 +9,7 @@ from zkharness.servers import wait_until
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
-# What is done to a volume, and what its member says of it.
+# Each damage to a volume, with the message of its member.
 DAMAGE = {
     # In the first transaction of the newest log.
     "another byte in the log": ("printf '\\377' | dd of=$(ls log.* | tail -1) bs=1 seek=40 conv=notrunc", "log."),
@@ -30,7 +30,7 @@ def lose_one(zoo, volume):
 
 @pytest.mark.slice
 def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, namespace):
-    """Trap: a process that ends and is started again for ever, and that takes no request."""
+    """Risk: a process that ends and is started again for ever, and that takes no request."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
     with writing(zoo.address(), 2) as writers:
@@ -57,7 +57,7 @@ def test_whatever_keeps_a_member_from_using_its_volume_ends_with_the_leaders_dat
 
 
 def test_a_snapshot_with_another_byte_and_a_checksum_that_fits_is_not_believed(operator, namespace):
-    """Trap: a checksum says that a file is what was written, not that what was written is right."""
+    """Risk: a checksum proves that a file is unchanged, not that its content is right."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY | {"snapCount": "100"}).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
     with client(zoo.address()) as zk:
@@ -73,7 +73,7 @@ def test_a_snapshot_with_another_byte_and_a_checksum_that_fits_is_not_believed(o
 
 
 def test_where_no_majority_agrees_no_member_gives_up_data_until_a_person_has_decided(operator, namespace):
-    """Trap: an operator that takes the leader for right, or the first for a majority."""
+    """Risk: an operator that takes the leader for right, or the first for a majority."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         first, second = (zk.create(path, b"", include_data=True)[1].czxid for path in ("/first", "/second"))

@@ -35,7 +35,7 @@ def restarts(ensemble):
 
 
 def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(released_images, crd, namespace):
-    """The fault: all ensembles of a cluster were restarted at once."""
+    """Fault: all ensembles of a cluster were restarted at once."""
     watch = f"watchNamespaces={{{namespace.name}}}"
     Release(namespace, watch, f"image.tag={TAG}").put(tools.released() / "charts/zk-operator")
     changed = [ZkEnsemble(namespace, "one").apply(), ZkEnsemble(namespace, "two", replicas=1).apply()]
@@ -53,7 +53,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
         assert {len(first), len(second)} == {1, 3} and first[-1] < second[0], (first, second)
         assert not restarts(pinned) and release(pinned) is None
         assert "comes with the next restart" in pinned.condition("Progressing")["message"]
-        # The server's upgrade, which is the person's to ask for.
+        # Only the user starts the upgrade of a pinned server.
         pinned.apply(version=None)
         pinned.wait_restarted(3)
     print(f"longest gap of a writer: {longest_gap_s([*writers, *others]) * 1000:.0f} ms")

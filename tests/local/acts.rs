@@ -1,4 +1,4 @@
-//! `zk-operator local` has members do what only they can: take over the leader's data, take part in nothing, begin empty.
+//! `zk-operator local` asks members for acts: resync, fence and initialize.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

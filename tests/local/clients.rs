@@ -9,7 +9,7 @@ use crate::support::{Local, THREE, base_port};
 /// Time an ensemble gets to form, and a whole rollout to finish, on a busy machine.
 const LONG: Duration = Duration::from_secs(120);
 
-/// The fault: no test had clients writing while members are restarted, nor changed the binary to one that works.
+/// Fault: no test had clients writing while members are restarted, nor changed the binary to one that works.
 #[test]
 fn clients_write_on_while_members_take_another_binary_and_no_acknowledged_write_is_lost() {
     let base = base_port();

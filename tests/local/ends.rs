@@ -43,7 +43,7 @@ fn runs(local: &mut Local) {
     });
 }
 
-/// The fault: `println!` panics when its reader is gone (`| head`), and the members were killed instead of drained.
+/// Fault: `println!` panics when its reader is gone (`| head`), and the members were killed instead of drained.
 #[test]
 fn a_reader_that_goes_away_ends_the_printing_and_nothing_else() {
     let base = base_port();
@@ -62,7 +62,7 @@ fn a_reader_that_goes_away_ends_the_printing_and_nothing_else() {
     assert!(local.path("fake.drained").exists(), "the member was not asked to drain");
 }
 
-/// The fault: nothing showed that a terminal that is closed drains the members as Ctrl-C does.
+/// Fault: nothing showed that a terminal that is closed drains the members as Ctrl-C does.
 #[test]
 fn a_hangup_drains_like_an_interrupt() {
     let base = base_port();
@@ -72,7 +72,7 @@ fn a_hangup_drains_like_an_interrupt() {
     assert!(local.path("fake.drained").exists(), "the member was not asked to drain");
 }
 
-/// The fault: nothing showed that a second Ctrl-C ends the patience of the first.
+/// Fault: nothing showed that a second Ctrl-C ends the patience of the first.
 #[test]
 fn a_second_interrupt_kills_what_does_not_drain() {
     let base = base_port();
@@ -84,7 +84,7 @@ fn a_second_interrupt_kills_what_does_not_drain() {
     assert!(output.contains("member 1 did not drain in time and was killed"), "{output}");
 }
 
-/// The fault: a drain that ended with an fsync error was told as one in good order.
+/// Fault: a drain that ended with an fsync error was reported as clean.
 #[test]
 fn a_drain_that_fails_says_how() {
     let base = base_port();
@@ -95,7 +95,7 @@ fn a_drain_that_fails_says_how() {
     assert!(output.contains("member 1 stopped, not in good order: ended with exit status: 6"), "{output}");
 }
 
-/// The fault: members took settings from the environment of the operator, `forceSync=no` among them.
+/// Fault: members took settings from the environment of the operator, `forceSync=no` among them.
 #[test]
 fn members_do_not_inherit_settings_meant_for_another_server() {
     let base = base_port();
@@ -115,7 +115,7 @@ fn members_do_not_inherit_settings_meant_for_another_server() {
     local.stop();
 }
 
-/// The fault: the ports that had to be free were those of the file, not of the members that would start.
+/// Fault: the ports that had to be free were those of the file, not of the members that would start.
 #[test]
 fn ports_of_members_that_do_not_start_may_be_in_use() {
     let base = base_port();

@@ -7,7 +7,7 @@ use crate::support::{Local, THREE, alive, base_port, wait};
 
 const LONG: Duration = Duration::from_secs(120);
 
-/// The fault: the first member that could not be started kept the others from starting, and its step and error were
+/// Fault: the first member that could not be started kept the others from starting, and its step and error were
 /// printed four times a second.
 #[test]
 fn a_member_that_cannot_be_started_keeps_no_other_from_starting() {
@@ -29,7 +29,7 @@ fn a_member_that_cannot_be_started_keeps_no_other_from_starting() {
     local.stop();
 }
 
-/// The fault: with the record lost (or data brought from elsewhere to one member), the two members without data were
+/// Fault: with the record lost (or data brought from elsewhere to one member), the two members without data were
 /// told to start from nothing, and could take the history from the one that had it.
 #[test]
 fn data_that_only_one_member_has_is_kept_and_spread_before_any_member_starts() {
@@ -46,7 +46,7 @@ fn data_that_only_one_member_has_is_kept_and_spread_before_any_member_starts() {
     local.again();
     local.wait_for("there is data in three-members-1, and 2 of 3 voters must have it", LONG);
     assert!(local.lines_with(" started, pid ").is_empty(), "no member runs before that");
-    // In place at once: half a copy counts as data, too.
+    // Move the copy into place at once, because half a copy counts as data too.
     let beside = local.path("data/three-members-2/data/copy");
     std::fs::create_dir(&beside).expect("a directory");
     for entry in std::fs::read_dir(history(&local, 1)).expect("the data").flatten() {
@@ -61,7 +61,7 @@ fn data_that_only_one_member_has_is_kept_and_spread_before_any_member_starts() {
     local.stop();
 }
 
-/// The fault: after a kill of the operator, a quick restart met the ports of members that still drained, and told the
+/// Fault: after a kill of the operator, a quick restart met the ports of members that still drained, and told the
 /// user to choose others.
 #[test]
 fn members_that_still_drain_are_waited_for() {

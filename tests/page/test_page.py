@@ -12,7 +12,7 @@ from zkharness.ports import free_port
 
 REPO = Path(__file__).resolve().parents[2]
 PICTURE = REPO / "docs/status-page.png"
-# From the base port of local mode to that of the page.
+# Offset from the base port of local mode to the port of the page.
 PAGE = 99
 # A picture of nothing has about 3,000, one of the page 70,000.
 BLANK_BYTES = 20_000
@@ -87,7 +87,7 @@ def test_it_renews_itself(tmp_path, page):
 
 
 def test_it_is_light_or_dark_as_the_reader_likes(tmp_path, page):
-    # As Chromium numbers them.
+    # The numbers are those of Chromium.
     light, dark = (picture(tmp_path, page, f"--blink-settings=preferredColorScheme={scheme}") for scheme in (1, 0))
     assert light != dark
     if os.environ.get("PAGE_PICTURE") == "write":

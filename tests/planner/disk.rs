@@ -1,4 +1,4 @@
-//! Stories about disks that fill up: what is purged, what grows, and who stops leading.
+//! Tests disks that fill up: purges, growth of volumes, and handovers.
 
 use crate::fake::{Fake, ensemble};
 use zk_operator::crd::{AutoExpandSpec, ConditionType, LogStorageSpec};
@@ -79,7 +79,7 @@ fn a_leader_about_to_run_out_of_disk_hands_over_to_one_that_has_room() {
     fake.member(3).store.disk_critical = true;
     fake.run(10);
     assert_eq!(fake.leader, Some(MemberId(2)), "{:?}", fake.acts());
-    // With room nowhere, a change of leader would only cost time.
+    // If no member has room, a change of leader would only cost time.
     let mut fake = Fake::settled(ensemble(3, 0));
     (1..=3).for_each(|id| fake.member(id).store.disk_critical = true);
     let planned = fake.run(30);
@@ -100,7 +100,7 @@ fn volumes_for_logs_that_cannot_grow_are_told_of_too() {
     assert!(message.contains("members [2] should grow"), "{message}");
 }
 
-/// The fault: a size with a typing error stayed in the claims for ever, and every condition was true.
+/// Fault: a size with a typing error stayed in the claims for ever, and every condition was true.
 #[test]
 fn a_size_that_no_volume_got_is_told_of_and_taken_back() {
     let mut fake = with_volumes(None);
@@ -136,7 +136,7 @@ fn a_request_of_others_has_its_time() {
     assert_eq!(sizes(&fake), [30, 20, 20]);
 }
 
-/// The fault: on some storage classes a file system grows only in a new pod, and no member was restarted for it.
+/// Fault: on some storage classes a file system grows only in a new pod, and no member was restarted for it.
 #[test]
 fn a_member_whose_file_system_grows_in_a_new_pod_is_restarted_once_and_the_leader_last() {
     let mut fake = with_volumes(None);

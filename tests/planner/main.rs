@@ -1,4 +1,4 @@
-//! Stories that the planner must end well, told with a fake ensemble.
+//! Tests the planner against a fake ensemble.
 
 mod disk;
 mod facts;

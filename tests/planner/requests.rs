@@ -1,11 +1,10 @@
-//! Stories about what people ask for by annotation: members kept out of everything, and an ensemble that goes on from one
-//! copy when a majority lost its data.
+//! Tests requests by annotation: fences, and the recovery from one copy after a majority lost its data.
 
 use crate::fake::{Fake, ensemble};
 use zk_operator::crd::{FENCE, RECOVER, RequestState};
 use zk_operator::plan::{MemberId, Plan};
 
-/// What became of the only request.
+/// The state of the only request.
 fn answer(planned: &Plan) -> (RequestState, &str) {
     let [request] = planned.status.requests.as_slice() else { panic!("{:?}", planned.status.requests) };
     (request.state, &request.message)

@@ -1,4 +1,4 @@
-//! Stories about members whose data or files are not what they should be: who gives its data up, and who never does.
+//! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
 use crate::fake::{Fake, Quality, State, Store, ensemble};
 use zk_operator::crd::{ConditionType, RECOVER, RESYNC, RequestState, ResyncPolicy};
@@ -189,7 +189,7 @@ fn files_that_a_new_epoch_does_not_mend_are_replaced() {
     fake.run(150);
     assert_eq!(fake.acts()[1..], ["fence member 2", "resync member 2"]);
     assert!(fake.done(), "{}", fake.picture());
-    // What a member finds wrong with its log must be there at two of its checks.
+    // A fault of the log counts only if two self-checks report it.
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(2).faults = vec!["log.100000001: no end".to_owned()];
     let planned = fake.run(60);

@@ -1,4 +1,4 @@
-//! Stories about the rolling restart: the order, the gate, what freezes a rollout and what thaws it.
+//! Tests the rolling restart: its order, its gate, and when it stalls and continues.
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
 use k8s_openapi::api::core::v1::ResourceRequirements;

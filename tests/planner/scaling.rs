@@ -1,4 +1,4 @@
-//! Stories about scaling: who joins and leaves when, and what never happens on the way.
+//! Tests scaling: the order in which members join and leave.
 
 use crate::fake::{Fake, Quality, State, ensemble};
 use zk_operator::crd::ConditionType;
@@ -114,7 +114,7 @@ fn the_last_synced_copy_is_never_what_leaves() {
     assert!(fake.done(), "{}", fake.picture());
 }
 
-/// Members that never came up are what the user wants to be rid of.
+/// The user can remove members that never came up.
 #[test]
 fn who_takes_no_part_may_leave_at_once() {
     let mut fake = resized((5, 0), (3, 0));
@@ -214,7 +214,7 @@ fn the_configuration_is_the_members_own_and_outlives_their_silence() {
         fake.member(id).unreachable = 2;
     }
     assert_eq!(fake.pass().membership, planned.membership);
-    // And one that sees no member: the last record serves.
+    // An operator that sees no member uses the last record.
     fake.members.values_mut().for_each(|member| member.unreachable = 9);
     assert_eq!(fake.pass().membership, planned.membership);
 }

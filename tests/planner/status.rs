@@ -1,4 +1,4 @@
-//! What the status claims: no more than what members said, and what a person waiting for a condition expects of it.
+//! Tests that the status claims only what members reported, and that a user can wait for its conditions.
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
 use zk_operator::crd::ConditionType;
@@ -139,7 +139,7 @@ fn ready_is_false_from_the_edit_until_the_last_member_runs_it() {
     assert!(fake.done() && fake.pass().status.is_true(ConditionType::Ready));
 }
 
-/// Fault: what is said of every member was said for those that do not answer, too.
+/// Fault: the status made claims about all members, although some did not answer.
 #[test]
 fn nothing_is_claimed_for_members_that_do_not_answer() {
     const KINDS: [ConditionType; 3] =

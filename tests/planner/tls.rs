@@ -71,7 +71,7 @@ fn an_edit_that_is_undone_halfway_leads_back_from_there() {
     assert_eq!(arrive(&mut fake), [QuorumTls::Accepted, QuorumTls::Plain]);
 }
 
-/// A certificate that members do not believe costs one member its part, and no further one.
+/// An untrusted certificate takes one member out, and no further one.
 #[test]
 fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
     let mut fake = Fake::settled(ensemble(3, 0));
@@ -88,7 +88,7 @@ fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
     fake.delete(lost.unwrap_or(MemberId(1)));
     fake.run(30);
     assert_eq!(fake.synced(), 2, "{}", fake.picture());
-    // The Secret was mended, and members follow its files.
+    // The Secret was corrected, and members reload its files.
     fake.quality.clear();
     fake.run(1);
     arrive(&mut fake);
@@ -135,7 +135,7 @@ fn no_member_is_restarted_on_the_way_back_without_the_secret_it_still_needs() {
         fake.pass();
         fake.tick();
     }
-    // The last step is the one that needs it no more.
+    // Only the last step does not need the Secret.
     fake.missing_secrets = vec!["a".to_owned()];
     assert_eq!(arrive(&mut fake), [QuorumTls::Plain]);
 }

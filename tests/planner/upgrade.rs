@@ -1,4 +1,4 @@
-//! A new operator renders another template: who gets it, and when.
+//! A new operator renders another template. Tests which ensembles get it, and when.
 
 use zk_operator::crd::{ConditionType, PAUSE, strict};
 use zk_operator::plan::{Hold, MemberId, QuorumTls, Release, Revision, Upgrade, upgrade, was_upgrading};
@@ -67,7 +67,7 @@ fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     assert!(fake.done());
 }
 
-/// The fault: the revision covered what people write and not what the operator adds, so members kept a hook that was mended.
+/// Fault: the revision covered only the resource and not the operator's additions, so members never got a corrected hook.
 #[test]
 fn the_first_release_of_the_operator_is_known_by_its_revisions() {
     let text = std::fs::read_to_string("examples/three-members.yaml").expect("the example");

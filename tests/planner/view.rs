@@ -1,4 +1,4 @@
-//! Stories about what members' answers are worth: answers given at different moments, and answers of other servers.
+//! Tests answers that members gave at different moments, and answers of foreign servers.
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
 use zk_operator::crd::ConditionType;

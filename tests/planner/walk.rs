@@ -133,7 +133,7 @@ fn heal(fake: &mut Fake) {
     }
 }
 
-/// What people ask for beside templates.
+/// Makes a request other than a new template.
 fn ask(fake: &mut Fake, random: &mut Random) {
     if random.one_in(60) {
         fake.spec().replicas = random.pick(&[1, 3, 3, 5, 5, 7]);
@@ -183,7 +183,7 @@ fn edit(fake: &mut Fake, random: &mut Random) {
     }
 }
 
-/// Volumes of all who may ever be a member, some of a class that lets none grow.
+/// Creates the volumes of all possible members. Some have a class that allows no growth.
 fn give_volumes(fake: &mut Fake, random: &mut Random) {
     const SIZE: u64 = 10 << 30;
     let expandable = random.pick(&[None, Some(true), Some(false)]);
@@ -193,7 +193,7 @@ fn give_volumes(fake: &mut Fake, random: &mut Random) {
         Some(AutoExpandSpec { threshold: 80, step: "10Gi".to_owned(), max: "45Gi".to_owned() });
 }
 
-/// What a person does when a majority has lost its data.
+/// Recovers the ensemble as a user would after a majority has lost its data.
 fn recover(fake: &mut Fake) {
     let voters = fake.wanted().voters;
     let holders = fake.members.iter().filter(|(id, member)| {

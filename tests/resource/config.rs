@@ -56,7 +56,7 @@ fn server_says(ensemble: &ZkEnsemble, step: QuorumTls, directory: &Path) -> (Vec
     }
 }
 
-/// Checks that both sets of rules answer `valid`, and that what they accept the server takes without a word.
+/// Checks that both sets of rules answer `valid`, and that the server accepts valid settings without a warning.
 fn check(config: &[(&str, &str)], valid: bool, rules: &Rules, directory: &Path) {
     let ensemble = with(config);
     let found = validate(&ensemble);
@@ -132,7 +132,7 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
     cases
 }
 
-/// The fault: `jute.maxbuffer` was accepted up to 999999999, where the server stops at 536870911 and never starts; the
+/// Fault: `jute.maxbuffer` was accepted up to 999999999, where the server stops at 536870911 and never starts; the
 /// API server took `snapCount: "0"`, which local mode refuses.
 #[test]
 fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it() {
@@ -147,7 +147,7 @@ fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it()
     }
 }
 
-/// The fault: timeouts that contradict each other were accepted, and every member of the first bootstrap ended with
+/// Fault: timeouts that contradict each other were accepted, and every member of the first bootstrap ended with
 /// exit code 2 for ever.
 #[test]
 fn session_timeouts_that_contradict_each_other_are_refused() {
@@ -171,7 +171,7 @@ fn session_timeouts_that_contradict_each_other_are_refused() {
     }
 }
 
-/// The fault: keys were accepted that did nothing. One that would leave members without clients is not taken either.
+/// Fault: keys were accepted that did nothing. One that would leave members without clients is not taken either.
 #[test]
 fn no_key_is_accepted_that_the_server_does_not_use() {
     for key in CONFIG_KEYS {
@@ -202,7 +202,7 @@ fn each_setting_of_the_server_may_be_set_or_the_refusal_names_it_and_the_reason(
     assert!(refusal("server.4").contains("spec.replicas"));
 }
 
-/// What the operator writes for TLS and for logins is what the server knows, at every step.
+/// The server knows all settings that the operator writes for TLS and logins, at every step.
 #[test]
 fn the_server_takes_all_settings_of_tls_and_of_logins_without_a_word() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -226,7 +226,7 @@ fn the_server_takes_all_settings_of_tls_and_of_logins_without_a_word() {
     }
 }
 
-/// The fault: it was rolled out to every member, and none knew a user any more.
+/// Fault: it was rolled out to every member, and none knew a user any more.
 #[test]
 fn a_login_configuration_without_users_is_an_error_of_the_first_member() {
     let directory = tempfile::tempdir().expect("a directory");

@@ -182,7 +182,7 @@ fn cel_and_offline_rules_agree_on_services() {
         (range("office"), false),
         (service(json!({ "loadBalancerSourceRanges": ["203.0.113.0/24"] })), false),
         (service(json!({ "type": "NodePort", "loadBalancerSourceRanges": ["203.0.113.0/24"] })), false),
-        // As templates write a list without entries.
+        // Helm templates write an empty list like this.
         (service(json!({ "loadBalancerSourceRanges": [], "ipFamilies": [] })), true),
         (class("internal"), true),
         (class("service.k8s.aws/nlb"), true),
@@ -297,7 +297,7 @@ fn cel_and_offline_rules_agree_on_every_change() {
         (size("10Gi"), size("10240Mi"), true),
         (size("10Gi"), size("10G"), false),
         (size("1Ti"), size("999Gi"), false),
-        // The fault: a size with a typing error could not be taken back, although no volume ever got it.
+        // Fault: a size with a typing error could not be taken back, although no volume ever got it.
         (having(size("100000Ti"), "10Gi"), size("10Gi"), true),
         (having(size("100000Ti"), "10Gi"), size("12Gi"), true),
         (having(size("100000Ti"), "10Gi"), size("9Gi"), false),
@@ -393,7 +393,7 @@ fn a_refusal_names_the_field_and_says_what_to_write() {
         refusal("{ config: { snapCount: \"0\" } }"),
         "spec.config[snapCount]: must be a whole number from 2 to 999999999, is \"0\""
     );
-    // The fault: it was accepted, and no member came.
+    // Fault: it was accepted, and no member came.
     assert_eq!(
         refusal("{ resources: { limits: { memory: 2Gb, cpu: 2 } } }"),
         "spec.resources.limits.memory: must be an amount such as 500m, 2 or 4Gi, is \"2Gb\""
@@ -464,7 +464,7 @@ fn a_value_of_the_right_type_that_is_no_value_of_its_field_is_named_with_it() {
     assert!(refusal("{ replicas: 3000000000 }").starts_with("spec.replicas: "));
 }
 
-/// Fault: a status saved with the resource was taken for what is.
+/// Fault: a status that was saved with the resource counted as current.
 #[test]
 fn a_status_in_the_file_is_not_read() {
     let text = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: { name: zoo, uid: x }\nspec: {}\n\

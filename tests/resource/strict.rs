@@ -15,7 +15,7 @@ fn of_spec(spec: &str) -> String {
     refusal(&format!("metadata: {{ name: zoo }}\nspec:\n  {spec}\n"))
 }
 
-/// The fault: of a key that is there twice, the last one won in silence.
+/// Fault: of a key that is there twice, the last one won in silence.
 #[test]
 fn a_key_that_is_there_twice_is_refused() {
     let text = of_spec("replicas: 3\n  replicas: 5");
@@ -26,14 +26,14 @@ fn a_key_that_is_there_twice_is_refused() {
     assert!(text.contains("duplicate") && text.contains("spec"), "{text}");
 }
 
-/// The fault: `metadata` was not looked at, so a misspelt `annotations` lost its annotations in silence.
+/// Fault: `metadata` was not looked at, so a misspelt `annotations` lost its annotations in silence.
 #[test]
 fn an_unknown_field_of_metadata_is_refused() {
     let text = refusal("metadata: { name: zoo, anotations: { zkensemble.dev/pause: \"true\" } }\nspec: {}\n");
     assert_eq!(text, "metadata.anotations: unknown field");
 }
 
-/// The fault: every value that serde refused was said to be wrong with `spec`.
+/// Fault: every value that serde refused was said to be wrong with `spec`.
 #[test]
 fn a_refusal_names_the_field_that_is_wrong() {
     assert_eq!(
@@ -66,7 +66,7 @@ fn annotations_that_are_all_commented_out_are_none() {
     assert!(strict::read(&text).expect("it is valid").metadata.annotations.is_none());
 }
 
-/// The fault: a `status` in the file (`kubectl get -o yaml` writes one) was taken for what the operator had found.
+/// Fault: a `status` in the file (`kubectl get -o yaml` writes one) was taken for what the operator had found.
 #[test]
 fn a_status_in_the_file_is_dropped() {
     let text = format!(

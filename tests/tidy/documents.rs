@@ -1,4 +1,4 @@
-//! What the documents say exists, exists; what exists is said; examples and scenarios are used.
+//! Tests that the documents match the repository, and that each example and scenario is used.
 //!
 //! A map is the fenced block under the heading `## Map`: the first word of each line is a path, from the root of the
 //! repository or from the document's own folder.

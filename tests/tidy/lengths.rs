@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 const FUNCTION_LINES_MAX: usize = 70;
 /// Lines a source file may have.
 const FILE_LINES_MAX: usize = 600;
-/// What the file rule is about.
+/// The files that the length rule applies to.
 const SOURCE_EXTENSIONS: &[&str] = &["rs", "py", "sh", "java"];
 
 /// Functions longer than the rule allows, as `path name`, with the lines each has now. Only shrinks.

@@ -1,4 +1,4 @@
-//! What happens when: a heap of events ordered by time, and by the order they were added within one moment.
+//! The event queue: a heap ordered by time, then by the order of insertion.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -22,7 +22,7 @@ pub enum Link {
 pub struct Pending {
     pub xid: i32,
     pub request: Request,
-    /// Its record in the history; none for what the client library sends by itself.
+    /// Its record in the history. None for requests that the client library sends by itself.
     pub number: Option<usize>,
     /// End of the committed history when it was made.
     pub floor: Zxid,
@@ -42,7 +42,7 @@ pub struct SimClient {
     pub link: Link,
     /// The member it is, or was last, connected to.
     pub node: i64,
-    /// Number of the current connection; what belongs to an older one is ignored.
+    /// Number of the current connection. The client ignores messages of older ones.
     pub connection: u64,
     pub next_xid: i32,
     /// Bound: [`SimClient::PIPELINE`] requests and one SetWatches.

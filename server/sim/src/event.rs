@@ -21,7 +21,7 @@ pub enum Event {
     History { node: i64, boot: u64, link: LinkId, txns: Option<Vec<LoggedTxn>> },
     /// The member's process starts, unless it runs.
     Boot { node: i64 },
-    /// The process goes on after a pause: what came meanwhile comes now.
+    /// The process resumes after a pause, and gets the inputs that arrived meanwhile.
     Resume { node: i64 },
     /// The next random fault.
     Fault,

@@ -1,4 +1,5 @@
-//! What clients asked and what they were told: one record an operation, open until it is answered or given up.
+//! The requests of clients and their answers. Each operation has one record, which is open until it is answered or
+//! abandoned.
 
 use zk_jute::request::Request;
 use zk_jute::{SessionId, Zxid};

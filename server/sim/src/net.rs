@@ -142,7 +142,7 @@ impl Network {
         ends.into_iter().flatten().filter(|end| end.open).map(|end| (end.node, end.boot, end.id)).collect()
     }
 
-    /// `node` closes its end: what it sent still arrives, what comes towards it does not.
+    /// `node` closes its end. Its sent data still arrives, and data on the way to it is dropped.
     pub fn close(&mut self, now: Nanos, node: (i64, u64), id: LinkId, reason: &str) {
         let Some((link, side)) = self.by_id.remove(&(node.0, node.1, id)) else { return };
         let Some(state) = self.links.get_mut(&link) else { return };
@@ -255,12 +255,12 @@ impl Network {
         }
     }
 
-    /// Stops what goes from `from` to `to`; new links between them time out.
+    /// Blocks the traffic from `from` to `to`. New links between them time out.
     pub fn block(&mut self, from: i64, to: i64) {
         self.blocked.insert((from, to));
     }
 
-    /// Ends a block; what waited arrives.
+    /// Ends a block. The queued messages arrive.
     pub fn unblock(&mut self, now: Nanos, from: i64, to: i64) {
         if self.blocked.remove(&(from, to)) {
             self.flush(now, from, to);
@@ -282,7 +282,7 @@ impl Network {
         self.held.insert((from, to));
     }
 
-    /// Ends a hold; what waited arrives in order.
+    /// Ends a hold. The queued messages arrive in order.
     pub fn release(&mut self, now: Nanos, from: i64, to: i64) {
         if self.held.remove(&(from, to)) {
             self.flush(now, from, to);

@@ -32,7 +32,7 @@ pub struct ServerConn {
 /// A running process.
 pub struct Proc {
     pub peer: Peer,
-    /// What the peer does not take in yet.
+    /// Inputs that the peer does not accept yet.
     pub lanes: Lanes<Input>,
     pub shared: Arc<Shared>,
     pub storage: Storage,
@@ -42,7 +42,7 @@ pub struct Proc {
     pub snap_zxid: BTreeMap<LinkId, Zxid>,
     /// Last processed zxid that the oracles were told of; none before the first load.
     pub applied: Option<Zxid>,
-    /// The epoch that this process leads: what it appends in it are its proposals.
+    /// The epoch that this process leads. Its appends in that epoch are its proposals.
     pub leading: Option<Epoch>,
     /// When the tick on the agenda is due.
     pub tick_at: Option<Nanos>,
@@ -151,7 +151,7 @@ pub fn server_line(id: i64, voter: bool) -> String {
     format!("server.{id}=node{id}:2888:3888:{kind};2181")
 }
 
-/// What a machine is started with for the first time: the members, and itself as an observer if it is to join them.
+/// The first configuration of a machine: the members, and the machine itself as an observer if it joins later.
 fn first_members(options: &Options, id: i64) -> Membership {
     let listed = options.machines().filter(|member| options.is_member(*member) || *member == id);
     let lines: Vec<String> = listed.map(|member| server_line(member, options.is_voter(member))).collect();
@@ -170,7 +170,7 @@ pub fn configurations(options: &Options, id: i64, disk: &SimDisk) -> Configurati
     Configurations { committed: committed.into(), seen: seen.map(Into::into) }
 }
 
-/// What one member is told.
+/// The settings of one member.
 pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> PeerConfig {
     PeerConfig {
         my_id: ServerId(id),

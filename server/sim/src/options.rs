@@ -150,13 +150,13 @@ pub struct Options {
     pub image_parts: (u64, Nanos),
     /// Transactions of an epoch.
     pub epoch_span: EpochSpan,
-    /// What members take in before they have done what came earlier.
+    /// How much input members accept while earlier work is pending.
     pub intake: IntakeLimits,
     pub rules: Rules,
 }
 
 impl Options {
-    /// What `seed` stands for.
+    /// The options for `seed`.
     pub fn swarm(seed: u64) -> Self {
         let mut prng = Prng::new(seed, "options");
         let voters = *prng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 7]).unwrap_or(&3);
@@ -226,7 +226,7 @@ impl Options {
     }
 }
 
-/// In half of the runs an operator changes the members. Drawn apart, so that the other half is what it would be without.
+/// In half of the runs an operator changes the members. A separate generator decides, so the other runs do not change.
 fn members_change(seed: u64, standalone: bool, max_buffer: usize) -> (u64, Rules) {
     let mut prng = Prng::new(seed, "members");
     let rules = Rules { max_buffer, ..Rules::default() };
@@ -306,8 +306,8 @@ fn choose_faults(prng: &mut Prng, voters: u64) -> Vec<(FaultKind, u64)> {
     faults
 }
 
-/// Half of the runs with trouble have an operator, who does some of what can be done. From a stream of its own: a seed
-/// stays the schedule of faults that it was kept for.
+/// In half of the runs with faults, an operator asks for some kinds of acts. A separate generator decides, so a recorded
+/// seed keeps its schedule of faults.
 fn choose_acts(seed: u64, calm: bool) -> (Vec<ActKind>, Nanos) {
     let mut prng = Prng::new(seed, "acts of the run");
     let operated = prng.chance(500) && !calm;

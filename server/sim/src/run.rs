@@ -19,7 +19,7 @@ use crate::world::{Counters, World};
 /// How often convergence is looked for.
 const LOOK_EVERY: Nanos = 50 * MS;
 
-/// What became of a run.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
     pub seed: u64,
@@ -110,7 +110,7 @@ fn settle(world: &mut World) {
         match asked {
             None if world.clients[probe].link == crate::client::Link::Up => {
                 asked = Some(world.history.operations().len());
-                // Another one each time: what was not answered may have been carried out.
+                // Each attempt uses a new request, because an unanswered one may have been carried out.
                 world.client_requests(probe, Workload::probe(world.history.operations().len() as u64));
             }
             None if world.clients[probe].link == crate::client::Link::Down => {

@@ -30,7 +30,7 @@ pub struct Scenario {
     pub golden: String,
 }
 
-/// What playing a script gave.
+/// The result of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Played {
     pub transcript: String,

@@ -36,7 +36,7 @@ pub fn member_files(disk: &SimDisk) -> MemberFiles<SimDisk> {
     MemberFiles::in_data_dir(disk.clone(), Path::new("/conf/zoo.cfg"), Path::new(DATA_DIR))
 }
 
-/// What the storage is busy with.
+/// The operation that the storage works on.
 #[derive(Debug)]
 pub enum Running {
     /// Written, not yet synced.
@@ -64,7 +64,7 @@ pub enum Job {
 /// Queue and store of one process.
 pub struct Storage {
     pub store: Store<SimDisk>,
-    /// For what is read beside the store.
+    /// The disk, for reads that bypass the store.
     disk: SimDisk,
     config: StoreConfig,
     members: MemberFiles<SimDisk>,
@@ -272,7 +272,7 @@ impl Storage {
         Some((zxid, result))
     }
 
-    /// What follows is dropped up to the next Load, which starts anew.
+    /// Drops all operations up to the next Load.
     fn fail(&mut self) {
         let load = self.queue.iter().position(|job| matches!(job, Job::Op(_, PersistOp::Load)));
         let dropped = load.unwrap_or(self.queue.len());

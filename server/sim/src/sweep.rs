@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::run::{Report, run};
 use crate::world::Counters;
 
-/// What to sweep.
+/// The settings of a sweep.
 #[derive(Clone, Debug)]
 pub struct Sweep {
     pub from: u64,
@@ -25,7 +25,7 @@ pub struct Sweep {
     pub threads: usize,
 }
 
-/// What a sweep found.
+/// The result of a sweep.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
     pub seeds: u64,

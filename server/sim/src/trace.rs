@@ -1,4 +1,4 @@
-//! What a run leaves behind: one line for each input of each peer with a digest of what it caused.
+//! The trace of a run: one line for each input of each peer, with a digest of its effects.
 //!
 //! A sweep keeps none of it; a failing seed is run again with the lines kept, and two runs of one seed keep the same lines. The lines are JSON so that other tools can read them, and carry no time but the simulated one.
 
@@ -51,7 +51,7 @@ impl Trace {
         Self { lines: keep.then(Vec::new), count: 0 }
     }
 
-    /// One step: `node` took `input` in at `time`, and it caused what hashes to `effects`.
+    /// Records that `node` handled `input` at `time`. `effects` is the hash of its effects.
     pub fn step(&mut self, time: Nanos, node: i64, input: &str, effects: u64) {
         self.count += 1;
         let number = self.count;

@@ -66,11 +66,11 @@ pub struct World {
     /// Decides on the acts of the operator.
     pub(crate) act_prng: Prng,
     last_act: u64,
-    /// Acts that were answered, whatever came of them.
+    /// Acts that were answered, refusals included.
     pub(crate) answered_acts: u64,
 }
 
-/// What a run went through, for its summary.
+/// The counts for the summary of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Counters {
     pub boots: u64,
@@ -166,7 +166,7 @@ impl World {
         true
     }
 
-    /// Puts what the network will do on the agenda.
+    /// Adds the pending events of the network to the agenda.
     pub(crate) fn settle_network(&mut self) {
         for (time, event) in std::mem::take(&mut self.net.due) {
             self.agenda.at(time, Event::Net(event));

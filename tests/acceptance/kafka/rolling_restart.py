@@ -19,7 +19,7 @@ from application import JAVA, PATIENCE_S, case, restart_in_turn, run  # noqa: E4
 from zkharness import clients, servers  # noqa: E402
 from zkharness.ports import free_port  # noqa: E402
 
-# Not to the standard output, which is where the consumer writes its records.
+# Keeps the log off the standard output, where the consumer writes its records.
 LOG_SETTINGS = """
 log4j.rootLogger=WARN,console
 log4j.logger.kafka.zookeeper=INFO
@@ -95,7 +95,7 @@ class Records:
         servers.wait_until(lambda: len(self.received) >= least, PATIENCE_S, f"{least} records, {len(self.received)} are there", pause_s=0.1)
 
     def finish(self):
-        """Sends no more, and waits for what is on its way."""
+        """Stops sending, and waits for the records in flight."""
         self.stopping.set()
         self.threads[0].join(PATIENCE_S)
         self.producer.stdin.close()

@@ -1,5 +1,5 @@
-//! Stands for the crate `testcontainers` in the tests of the Rust crate `zookeeper-client`: what they take for containers with
-//! ZooKeeper in them are processes of the server under test.
+//! Replaces the crate `testcontainers` in the tests of the Rust crate `zookeeper-client`. Each container is a process of the
+//! server under test.
 //!
 //! A container's files and its port 2181 are the machine's under other names, so these are changed wherever a configuration or a
 //! system property has them. Only what those tests use is here.
@@ -19,7 +19,7 @@ const CLIENT_PORT: u16 = 2181;
 /// Ports that are handed out begin here: below the kernel's range for outgoing connections.
 static NEXT_PORT: AtomicU16 = AtomicU16::new(15_000);
 const PATIENCE: Duration = Duration::from_secs(120);
-/// What the official image has where a test brings no configuration of its own.
+/// The configuration of the official image, for tests that bring none.
 const DEFAULT_CONFIG: &str = "dataDir=/data\nclientPort=2181\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nmaxClientCnxns=60\n";
 
 pub mod clients {

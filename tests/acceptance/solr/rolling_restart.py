@@ -118,7 +118,7 @@ class Documents:
 
 
 def configuration():
-    """What a collection needs, as Solr takes it in."""
+    """The configuration of a collection, in the form that Solr accepts."""
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:
         for file in sorted((HERE / "config").iterdir()):

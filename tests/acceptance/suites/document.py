@@ -86,7 +86,7 @@ class Document:
 
     @staticmethod
     def beside(remarks, suites):
-        """What both servers have to say to the same thing, in one row."""
+        """Puts the remarks of both servers about the same test into one row."""
         for suite in suites:
             both = [remarks.get((suite.name, server), {}) for server in SERVERS]
             for key in sorted({*both[0], *both[1]}):
@@ -114,7 +114,7 @@ def printable(why):
 
 
 def update(suite, server, outcomes, suites):
-    """Writes what came of one suite with one server into the file."""
+    """Writes the result of one suite with one server into the file."""
     document = Document(FILE.read_text() if FILE.exists() else "")
     document.replace(suite.name, suite.version, server, outcomes)
     FILE.write_text(document.render(suites))

@@ -25,7 +25,7 @@ BUILT = REPO / "target/acceptance/java"
 CLASS_LIMIT_S = 420
 # Ensembles by the dozen, whose members are slow to begin with TLS in Java.
 PATIENT = {"ClientSSLTest": 1500, "ClientSSLRevocationTest": 900, "ReconfigTest": 900}
-# For both servers together. Tests wait more than they compute, but with twice as many the Java server's starts run out of their time.
+# The limit for both servers together. Tests mostly wait, but with twice as many the Java server times out at its start.
 AT_ONCE = 4
 TURNS = BoundedSemaphore(AT_ONCE)
 # Why tests cannot run, by a part of their names; those without an entry want a server within their own JVM.
@@ -42,14 +42,14 @@ IPV6 = Path("/proc/net/if_inet6").exists()
 IPV4_ONLY = "-Djava.net.preferIPv4Stack=true"
 JVM = [
     "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true",
-    # As upstream's build has it for all its tests: the password of "super" is "test".
+    # Upstream's build sets this for all its tests. The password of "super" is "test".
     "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
     *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in ("java.lang", "java.net", "java.util", "java.util.concurrent")),
 ]
 
 
 def once(make):
-    """What both servers' suites use is made by the first that needs it."""
+    """Calls `make` once for the suites of both servers."""
     lock, made = Lock(), []
 
     def get():

@@ -27,7 +27,7 @@ def cached(name, version):
 
 @functools.cache
 def isolation():
-    """What to put before a command: nothing where this user may not make namespaces."""
+    """The prefix that runs a command in its own namespaces. Empty if this user may not create any."""
     for command in (ISOLATED, [*ISOLATED, "--map-root-user"]):
         if subprocess.run([*command, *IN_NAMESPACE, "true"], capture_output=True).returncode == 0:
             return [*command, *IN_NAMESPACE]
@@ -36,7 +36,7 @@ def isolation():
 
 @functools.cache
 def server_environment(server):
-    """What `serve` needs to know, and who calls it."""
+    """The environment for `serve` and its callers."""
     environment = {
         "ACCEPTANCE_SERVE": str(ACCEPTANCE / "serve"),
         "ACCEPTANCE_SERVER": server,

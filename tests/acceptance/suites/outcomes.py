@@ -1,4 +1,4 @@
-"""What tests came to, as their frameworks tell it: JUnit's XML, Go's and Cargo's lines, and lines of our own programs."""
+"""Reads test results: JUnit's XML, the output of Go and Cargo, and the lines of our own programs."""
 
 import re
 import xml.etree.ElementTree as ElementTree

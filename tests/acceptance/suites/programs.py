@@ -31,7 +31,7 @@ def solr(job):
 
 
 def application(job, name, version):
-    """One that has a server of its own between the ensemble and what is looked at."""
+    """Runs an application that has its own server between the ensemble and the test."""
     python = cached("venv-kazoo", "KAZOO_VERSION") / "bin/python"
     jars = cached(name, version) / "lib"
     return outcomes.from_cases(job.execute([python, ACCEPTANCE / name / "rolling_restart.py", jars], LIMIT_S))

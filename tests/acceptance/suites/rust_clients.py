@@ -12,18 +12,18 @@ LIMIT_OF_THE_SYNCHRONOUS_S = 180
 def rust_zookeeper(job):
     """Ensembles by a program that the tests start as `java`, some of whose members end meanwhile."""
     binary = cached("suite-rust-zookeeper", "RUST_ZOOKEEPER_VERSION") / "suite"
-    # What the client logs while a server is away would stand between the name of a test and its outcome.
+    # The client's log would otherwise appear between the name of a test and its result.
     quiet = {"path_first": ACCEPTANCE / "rust_zookeeper", "RUST_LOG": "off"}
     text = job.execute([binary, "--test-threads=2", "--exact", *job.only], LIMIT_OF_THE_SYNCHRONOUS_S, **quiet)
     return outcomes.from_cargo(text)
 
 
-# Of servers that answer as they did before 3.5.
+# The test that needs servers older than 3.5.
 OLD_SERVERS = "test_zookeeper_old_server"
 
 
 def rust_zookeeper_client(job):
-    """Its tests take the servers for containers (see rust_zookeeper_client/testcontainers.rs). Left alone, they toss for TLS."""
+    """Its tests expect containers (see rust_zookeeper_client/testcontainers.rs). By default they choose TLS at random."""
     binary = cached("suite-rust-zookeeper-client", "RUST_ZOOKEEPER_CLIENT_VERSION") / "suite"
     chosen = ["--exact", *job.only] if job.only else ["--skip", OLD_SERVERS]
     text = job.execute([binary, "--test-threads=2", *chosen], LIMIT_S, ZK_TEST_TLS="false", ZK_TLS_HOSTNAME_VERIFICATION="true")

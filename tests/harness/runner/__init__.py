@@ -1,1 +1,1 @@
-"""The runner of the project's tests: its stages, how they are run, and what is said about them."""
+"""The runner of the project's tests: its stages, their execution and their results."""

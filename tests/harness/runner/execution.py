@@ -55,7 +55,7 @@ def started(stage: Stage, log: Path) -> Iterator[subprocess.Popen[bytes]]:
 
 
 def run(stage: Stage) -> Outcome:
-    """Runs one stage and reads what came of it from its exit code and its log."""
+    """Runs one stage, and reads its result from its exit code and its log."""
     log = LOGS / f"{stage.name}.log"
     began = time.monotonic()
     with started(stage, log) as child:

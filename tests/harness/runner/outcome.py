@@ -1,4 +1,4 @@
-"""What came of a stage: the counts in its log, and how to run a failed test alone."""
+"""The result of a stage: the counts in its log, and how to run a failed test alone."""
 
 import re
 import shlex

@@ -30,12 +30,12 @@ class Store:
 
 
 def options(authority, identity):
-    """What a kazoo client needs to show `identity` and to believe `authority`."""
+    """The options for a kazoo client that shows `identity` and trusts `authority`."""
     return {"use_ssl": True, "verify_certs": True, "ca": authority.trust["pem"], "certfile": identity["pem"], "keyfile": identity["pem"]}
 
 
 class Authority:
-    """Signs certificates, unless told otherwise for the loopback address; `trust` holds its own."""
+    """Signs certificates, by default for the loopback address. `trust` holds its own certificate."""
 
     def __init__(self, directory):
         self.directory = Path(directory)

@@ -1,4 +1,4 @@
-"""kazoo clients and what tests do with them again and again."""
+"""kazoo clients, and operations that many tests need."""
 
 import contextlib
 

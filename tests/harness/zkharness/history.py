@@ -1,4 +1,4 @@
-"""What writers did and were told, and whether what is found at the end can be so.
+"""The requests and answers of writers, and a check of the final data against them.
 
 A write's outcome is `ok`, or `unknown` when the answer was lost: then it may have happened or not, now or a little later. What an
 ensemble promises: an acknowledged write is there, nothing is there twice, what was never sent is not there, and one writer's writes

@@ -17,7 +17,7 @@ def class_path():
 
 
 def server_arguments():
-    """What a JVM is told to be the server, up to its configuration, one argument a line."""
+    """The arguments that make a JVM the server, without the configuration file, one on each line."""
     return _told("arguments").strip()
 
 

@@ -9,7 +9,7 @@ from .ports import free_port
 from .servers import listens, wait_until
 from .tools import CACHE
 
-# As setup.sh unpacked Debian's packages; nothing there where the machine has them installed.
+# Where setup.sh unpacks Debian's packages. Empty if the machine has them installed.
 UNPACKED = CACHE / "krb5"
 START_TIMEOUT_S = 20
 CLIENT_CONFIG = """[libdefaults]

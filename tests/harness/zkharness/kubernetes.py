@@ -90,7 +90,7 @@ class Namespace:
         return f"{spec['clusterIP']}:{spec['ports'][0]['port']}"
 
     def reasons(self, name):
-        """Of the events about an object."""
+        """The reasons of the events about an object."""
         events = self.list("events", "--field-selector", f"involvedObject.name={name}")
         return [event["reason"] for event in events.values()]
 
@@ -112,7 +112,7 @@ class Namespace:
             lines += log.read().splitlines()
 
     def evidence(self):
-        """What a person would look at first."""
+        """The state of the namespace, for the report of a failed test."""
         parts = [["get", "all,pvc", "-o", "wide"], ["get", "events", "--sort-by=.lastTimestamp"]]
         parts += [["logs", pod, "--all-containers", f"--tail={LOG_LINES}", "--prefix"] for pod in self.list("pods")]
         return "\n\n".join(f"$ kubectl {' '.join(part)}\n{self._try(*part)}" for part in parts)

@@ -1,4 +1,4 @@
-"""A ZkEnsemble on Kubernetes, as a person with kubectl meets it."""
+"""A ZkEnsemble on Kubernetes, managed through kubectl."""
 
 import json
 import re
@@ -6,14 +6,14 @@ import re
 from .clients import client
 from .servers import wait_until
 
-# Small and quick: what is tested is what happens, not how long a person would wait for it.
+# Small sizes and short times, so that tests end quickly.
 SPEC = {
     "replicas": 3,
     "storage": {"size": "128Mi"},
     "config": {"tickTime": "500", "preAllocSize": "64"},
     "rollout": {"settleSeconds": 2, "drainSeconds": 20},
 }
-# A member that was away is told what it missed. One that missed more than this would get a snapshot, and differ no more.
+# With this, a member that was away gets a DIFF. A snapshot would remove the difference that the test has made.
 LONG_MEMORY = {"commitLogCount": "1000000"}
 
 
@@ -66,7 +66,7 @@ class ZkEnsemble:
         return found[0] if found else {"status": "absent", "reason": "", "message": ""}
 
     def wait(self, condition="Ready", timeout_s=180):
-        """As people do it."""
+        """Waits with `kubectl wait`."""
         self.kubectl("wait", f"--for=condition={condition}", f"--timeout={timeout_s}s", timeout_s=timeout_s + 10)
         return self
 
@@ -136,14 +136,14 @@ class ZkEnsemble:
         self.wait_rolled_out()
 
     def served_by(self, pod, path):
-        """What this member answers, and no other."""
+        """Reads `path` from this member only."""
         address = self.pods()[pod]["status"]["podIP"]
         with client(f"{address}:2181") as zk:
             zk.sync("/")
             return zk.get(path)[0]
 
     def versions(self):
-        """Resource versions of everything that belongs to the ensemble: what was written has another one."""
+        """The resource versions of all objects of the ensemble. Each write changes one."""
         kinds = "zke,statefulset,service,configmap,secret,serviceaccount,pdb,pvc,pod,event"
         items = json.loads(self.namespace.kubectl("get", kinds, "-o", "json"))["items"]
         return {(item["kind"], item["metadata"]["name"]): item["metadata"]["resourceVersion"] for item in items}

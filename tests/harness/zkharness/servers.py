@@ -31,7 +31,7 @@ _running_lock = threading.Lock()
 
 
 def implementation():
-    """What the process tests are about: ours, unless ZK_TEST_IMPL=java turns them on the reference, to test the tests."""
+    """The server under test: ours, or the Java server with ZK_TEST_IMPL=java, which tests the tests."""
     impl = os.environ.get("ZK_TEST_IMPL", OURS)
     assert impl in (OURS, JAVA), f"ZK_TEST_IMPL={impl}: ours or java"
     return impl
@@ -113,7 +113,7 @@ class Member:
     """One server: its directory, its configuration, its process while it runs."""
 
     def __init__(self, directory, impl, sid=0, settings=None, quorum_lines=(), port=None, properties=None):
-        # What upstream reads as a system property alone: -D for the JVM, and a key of zoo.cfg for ours.
+        # Settings that upstream reads only as system properties: -D for the JVM, and keys of zoo.cfg for ours.
         self.properties = properties or {}
         self.directory = Path(directory)
         self.impl = impl

@@ -115,7 +115,7 @@ class Writer(threading.Thread):
 
 
 def found(zk, names):
-    """What is there at the end: the three arguments of `history.check`."""
+    """The final data, as the three arguments of `history.check`."""
     nodes, sequenced, counters = {}, {name: {} for name in names}, {}
     for name in names:
         creates, sequence, counter = paths(name)
@@ -157,7 +157,7 @@ def longest_gap_s(writers):
 
 
 def assert_nothing_lost(hosts, histories):
-    """What is found at `hosts` is what the writers were told."""
+    """Asserts that the data at `hosts` matches the answers that the writers got."""
     with client(hosts) as zk:
         zk.sync("/")
         faults = check(histories, *found(zk, [history.name for history in histories]))

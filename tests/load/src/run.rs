@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 /// Bytes taken from a socket at once.
 const CHUNK_LEN: usize = 64 << 10;
 
-/// What is asked for.
+/// The operation that a run measures.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Operation {

@@ -12,7 +12,7 @@ const FRAME_MAX: usize = 16 << 20;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a session needs to be taken up again at another server.
+/// The credentials with which a client resumes a session at another server.
 #[derive(Clone)]
 pub(crate) struct Identity {
     pub(crate) id: i64,

@@ -1,6 +1,6 @@
 //! A client that writes one node after another, and keeps what was acknowledged.
 //!
-//! Written out by hand, down to the bytes: what checks the server should not share its codec.
+//! It encodes requests itself, because a check of the server should not share its codec.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;

@@ -75,7 +75,7 @@ impl Local {
     /// Starts it again, as before; from here on, waiting looks at new output only.
     pub(crate) fn again(&mut self) {
         self.seen = self.output().len();
-        // What the last run found is not what this one finds.
+        // The status of the last run must not count for this one.
         if let Some(status) = self.status_file() {
             std::fs::remove_file(status).expect("the old status goes");
         }

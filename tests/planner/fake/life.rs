@@ -224,7 +224,7 @@ impl Fake {
             })
         };
         let able: Vec<MemberId> = membership.voters.iter().filter(able).copied().collect();
-        // Those who understand each other elect one of them.
+        // Members that can connect to each other elect one of them.
         let circles = able.iter().map(|first| {
             let near = |id: &&MemberId| {
                 let (first, other) = (&self.members[first].revision, &self.members[*id].revision);
@@ -256,7 +256,7 @@ fn understand(one: &Revision, other: &Revision) -> bool {
 }
 
 impl FakeMember {
-    /// Takes part from now on. What had no data gets the leader's; what had some keeps it, right or wrong.
+    /// The member takes part from now on. Without data it gets the leader's. With data it keeps that, right or wrong.
     fn synchronize(&mut self, data: u64) {
         self.state = State::Synced;
         if self.store.no_history || self.store.empty {

@@ -92,11 +92,11 @@ pub(crate) struct FakeMember {
     pub(crate) epoch_files_error: Option<String>,
     /// Whether a new epoch cannot mend its epoch files.
     pub(crate) rotten: bool,
-    /// What it found wrong with its own files.
+    /// The faults that its self-check found.
     pub(crate) faults: Vec<String>,
     /// Whether it is stopped for good.
     pub(crate) leaving: bool,
-    /// What it says of itself instead of the truth.
+    /// Falsifies the facts that it reports.
     pub(crate) lie: Option<fn(&mut MemberFacts)>,
 }
 
@@ -125,7 +125,7 @@ pub(crate) struct Fake {
     pub(crate) zxid: i64,
     pub(crate) now: Timestamp,
     pub(crate) history: History,
-    /// What the last plan gives to members that come back.
+    /// The revision that the last plan gives to members that come back.
     pub(crate) target: Revision,
     /// Members we took down that have not rejoined since.
     pub(crate) down_by_us: BTreeSet<MemberId>,

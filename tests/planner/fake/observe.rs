@@ -69,7 +69,7 @@ impl Fake {
             (None, false) => Role::Looking,
             (None, true) if self.leader == Some(id) => Role::Leader,
             (None, true) if self.wanted().observers.contains(&id) => Role::Observer,
-            // Who is no member follows without a vote.
+            // A server outside of the configuration follows without a vote.
             (None, true) => Role::Follower,
         }
     }

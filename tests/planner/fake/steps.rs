@@ -215,7 +215,7 @@ impl Fake {
         assert_eq!(self.leader, Some(leader), "only the leader changes the configuration");
         let before = self.wanted();
         if version != before.version {
-            // As the leader refuses what is meant for another configuration.
+            // The leader refuses a change for another version of the configuration.
             return;
         }
         let id = change.member();
@@ -275,7 +275,7 @@ impl Fake {
         self.ensemble.annotation(RESYNC).is_some_and(|value| value.starts_with(&format!("{id}@")))
     }
 
-    /// Who is about to give its data up is the only one away.
+    /// Checks that only the member that gives up its data is away.
     fn check_spared(&self, id: MemberId) {
         let members = self.wanted();
         let there =

@@ -1,4 +1,4 @@
-//! One file as the page cache and the platter see it.
+//! One file, with its content in the page cache and on disk.
 //!
 //! `cached` is what the process reads; `durable` is what a power cut leaves, and `dirty` the changes between the two in
 //! their order. A power cut applies each dirty write wholly, partly or not at all, independently of the others: that is
@@ -13,7 +13,7 @@ enum Dirty {
     Length(usize),
 }
 
-/// What a disk writes as a whole. Smaller sectors stand for file systems that copy pages from the start.
+/// The bytes that a disk writes atomically. Smaller sectors model file systems that copy pages from the start.
 const WHOLE_SECTOR: usize = 512;
 
 /// How unsynced data fares at a power cut.
@@ -81,12 +81,12 @@ impl Inode {
         }
     }
 
-    /// Whether these bytes are what is read there already.
+    /// Whether a read at `at` already returns these bytes.
     pub(super) fn reads_as(&self, at: usize, bytes: &[u8]) -> bool {
         self.cached.get(at..at + bytes.len()) == Some(bytes)
     }
 
-    /// fsync: the platter catches up.
+    /// fsync: the cached data becomes durable.
     pub(super) fn sync(&mut self) {
         for change in std::mem::take(&mut self.dirty) {
             apply(&mut self.durable, &change);
@@ -94,7 +94,7 @@ impl Inode {
     }
 
     /// A failed fsync: the kernel reports the error once and marks the pages clean, so that a later fsync succeeds without
-    /// them. Some reached the platter, some will only if they are written again. Every process reads them until a power cut.
+    /// them. Some reached the disk, some will only if they are written again. Every process reads them until a power cut.
     pub(super) fn sync_failed(&mut self, prng: &mut Prng) {
         for change in std::mem::take(&mut self.dirty) {
             if prng.chance(500) {
@@ -103,7 +103,7 @@ impl Inode {
         }
     }
 
-    /// A power cut: what is read afterwards is what was on the platter.
+    /// Cuts the power. Later reads return only the data that reached the disk.
     pub(super) fn power_cut(&mut self, tear: Tear, prng: &mut Prng) {
         for change in std::mem::take(&mut self.dirty) {
             if let Tear::Sectors(sector) = tear {

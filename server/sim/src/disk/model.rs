@@ -1,4 +1,4 @@
-//! A disk with one directory tree: page cache, platter, names, capacity and planned faults.
+//! A disk with one directory tree: page cache, durable data, names, capacity and planned faults.
 //!
 //! The fault model, which a server must survive:
 //! - a power cut keeps synced bytes; unsynced writes are kept, torn or lost each on its own; of the names created,
@@ -270,7 +270,7 @@ impl Model {
 
     // Acts of the world.
 
-    /// The power comes back after a cut: only what was on the platter is there.
+    /// Restores the power after a cut. Only the data that reached the disk remains.
     pub(super) fn power_cut(&mut self, tear: Tear) {
         let kept = self.kept_changes(tear);
         for (at, change) in std::mem::take(&mut self.changes).into_iter().enumerate() {
@@ -294,7 +294,7 @@ impl Model {
         self.planned.clear();
     }
 
-    /// What is on the platter now, as a disk of its own without faults.
+    /// A copy of the durable data, as a separate disk without faults.
     pub(super) fn durable_copy(&self) -> Self {
         let mut copy = Self::new(self.prng.clone());
         copy.next_inode = self.next_inode;

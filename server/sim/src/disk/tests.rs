@@ -1,4 +1,4 @@
-//! What the simulated disk promises and what it takes away.
+//! Tests which data the simulated disk keeps and which it loses.
 
 use super::*;
 

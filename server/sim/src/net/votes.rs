@@ -7,7 +7,7 @@ use bytes::Bytes;
 pub(super) struct VoteChannel {
     in_flight: Option<Bytes>,
     waiting: Option<Bytes>,
-    /// What was sent last, repeated when the connection comes back.
+    /// The last vote, which is sent again when the connection comes back.
     last: Option<Bytes>,
     /// True while an arrival is on the agenda.
     pub(super) scheduled: bool,

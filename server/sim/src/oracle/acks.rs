@@ -1,4 +1,4 @@
-//! DurableBeforeAck: when an acknowledgement leaves a member, what it promises is on the platter.
+//! DurableBeforeAck: when a member sends an acknowledgement, the acknowledged data is durable.
 //!
 //! It covers ACK of a proposal, ACK of NEWLEADER (everything the synchronization brought, and currentEpoch), ACKEPOCH
 //! (acceptedEpoch), LEADERINFO (the leader's own acceptedEpoch; ZOOKEEPER-1291, 4781) and the zxid offered in an election
@@ -14,7 +14,7 @@ use zk_jute::{Epoch, Zxid};
 use super::ledger::Ledger;
 use super::violation::Violation;
 
-/// What a learner was told on one link before NEWLEADER.
+/// The synchronization that a learner received on one link before NEWLEADER.
 #[derive(Clone, Copy, Debug, Default)]
 struct Synced {
     /// Last transaction that the synchronization brought.

@@ -22,7 +22,7 @@ pub struct Committed {
     proposed_voters: BTreeMap<Zxid, usize>,
     /// What members held when an operator emptied their directory: their acknowledgements may still be under way.
     pub lost: Ledgers,
-    /// Who votes at the end of the history, as its reconfigurations say.
+    /// The voters at the end of the history, according to its reconfigurations.
     voters: Vec<i64>,
     members: Option<Membership>,
 }
@@ -44,7 +44,7 @@ impl Committed {
         proposed.map(|(_, count)| *count).chain([self.voters.len()]).min().unwrap_or(0)
     }
 
-    /// Who votes, by what is committed.
+    /// The voters of the committed history.
     pub fn voters(&self) -> &[i64] {
         &self.voters
     }

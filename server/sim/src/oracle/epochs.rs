@@ -8,14 +8,14 @@ use zk_jute::Epoch;
 use super::ledger::Ledger;
 use super::violation::Violation;
 
-/// Epochs seen on each member's platter.
+/// Epochs seen on each member's disk.
 #[derive(Debug, Default)]
 pub struct Epochs {
     seen: BTreeMap<i64, (Epoch, Epoch)>,
 }
 
 impl Epochs {
-    /// What `node`'s platter holds now; `None` is a file that is not there.
+    /// Records the durable epochs of `node`. `None` means that the file does not exist.
     pub fn on_disk(
         &mut self,
         node: i64,

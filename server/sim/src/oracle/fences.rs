@@ -12,7 +12,7 @@ pub struct Fences {
 }
 
 impl Fences {
-    /// From now on `node` stands aside.
+    /// Records that `node` is fenced.
     pub fn raised(&mut self, node: i64) {
         self.fenced.insert(node);
     }
@@ -22,7 +22,7 @@ impl Fences {
         self.fenced.remove(&node);
     }
 
-    /// `node` does `what`, in which a fenced member has no part.
+    /// Checks that `node`, which does `what`, is not fenced.
     pub fn takes_part(&self, node: i64, what: &str) -> Result<(), Violation> {
         if !self.fenced.contains(&node) {
             return Ok(());

@@ -8,7 +8,7 @@ use super::committed::Committed;
 use super::ledger::Ledger;
 use super::violation::Violation;
 
-/// Who was established in which epoch.
+/// The established leader of each epoch.
 #[derive(Debug, Default)]
 pub struct Leadership {
     established: BTreeMap<Epoch, (i64, u64)>,
@@ -30,7 +30,7 @@ impl Leadership {
             let text = format!("{node} and {other} were both established as leader of epoch {epoch}");
             return Err(Violation::new("Leadership", text));
         }
-        // What later epochs commit is not its business: its acknowledgements may have been under way for long.
+        // The leader need not have the commits of later epochs, because its acknowledgements may have been delayed.
         let older = committed.history().iter().rev().filter(|entry| entry.zxid.epoch() < epoch);
         let missing = older.into_iter().find(|entry| !ledger.holds(entry.zxid, entry.hash, true));
         match missing {

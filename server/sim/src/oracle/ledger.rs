@@ -1,4 +1,4 @@
-//! What each member's log holds, as the world saw it written: the ground the other oracles stand on.
+//! The content of each member's log, recorded from its writes. The other oracles build on it.
 //!
 //! A ledger follows the disk operations of one member from outside: issued appends, what a completed fsync covers,
 //! truncations, installed images. It survives the member's crashes, so that what recovery brings back can be compared with
@@ -48,7 +48,7 @@ pub struct Ledger {
     durable: usize,
     /// Begun and not known to be done.
     pub doubt: Option<Doubt>,
-    /// As durable on disk.
+    /// The value that is durable on disk.
     pub accepted: Epoch,
     pub current: Epoch,
 }
@@ -158,7 +158,7 @@ pub type Ledgers = BTreeMap<i64, Ledger>;
 pub fn check_recovery(before: &Ledger, base: Zxid, found: &[Entry]) -> Result<(), Violation> {
     let last = found.last().map_or(base, |entry| entry.zxid);
     let owed = match &before.doubt {
-        // The new history, whole: nothing of the old one is owed any more.
+        // The new history is complete, so the member need not keep any of the old one.
         Some(Doubt::Install(zxid, tail)) if *zxid == base && tail == found => return Ok(()),
         Some(Doubt::Truncate(zxid)) => before.durable_last().min(*zxid),
         Some(Doubt::Install(..)) | None => before.durable_last(),

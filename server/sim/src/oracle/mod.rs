@@ -1,4 +1,4 @@
-//! The oracles: what must hold, one file a property, checked at the events that could break it.
+//! The oracles: one file for each property, checked at the events that could break it.
 //!
 //! They see what goes into and out of a [`zk_core::Peer`] (disk operations, packets, votes, replies) and never its
 //! state, so that a fault of the core cannot hide itself.
@@ -76,7 +76,7 @@ impl Oracles {
         self.violation.as_ref()
     }
 
-    /// Keeps the first violation; what follows it may be its consequence.
+    /// Keeps only the first violation, because later ones may follow from it.
     pub fn check(&mut self, result: Result<(), Violation>) {
         if let Err(violation) = result
             && self.violation.is_none()
@@ -87,7 +87,8 @@ impl Oracles {
 
     /// An established leader hands a transaction of its own epoch to its storage.
     pub fn proposed(&mut self, node: i64, entry: &Entry, standalone: bool) {
-        // A standalone server has no epochs: what a crash took from it before the fsync leaves its zxid to be used again.
+        // A standalone server has no epochs. If a crash loses a transaction before its fsync, the server uses the zxid
+        // again.
         let result = self.committed.proposed(node, entry);
         if !standalone {
             self.check(result);
@@ -157,7 +158,7 @@ impl Oracles {
         self.check(self.fences.takes_part(node, "serves"));
     }
 
-    /// What `node`'s platter holds as epochs.
+    /// Checks the durable epochs of `node`.
     pub fn epochs_on_disk(&mut self, node: i64, accepted: Option<Epoch>, current: Option<Epoch>) {
         let ledger = self.ledgers.entry(node).or_default();
         ledger.accepted = accepted.unwrap_or_default();

@@ -49,7 +49,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// Applies what the history has grown by.
+    /// Applies the new transactions of the history.
     pub fn catch_up(&mut self, history: &[Entry]) -> Result<(), Violation> {
         while let Some(entry) = history.get(self.applied) {
             self.applied += 1;

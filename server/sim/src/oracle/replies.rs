@@ -1,4 +1,4 @@
-//! LinearizableWrites, SessionOrder and reads that tell the truth.
+//! LinearizableWrites, SessionOrder, and the results of reads.
 //!
 //! A successful or failed write is answered with the zxid of its own transaction, which was assigned after the request was made:
 //! so writes are ordered in real time by zxid. A read answered at zxid z returns exactly the state after z, and the zxids that

@@ -32,7 +32,7 @@ struct Armed {
     persistent: bool,
 }
 
-/// What a client tells a server after it came back.
+/// The watches that a client sets again after it reconnects.
 #[derive(Debug, Default)]
 pub struct Watched {
     pub data: Vec<Arc<str>>,
@@ -138,7 +138,7 @@ impl Watches {
     /// The session's client sends SetWatches.
     pub fn replay_begins(&mut self, session: SessionId) {
         self.replaying.insert(session);
-        // What changed while the client was away is lost to a persistent watch.
+        // A persistent watch gets no events for changes made while the client was away.
         for armed in self.armed.get_mut(&session).into_iter().flat_map(BTreeMap::values_mut) {
             armed.since = if armed.persistent { Zxid(i64::MAX) } else { armed.since };
         }

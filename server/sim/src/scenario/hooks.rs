@@ -1,4 +1,4 @@
-//! What a script does to the world and a sweep does not: small doors into it, and readings of its state.
+//! The accessors of the world that only scripts use.
 
 use zk_core::facts::{Facts, Role};
 use zk_jute::{Epoch, Zxid};
@@ -26,7 +26,7 @@ impl World {
         links.len()
     }
 
-    /// Lets one thing through that is held from `from` to `to`, and says what kind of thing it was.
+    /// Delivers one held message from `from` to `to`, and returns its kind.
     pub(super) fn let_one_through(&mut self, from: i64, to: i64) -> Option<String> {
         let now = self.agenda.now();
         let delivery = self.net.deliver_one(now, from, to)?;
@@ -74,7 +74,7 @@ impl World {
         Some(self.node(id).proc.as_ref()?.shared.tree.read().digest())
     }
 
-    /// True once every running member serves the same state under one leader; else what is lacking.
+    /// Checks that every running member serves the same state under one leader. The error says what is missing.
     pub(super) fn settled(&self) -> Result<(), String> {
         let leaders = self.leaders();
         let [leader] = leaders[..] else { return Err(format!("leaders {leaders:?}")) };

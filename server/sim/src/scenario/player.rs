@@ -27,7 +27,7 @@ pub(super) struct Player {
     pub(super) staged: bool,
     /// How the last synchronization of each member was begun.
     pub(super) synced_by: BTreeMap<String, String>,
-    /// Lines of the world that are told.
+    /// The number of the world's lines that are in the transcript.
     told: usize,
     /// Lines that the world had said when the last step, and the one before it, began.
     begun: [usize; 2],
@@ -67,7 +67,7 @@ impl Player {
         }
     }
 
-    /// What was said since the last call.
+    /// The lines since the last call.
     pub(super) fn take_lines(&mut self) -> String {
         std::mem::take(&mut self.out)
     }
@@ -100,7 +100,7 @@ impl Player {
         }
     }
 
-    /// Waits until `done`; `what` is what is waited for.
+    /// Waits until `done`. `what` describes the condition.
     pub(super) fn wait(&mut self, what: &str, done: impl FnMut(&World) -> bool) -> Step {
         if self.pass(PATIENCE, done) { Ok(()) } else { Err(format!("waited in vain for {what}")) }
     }
@@ -118,7 +118,7 @@ impl Player {
         if found { Ok(()) } else { Err("it did not happen".to_owned()) }
     }
 
-    /// Moves what the world said into the transcript.
+    /// Moves the world's new lines into the transcript.
     pub(super) fn tell(&mut self) {
         self.learn_names();
         let lines = self.world.transcript.as_mut().map(std::mem::take).unwrap_or_default();

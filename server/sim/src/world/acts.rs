@@ -37,7 +37,7 @@ impl World {
                     self.agenda.after(MS, Event::Repair(Repair::Unfence(id)));
                 }
             }
-            // What the fence kept out is on its way into the quarantine.
+            // The fenced data moves into the quarantine.
             Ok(Done::Resyncing) => {
                 self.oracles.fences.lifted(id);
                 self.node_mut(id).wiped = true;
@@ -94,7 +94,8 @@ impl World {
                     let leader = self.options.machines().find(|id| self.leads(*id)).unwrap_or(id);
                     self.ask(leader, Act::Resign { successor: successor.map(ServerId) });
                 }
-                // One at a time, and never while another one has lost its disk: who has no history has no vote.
+                // A member without history has no vote. So only one resyncs at a time, and none while another has lost its
+                // disk.
                 ActKind::Resync if self.nodes.iter().any(|node| node.wiped) => {}
                 ActKind::Resync => self.ask(id, Act::Resync { reason: "a whim".into() }),
             }

@@ -1,4 +1,4 @@
-//! Clients in the world: their connections, what they ask, and what the oracles make of the answers.
+//! The clients of the world: their connections and requests, and the checks of their answers.
 
 use bytes::Bytes;
 use zk_jute::request::{ConnectResponse, ReplyHeader, Request, Response, WatcherEvent, xid};
@@ -90,7 +90,7 @@ impl World {
         self.client_sends(id, bytes);
     }
 
-    /// Ends the client's connection from its side; what it waits for stays unknown.
+    /// The client closes its connection. The results of its open requests stay unknown.
     pub(crate) fn client_hangs_up(&mut self, id: usize) {
         let connection = self.clients[id].connection;
         let at = self.clients[id].to_server.max(self.agenda.now() + MS);

@@ -1,4 +1,4 @@
-//! Carrying out what a peer asks for, and the lines of a scenario's transcript that tell of it.
+//! Carries out the effects of a peer, and writes them to the transcript of a scenario.
 
 use zk_core::client::CloseReason;
 use zk_core::effect::{Effect, Observation, SyncMode};
@@ -72,7 +72,7 @@ impl World {
         }
     }
 
-    /// The logs are read beside the storage, which goes on meanwhile: what they have is there when the reading ends.
+    /// Reads the logs while the storage continues. The result has their content at the end of the read.
     fn read_history(&mut self, id: i64, link: LinkId, (from, until): (Zxid, Zxid), most: usize) {
         let (boot, delay) = (self.node(id).boot, self.disk_prng.between(MS / 10, 30 * MS));
         let Some(process) = &self.node(id).proc else { return };
@@ -94,7 +94,7 @@ impl World {
             self.oracles.sent(Process { node: id, boot }, link, packet, &facts);
         }
         if packet.kind == PacketType::Ack && self.oracle_prng.chance(10) {
-            self.check_platter(id, packet.zxid);
+            self.check_durable(id, packet.zxid);
         }
         self.net.send(now, (id, boot), link, Carried::Packet(wire::encode_packet(packet)));
     }

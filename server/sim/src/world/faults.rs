@@ -293,7 +293,7 @@ impl World {
         let unsynced = self.nodes.iter().any(|other| (other.wiped || other.may_resync) && votes(other.id));
         // A lone voter that loses its disk has lost the history: nothing could be asserted.
         let few = self.oracles.committed.fewest_voters() < 3;
-        // Who joins may have no data yet, which is a copy less too, until it takes part.
+        // A joining member may have no data yet. It counts as a lost copy until it takes part.
         let asked = self.operator.is_some_and(|client| !self.clients[client].pending.is_empty());
         let changing = asked || self.oracles.committed.is_changing();
         let new = self.oracles.committed.voters().iter().any(|voter| !self.node(*voter).has_served);

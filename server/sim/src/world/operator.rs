@@ -31,10 +31,10 @@ impl World {
         };
         match self.clients[client].link {
             Link::Down => self.client_connects(client, None),
-            // It gives up on what has no answer by now.
+            // The operator abandons a request that has no answer by now.
             Link::Connecting => self.client_hangs_up(client),
             Link::Up if !self.clients[client].pending.is_empty() => self.client_hangs_up(client),
-            // Who joins may have no data yet, and one copy is lost at a time.
+            // A joining member may have no data yet, and only one copy may be lost at a time.
             Link::Up if self.nodes.iter().any(|node| node.wiped) => {}
             Link::Up => {
                 let request = self.random_reconfig();
@@ -84,7 +84,7 @@ fn leaving(id: i64) -> Request {
     reconfig(None, Some(id.to_string()), None)
 }
 
-/// A request for whatever version there is.
+/// A request for any version of the configuration.
 pub(crate) fn reconfig(
     joining: Option<String>,
     leaving: Option<String>,

@@ -149,14 +149,14 @@ impl World {
 
     /// Checks DurableBeforeAck with the bytes: a store that starts from the durable data alone must find what was
     /// acknowledged.
-    pub(super) fn check_platter(&mut self, id: i64, zxid: Zxid) {
+    pub(super) fn check_durable(&mut self, id: i64, zxid: Zxid) {
         let copy = self.node(id).disk.durable_copy();
         let mut storage = Storage::open(&copy, false, false);
         let found = match storage.carry_out(&PersistOp::Load) {
             Ok(Persisted::Loaded(found)) => found.last_logged,
             Ok(Persisted::Done) => return,
             Err(error) => {
-                let text = format!("{id} acknowledges {zxid} with a platter that cannot be read: {error}");
+                let text = format!("{id} acknowledges {zxid} with a disk that cannot be read: {error}");
                 return self.oracles.check(Err(Violation::new("DurableBeforeAck", text)));
             }
         };
@@ -166,7 +166,7 @@ impl World {
             zxid
         };
         if found < promised {
-            let text = format!("{id} acknowledges {zxid}, and recovery from the platter ends at {found}");
+            let text = format!("{id} acknowledges {zxid}, and recovery from the disk ends at {found}");
             self.oracles.check(Err(Violation::new("DurableBeforeAck", text)));
         }
     }

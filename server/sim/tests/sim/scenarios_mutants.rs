@@ -62,7 +62,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),
 ];
 
-/// Mutants of what scenarios do not have: short epochs, small limits, every kind of node. A sweep catches them.
+/// Mutants that need short epochs, small limits or every kind of node. Scenarios have none of these, so a sweep catches
+/// them.
 const SWEEP_ONLY: [&str; 4] =
     ["epoch_not_entered", "backlog_ends_role", "persistent_watch_once", "logged_history_unproven"];
 
