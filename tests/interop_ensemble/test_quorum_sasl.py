@@ -72,4 +72,4 @@ def test_only_members_with_a_ticket_for_their_host_take_part(make_ensemble, real
 
     ensemble = make_ensemble([OURS, JAVA, OURS], settings=REQUIRED)
     right, wrong = comes_as("zkquorum/127.0.0.1"), comes_as("zkquorum/elsewhere")
-    take_part_only_with(ensemble, right, wrong, "zkquorum/elsewhere@ZOO.TEST is of none of the members")
+    take_part_only_with(ensemble, right, wrong, "zkquorum/elsewhere@ZOO.TEST does not belong to one of the members")
