@@ -53,8 +53,8 @@ pub(super) struct Progress {
     last: Instant,
 }
 
-/// Time between two reports; well below any `initLimit`.
-const PROGRESS_EVERY: Duration = Duration::from_millis(250);
+/// Time between two reports. It must be well below `initLimit`, which the operator allows to be as short as 50 ms.
+const PROGRESS_EVERY: Duration = Duration::from_millis(10);
 
 impl Progress {
     pub(super) fn new(id: LinkId, driver: Handle) -> Self {

@@ -140,11 +140,20 @@ impl QuorumPort {
     }
 
     /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on meanwhile.
+    /// The learner hears nothing until then and gives up after `initLimit`, so a slow read ends with a snapshot.
     pub fn read_history(self: &Arc<Self>, link: LinkId, from: Zxid, until: Zxid, most: usize) {
         let this = self.clone();
-        self.runtime.spawn_blocking(move || {
-            let read =
-                zk_store::read_history(&FileDisk, &store_config(&this.config.storage), from, until, most);
+        let store = store_config(&self.config.storage);
+        let limit =
+            Duration::from_millis(self.config.peer.tick_ms.saturating_mul(self.config.peer.init_limit) / 2);
+        let reading =
+            self.runtime.spawn_blocking(move || zk_store::read_history(&FileDisk, &store, from, until, most));
+        self.runtime.spawn(async move {
+            let read = match timeout(limit, reading).await {
+                Ok(Ok(read)) => read.map_err(|error| error.to_string()),
+                Ok(Err(error)) => Err(error.to_string()),
+                Err(_) => Err("reading takes more than half of initLimit".to_owned()),
+            };
             let history = read.unwrap_or_else(|error| {
                 warn!(%error, "the logs cannot be read for a learner, which gets a snapshot");
                 None

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use zk_core::Input;
 use zk_core::config::Configurations;
-use zk_core::input::LinkId;
+use zk_core::input::{LinkEvent, LinkId};
 use zk_core::sasl::{Answer, Credentials, Service};
 use zk_core::tree::DataTree;
 use zk_jute::election::{InitialMessage, Notification, PROTOCOL_VERSION_V1, PeerState, frame, try_unframe};
@@ -391,4 +391,32 @@ async fn an_address_that_does_not_answer_leaves_time_for_the_next() {
     }
     let opened = member_dialer(false).connect(&[at(&full), at(&good)], Duration::from_secs(2)).await;
     assert_eq!(opened.expect("the second answers").socket().peer_addr().ok(), good.local_addr().ok());
+}
+
+/// Fault: the first report came after 250 ms, so with a shorter `initLimit` the leader gave up every transfer before it.
+#[test]
+fn a_transfer_reports_progress_within_half_of_a_short_init_limit() {
+    let (driver, inputs) = Handle::new();
+    let mut progress = Progress::new(LinkId(1), driver);
+    std::thread::sleep(Duration::from_millis(25));
+    progress.moved();
+    assert!(matches!(inputs.try_recv(), Ok(Message::Link { event: LinkEvent::Progress, .. })));
+}
+
+/// Fault: if reading the logs took longer than `initLimit`, each attempt to lead ended there, and the ensemble stayed down.
+#[test]
+fn logs_that_are_not_read_in_time_give_way_to_a_snapshot() {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = builder.max_blocking_threads(1).enable_all().build().expect("a runtime");
+    // The read waits for the only thread until the test ends.
+    let (_release, held) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || held.recv());
+    let mut config = Arc::into_inner(config()).expect("the only owner");
+    config.peer.tick_ms = 10;
+    let (driver, inputs) = Handle::new();
+    let members = Members::of(ServerId(1), None, None, None);
+    let port = QuorumPort::new(config.into(), plain_transport(), members, driver, runtime.handle().clone());
+    port.read_history(LinkId(1), Zxid(1), Zxid(9), 1 << 20);
+    let answer = inputs.recv_timeout(Duration::from_secs(30));
+    assert!(matches!(answer, Ok(Message::Link { event: LinkEvent::History(None), .. })));
 }
