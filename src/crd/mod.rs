@@ -68,7 +68,7 @@ pub const FENCE: &str = "zkensemble.dev/fence";
 /// distinguishes one request from the next.
 pub const RESYNC: &str = "zkensemble.dev/resync";
 /// Annotation `ID@TIME` that asks once for a new volume for a member whose volume is lost. The time is the present one,
-/// in RFC 3339.
+/// in RFC 3339. The request expires an hour after that time.
 pub const REPLACE: &str = "zkensemble.dev/replace";
 /// Annotation `SURVIVING-ID@EXPIRY` that allows an ensemble that lost its majority to continue with one member's data,
 /// until the given time in RFC 3339.

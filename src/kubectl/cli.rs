@@ -95,7 +95,16 @@ pub(super) enum Command {
     /// Replace a member's data with the leader's. The member keeps a copy of its old data.
     Resync { name: String, member: String },
     /// Give a member a new volume after its node or its disk was lost. The member copies the leader's data.
-    Replace { name: String, member: String },
+    ///
+    /// The request expires after an hour. The operator refuses it if the member runs on its volume.
+    Replace {
+        name: String,
+        #[arg(required_unless_present = "cancel")]
+        member: Option<String>,
+        /// Withdraw the request.
+        #[arg(long, conflicts_with = "member")]
+        cancel: bool,
+    },
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
     Drain { name: String, member: String },
     /// Verify the files of a member: continuity, epochs, checksums, digests.
@@ -167,5 +176,7 @@ mod tests {
             assert_eq!(read(line).scope.namespace.as_deref(), Some("prod"), "{line}");
         }
         assert!(Cli::try_parse_from(["zk", "fence", "zoo"]).is_err(), "a member is required");
+        assert!(Cli::try_parse_from(["zk", "replace", "zoo"]).is_err(), "a member or --cancel is required");
+        assert!(Cli::try_parse_from(["zk", "replace", "zoo", "--cancel"]).is_ok());
     }
 }

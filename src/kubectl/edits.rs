@@ -143,6 +143,13 @@ pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyh
     Ok(Edit { annotation: REPLACE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 
+/// Withdraws the request for a new volume.
+pub(super) fn cancel_replace(ensemble: &ZkEnsemble) -> anyhow::Result<Edit> {
+    ensure!(ensemble.annotation(REPLACE).is_some(), "it has no request for a new volume");
+    let told = "the request is withdrawn; a volume that the operator has already deleted stays deleted";
+    Ok(Edit { annotation: REPLACE, value: None, told: told.to_owned() })
+}
+
 /// RFC 3339 without fractions of a second, as kubectl writes times.
 pub(super) fn seconds(time: Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()

@@ -76,9 +76,10 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Resync { name, member } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::resync(ensemble, &member, now)).await?;
         }
-        Command::Replace { name, member } => {
+        Command::Replace { name, member: Some(member), .. } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::replace(ensemble, &member, now)).await?;
         }
+        Command::Replace { name, .. } => ask(&cluster, &name, scope.output, edits::cancel_replace).await?,
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
             recover::confirm(&ensemble, &args)?;
