@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::crd::{ConditionType, MemberStatus, Reason, ZkEnsemble, ZkEnsembleStatus};
+use crate::crd::{ConditionType, MemberStatus, Reason, RequestState, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
 
 /// How urgent a state is. Where it is shown as a colour, words say the same.
@@ -89,7 +89,7 @@ pub fn of_member(member: &MemberStatus) -> Mood {
     }
 }
 
-/// The conditions that the user should know of, each with its reason on one line.
+/// The conditions and requests that the user should know of, each with its reason on one line.
 #[must_use]
 pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
     // `data` shows the next step.
@@ -108,7 +108,26 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
         let why = if condition.message.is_empty() { &condition.reason } else { &condition.message };
         (mood, format!("{} is {}: {}", condition.type_, condition.status.to_lowercase(), Plain(why)))
     };
-    shown.into_iter().map(line).collect()
+    shown.into_iter().map(line).chain(requests(status)).collect()
+}
+
+/// The requests that are open or were refused.
+fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
+    // A request to recover stays in its annotation after the recovery, and expires there.
+    let relevant =
+        status.requests.iter().filter(|request| request.name != "recover" || status.leader.is_none());
+    relevant.filter_map(|request| {
+        let (mood, state) = match request.state {
+            RequestState::Done => return None,
+            RequestState::Waiting => (Mood::Busy, "waits"),
+            RequestState::UnderWay => (Mood::Busy, "is under way"),
+            RequestState::Refused => (Mood::Bad, "was refused"),
+        };
+        let colon = if request.message.is_empty() { "" } else { ": " };
+        let line =
+            format!("the request {}={} {state}{colon}{}", request.name, request.value, request.message);
+        Some((mood, Plain(&line).to_string()))
+    })
 }
 
 /// Whether the condition says that the operator cannot read the resource.
@@ -226,6 +245,15 @@ mod tests {
         for reason in ["ResyncFailed", "SecretMissing", "AReasonOfALaterOperator"] {
             assert_eq!(shown(reason, &[degraded]), ["Degraded is true: do this"]);
         }
+    }
+
+    /// Fault: a request for a new volume waited, and neither `kubectl zk status` nor the page showed it.
+    #[test]
+    fn a_request_is_shown_until_it_is_done() {
+        let status = "{ leader: zoo-0, requests: [{ name: replace, value: 2@T, state: Refused, message: it expired }, \
+                      { name: fence, state: Done }, { name: recover, state: Refused }] }";
+        let shown = concerns(&serde_yaml::from_str(status).expect("a status"));
+        assert_eq!(shown, [(Mood::Bad, "the request replace=2@T was refused: it expired".to_owned())]);
     }
 
     #[test]

@@ -197,9 +197,10 @@ pub struct ZkEnsembleSpec {
     #[serde(default)]
     pub resync: ResyncSpec,
 
-    /// How long a member may stay without a node before it gets a new volume, for example `30m` or `1h30m`. It applies
-    /// to members whose volume is on a node that was deleted, while a quorum of the others has all data. Without this
-    /// field, the member waits until you run `kubectl zk replace`.
+    /// How long a member's volume may be lost before the member gets a new one, for example `30m` or `1h30m`. A volume is
+    /// lost while no node matches the node affinity of its PersistentVolume. The operator needs the rights to read both, and
+    /// a quorum of the other members must have all data. Without this field, the member waits until you run
+    /// `kubectl zk replace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = 32), regex(pattern = r"^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$"))]
     pub replace_lost_members_after: Option<String>,

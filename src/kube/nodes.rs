@@ -1,5 +1,5 @@
-//! The members' nodes: finds nodes that members may soon have to leave, and pods that cannot stop because their node is
-//! lost.
+//! The members' nodes: finds nodes that members may soon have to leave, pods that cannot stop because their node is
+//! lost, and volumes that no node can use.
 //!
 //! A working kubelet kills a pod that has not stopped by its deadline, and removes it at once. Without its node, a pod
 //! stays in the state Terminating until the node is back or deleted. So the planner does not wait for such a pod.
@@ -8,18 +8,20 @@ use std::future::ready;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use kube::api::ListParams;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use tracing::warn;
 
 use super::claims::claims_of;
-use super::pods::waits_for_volume;
+use super::pods::{unplaced, waits_for_volume};
 use super::seen::Seen;
 use super::{Cluster, words};
-use crate::plan::{self, Process, Timestamp};
+use crate::plan::objects::INSTANCE;
+use crate::plan::{self, Process, Timestamp, affinity};
 use crate::watches::Watches;
 
 /// Seconds after its deadline within which a pod should be gone.
@@ -32,7 +34,7 @@ pub async fn watch_nodes(client: Client, nodes: Writer<Node>, watches: Arc<Watch
     watches.expect_if_allowed::<Node>();
     let changes = watcher(Api::<Node>::all(client), watcher::Config::default()).default_backoff();
     let small = changes.modify(|node| {
-        (node.metadata.managed_fields, node.metadata.annotations, node.metadata.labels) = (None, None, None);
+        (node.metadata.managed_fields, node.metadata.annotations) = (None, None);
         if let Some(status) = &mut node.status {
             (status.images, status.addresses, status.capacity, status.allocatable) = (None, None, None, None);
         }
@@ -110,34 +112,46 @@ impl Cluster {
         }
     }
 
-    /// Marks the members that cannot run on any node, because the node with their volume was deleted.
+    /// Marks the members that cannot run, because no node can use their volume.
     pub(super) async fn find_stranded(&self, seen: &mut Seen) {
-        for (id, pod) in &seen.pods {
-            let Some(node) = volume_node(pod, &seen.claims) else { continue };
-            let watched = !seen.fresh && !self.nodes.state().is_empty();
-            let deleted = match watched {
-                true => self.nodes.get(&ObjectRef::new(&node)).is_none(),
-                // After an error, the state of the node is unknown.
-                false => {
-                    matches!(Api::<Node>::all(self.client.clone()).get_metadata_opt(&node).await, Ok(None))
+        for (id, pod) in seen.pods.iter().filter(|(_, pod)| unplaced(pod).is_some()) {
+            let lost = self.lost_volume(pod, seen).await;
+            let Some(member) = seen.observed.members.get_mut(id) else { continue };
+            match (lost, &mut member.process) {
+                (Ok(Some(needs)), process) => *process = Process::Stranded { needs },
+                (Err(error), Process::Failed { detail }) if waits_for_volume(pod) => {
+                    let (name, why) =
+                        (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), words(&error));
+                    *detail = format!(
+                        "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk replace {name} {id}`; {detail}"
+                    );
                 }
-            };
-            if let Some(member) = seen.observed.members.get_mut(id).filter(|_| deleted) {
-                member.process = Process::Stranded { node };
+                _ => {}
             }
         }
     }
-}
 
-/// The node with a volume of the pod, if the scheduler cannot place the pod because of that volume.
-fn volume_node(pod: &Pod, claims: &[PersistentVolumeClaim]) -> Option<String> {
-    /// Annotation with the node for which the scheduler had the volume created.
-    const SELECTED: &str = "volume.kubernetes.io/selected-node";
-    if !waits_for_volume(pod) {
-        return None;
+    /// What a volume of the pod needs, if no node has it.
+    async fn lost_volume(&self, pod: &Pod, seen: &Seen) -> Result<Option<String>, kube::Error> {
+        for claim in claims_of(&pod.name_any(), &seen.claims) {
+            let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) else {
+                continue;
+            };
+            let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
+            let Some(required) = volume.spec.and_then(|spec| spec.node_affinity?.required) else { continue };
+            let mut nodes: Vec<_> = self.nodes.state().iter().map(|node| node.metadata.clone()).collect();
+            // The watch may lack a node, and a step must not rest on that.
+            if nodes.is_empty() || seen.fresh && affinity::unmet(&required, &nodes).is_some() {
+                let listed =
+                    Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default()).await?;
+                nodes = listed.items.into_iter().map(|node| node.metadata).collect();
+            }
+            if let Some(needs) = affinity::unmet(&required, &nodes) {
+                return Ok(Some(needs));
+            }
+        }
+        Ok(None)
     }
-    let mut own = claims_of(pod.metadata.name.as_deref()?, claims);
-    own.find_map(|claim| claim.metadata.annotations.as_ref()?.get(SELECTED).cloned())
 }
 
 #[cfg(test)]
@@ -171,28 +185,6 @@ mod tests {
         assert_eq!(trouble(&node(json!({ "unschedulable": true }), "Ready", "True")), Some("is cordoned"));
         // The kubelet does not report, but its pods may still run, and nothing is evicted.
         assert_eq!(trouble(&node(json!({}), "Ready", "Unknown")), None);
-    }
-
-    #[test]
-    fn a_pod_without_a_node_waits_for_the_node_of_its_volume() {
-        let pod = |scheduled: &str, why: &str| -> Pod {
-            let conditions = json!([{ "type": "PodScheduled", "status": scheduled, "message": why }]);
-            serde_json::from_value(
-                json!({ "metadata": { "name": "zoo-1" }, "status": { "conditions": conditions } }),
-            )
-            .expect("a pod")
-        };
-        let claim = |name: &str, node: &str| -> PersistentVolumeClaim {
-            let annotations = json!({ "volume.kubernetes.io/selected-node": node });
-            serde_json::from_value(json!({ "metadata": { "name": name, "annotations": annotations } }))
-                .expect("a claim")
-        };
-        let claims = [claim("data-zoo-2", "n1"), claim("data-zoo-1", "n2")];
-        let affinity = "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.";
-        assert_eq!(volume_node(&pod("False", affinity), &claims).as_deref(), Some("n2"));
-        assert_eq!(volume_node(&pod("False", affinity), &claims[..1]), None, "the volume of another pod");
-        assert_eq!(volume_node(&pod("False", "0/2 nodes are available: 2 Insufficient cpu."), &claims), None);
-        assert_eq!(volume_node(&pod("True", ""), &claims), None, "it has a node");
     }
 
     #[test]

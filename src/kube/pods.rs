@@ -59,7 +59,7 @@ fn process(pod: &Pod) -> Process {
     {
         return Process::Failed { detail: ended(status) };
     }
-    if let Some((_, message)) = condition(pod, "PodScheduled").filter(|(status, _)| *status == "False") {
+    if let Some(message) = unplaced(pod) {
         return Process::Failed { detail: format!("no node takes it: {message}") };
     }
     match container(pod).and_then(|container| container.state.as_ref()) {
@@ -79,14 +79,17 @@ fn process(pod: &Pod) -> Process {
     }
 }
 
-/// Whether the scheduler finds no node for the pod because of the place of its volume. If the pod waits for processors
-/// or memory instead, it may still find a node.
+/// Why the scheduler finds no node for the pod. None if the pod needs none.
+pub(super) fn unplaced(pod: &Pod) -> Option<&str> {
+    let (status, message) = condition(pod, "PodScheduled")?;
+    (status == "False" && pod.metadata.deletion_timestamp.is_none()).then_some(message)
+}
+
+/// Whether the scheduler names the place of a volume as a cause.
 pub(super) fn waits_for_volume(pod: &Pod) -> bool {
     /// The texts of present and of older Kubernetes versions.
     const WORDS: [&str; 2] = ["PersistentVolume's node affinity", "volume node affinity conflict"];
-    let unplaced = condition(pod, "PodScheduled").filter(|(status, _)| *status == "False");
-    pod.metadata.deletion_timestamp.is_none()
-        && unplaced.is_some_and(|(_, message)| WORDS.iter().any(|words| message.contains(words)))
+    unplaced(pod).is_some_and(|message| WORDS.iter().any(|words| message.contains(words)))
 }
 
 /// Why no Service sends clients to the pod. None if one does. A container that cannot run is named before containers
@@ -186,7 +189,7 @@ mod tests {
             Process::Failed { detail } => detail,
             Process::Running => "running",
             Process::Terminating => "terminating",
-            Process::Lost { node } | Process::Stranded { node } => node,
+            Process::Lost { node } | Process::Stranded { needs: node } => node,
         }
     }
 

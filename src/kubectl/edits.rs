@@ -135,8 +135,15 @@ pub(super) fn resync(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyho
 /// Asks for a new volume for a member.
 pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
     let member = member(ensemble, word)?;
+    ensure!(
+        !member.joined,
+        "{} takes part and can use its volume: to replace only its data, run `kubectl zk resync {} {}`",
+        member.name,
+        ensemble.name(),
+        member.id
+    );
     let told = format!(
-        "{} gets a new volume once a quorum of the others has all data; see: kubectl zk status {} --watch",
+        "{} gets a new volume if a quorum of the others has all data within an hour; see: kubectl zk status {} --watch",
         member.name,
         ensemble.name()
     );
@@ -206,6 +213,16 @@ mod tests {
         let at = |text: &str| text.parse().expect("a time");
         let edit = resync(&ensemble("", ""), "zoo-1", at("2026-12-17T06:00:00.25Z")).expect("an edit");
         assert_eq!((edit.annotation, edit.value.as_deref()), (RESYNC, Some("2@2026-12-17T06:00:00Z")));
+    }
+
+    #[test]
+    fn a_member_that_takes_part_keeps_its_volume_and_a_request_can_be_withdrawn() {
+        let mut zoo = ensemble("", "");
+        assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_ok() && cancel_replace(&zoo).is_err());
+        zoo.status.as_mut().expect("a status").members[0].joined = true;
+        assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_err());
+        let edit = cancel_replace(&ensemble("zkensemble.dev/replace: x", "")).expect("an edit");
+        assert_eq!((edit.annotation, edit.value), (REPLACE, None));
     }
 
     #[test]

@@ -45,6 +45,8 @@ pub struct History {
     committed: Option<Zxid>,
     leaderless_since: Option<Timestamp>,
     growing: BTreeMap<(MemberId, Disk), Growing>,
+    /// Since when no node has been able to use a member's volume.
+    volume_lost_since: BTreeMap<MemberId, Timestamp>,
     /// Whether there had been no leader for so long at the last pass that members may be restarted without one.
     stranded: bool,
 }
@@ -101,6 +103,11 @@ impl History {
     /// For how many seconds a volume has had less space than was requested.
     pub(crate) fn growing_seconds(&self, id: MemberId, disk: Disk, now: Timestamp) -> i64 {
         self.growing_since(id, disk).map_or(0, |since| now.duration_since(since).as_secs())
+    }
+
+    /// For how many seconds no node has been able to use the member's volume. None if one can.
+    pub(super) fn volume_lost_seconds(&self, id: MemberId, now: Timestamp) -> Option<i64> {
+        self.volume_lost_since.get(&id).map(|since| now.duration_since(*since).as_secs())
     }
 
     /// Whether `id` has had `trouble` for `seconds`, in at least two passes.

@@ -12,6 +12,7 @@
 //!
 //! Every module but `crd` may import this folder.
 
+pub mod affinity;
 mod agenda;
 pub mod agent;
 pub mod chroot;

@@ -142,10 +142,10 @@ pub enum Process {
         /// The node.
         node: String,
     },
-    /// It cannot run on any node, because the node with its volume was deleted.
+    /// It cannot run, because no node matches the node affinity of its volume.
     Stranded {
-        /// The node.
-        node: String,
+        /// That affinity, in words.
+        needs: String,
     },
     /// It should run and does not.
     Failed {

@@ -51,13 +51,9 @@ pub(super) fn resync(ensemble: &ZkEnsemble) -> Option<Result<Resync, String>> {
 }
 
 /// The member that needs a new volume, if the annotation names one.
-pub(super) fn replace(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Replace, String>> {
+pub(super) fn replace(ensemble: &ZkEnsemble) -> Option<Result<Replace, String>> {
     let value = ensemble.annotation(REPLACE)?;
-    Some(id_at_time(value).and_then(|(member, time)| match time > now {
-        // Every volume would be older than the request, so the operator would replace it again and again.
-        true => Err(format!("{time} is in the future: name the present time")),
-        false => Ok(Replace { member, time, value: value.to_owned() }),
-    }))
+    Some(id_at_time(value).map(|(member, time)| Replace { member, time, value: value.to_owned() }))
 }
 
 /// The member whose data to keep, if the annotation names one and has not expired.

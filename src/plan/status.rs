@@ -140,7 +140,7 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
     match (seat.standing, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Failed { detail })) => detail.clone(),
         (_, Some(Process::Lost { node })) => format!("node {node} is lost"),
-        (_, Some(Process::Stranded { node })) => format!("its volume is on the deleted node {node}"),
+        (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
         (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
         (Standing::Terminating, _) => "draining".to_owned(),
         (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),
@@ -229,7 +229,7 @@ fn requests_status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus>
         Err(why) => refused(why),
         Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
     });
-    let replace = requests::replace(scene.ensemble, scene.now).map(|request| match request {
+    let replace = requests::replace(scene.ensemble).map(|request| match request {
         Err(why) => refused(why),
         Ok(request) => replace::progress(scene, &request).unwrap_or_else(|| waits(Concern::Replacement)),
     });

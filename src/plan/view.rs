@@ -33,7 +33,7 @@ pub enum Leadership<'a> {
 pub enum Standing {
     /// It does not exist.
     Missing,
-    /// Its node is lost, or the node that had its volume was deleted.
+    /// Its node is lost, or no node can use its volume.
     Lost,
     /// Its process does not run.
     Dead,
@@ -240,9 +240,9 @@ impl<'a> Seat<'a> {
                 "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
                  is gone for good"
             )),
-            Process::Stranded { node } => Some(format!(
-                "the volume of member {id} is on node {node}, which was deleted: run `kubectl zk replace {ensemble} {id}` to give the \
-                 member a new volume"
+            Process::Stranded { needs } => Some(format!(
+                "the volume of member {id} needs a node with {needs}, and the cluster has none: run `kubectl zk replace {ensemble} {id}` \
+                 to give the member a new volume"
             )),
             Process::Running | Process::Terminating | Process::Failed { .. } => None,
         }

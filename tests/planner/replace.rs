@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::fake::{Fake, ensemble};
 use zk_operator::crd::{ConditionType, REPLACE, RequestState};
-use zk_operator::plan::{MemberId, Plan, Volume};
+use zk_operator::plan::{History, MemberId, Plan, Volume};
 
 /// Members with volumes on their own nodes.
 fn on_local_disks(voters: i32) -> Fake {
@@ -36,10 +36,10 @@ fn a_member_whose_node_was_deleted_gets_a_new_volume_once_a_person_asks() {
         (ready.reason.as_str(), ready.message.as_str()),
         (
             "NodeLost",
-            "the volume of member 2 is on node node-2, which was deleted: run `kubectl zk replace zoo 2` to give the member a new volume"
+            "the volume of member 2 needs a node with host=node-2, and the cluster has none: run `kubectl zk replace zoo 2` to give the member a new volume"
         )
     );
-    assert_eq!(planned.status.members[1].state, "its volume is on the deleted node node-2");
+    assert_eq!(planned.status.members[1].state, "its volume is lost: no node has host=node-2");
     ask(&mut fake, 2);
     let planned = fake.run(2);
     assert_eq!(answer(&planned), (RequestState::UnderWay, "member 2 has yet to join with its new volume"));
@@ -74,23 +74,31 @@ fn a_volume_is_kept_while_its_data_may_be_needed() {
         let planned = fake.run(10);
         assert!(!fake.log.iter().any(|line| line.contains("a new volume")), "{:#?}", fake.log);
         let (state, message) = answer(&planned);
-        assert_eq!(state, RequestState::Waiting);
-        message.to_owned()
+        format!("{state:?}: {message}")
     };
     let lost_two = |fake: &mut Fake| [2, 3].into_iter().for_each(|id| fake.strand(MemberId(id)));
     for (told, says) in [
-        (refusal(3, 2, lost_two), "member 2 must wait for a new volume: no member that answers leads"),
+        (
+            refusal(3, 2, lost_two),
+            "Waiting: member 2 must wait for a new volume: no member that answers leads",
+        ),
         (
             refusal(1, 1, |fake| fake.strand(MemberId(1))),
-            "member 1 is the only voter: no other member has its data",
+            "Refused: member 1 is the only voter: no other member has its data",
         ),
         (refusal(3, 2, |_| {}), "to replace only its data, run `kubectl zk resync zoo 2`"),
         (
             refusal(3, 2, |fake| fake.lose_node(MemberId(2))),
             "run `kubectl delete node node-2` if it is gone for good",
         ),
-        (refusal(3, 2, |fake| fake.volumes.clear()), "member 2 has no volume that could be replaced"),
-        (refusal(3, 9, |_| {}), "there is no member 9 for a new volume"),
+        (
+            refusal(3, 2, |fake| {
+                fake.strand(MemberId(2));
+                fake.volumes.clear();
+            }),
+            "Waiting: member 2 has no volume that could be replaced",
+        ),
+        (refusal(3, 9, |_| {}), "Refused: there is no member 9"),
     ] {
         assert!(told.contains(says), "{told}");
     }
@@ -107,5 +115,75 @@ fn a_request_of_the_future_is_refused() {
     let (state, message) = answer(&planned);
     assert_eq!(state, RequestState::Refused);
     assert!(message.contains("is in the future"), "{message}");
-    assert_eq!(fake.synced(), 2);
+    fake.run(1900);
+    assert_eq!(fake.synced(), 2, "it stays refused when its time has come");
+}
+
+#[test]
+fn a_request_from_a_clock_that_is_slightly_ahead_waits_for_its_time() {
+    let mut fake = on_local_disks(3);
+    fake.strand(MemberId(2));
+    let later = fake.now.checked_add(Duration::from_secs(30)).expect("a time");
+    fake.annotate(REPLACE, &format!("2@{later}"));
+    assert_eq!(answer(&fake.run(5)).0, RequestState::Waiting);
+    assert_eq!(answer(&fake.run(60)).0, RequestState::Done);
+}
+
+fn replaced(fake: &Fake) -> bool {
+    fake.log.iter().any(|line| line.contains("a new volume"))
+}
+
+/// Fault: the request waited unseen, and the operator deleted the volume when the pod next failed to start.
+#[test]
+fn a_request_for_a_healthy_member_is_refused_for_good() {
+    for unreachable in [0, 30] {
+        let mut fake = on_local_disks(3);
+        fake.member(2).unreachable = unreachable;
+        ask(&mut fake, 2);
+        fake.run(2);
+        fake.crash(MemberId(2), 100);
+        fake.history = History::default();
+        let planned = fake.run(60);
+        assert!(!replaced(&fake), "{:#?}", fake.log);
+        let (state, message) = answer(&planned);
+        assert!(
+            state == RequestState::Refused && message.contains("member 2 could use its volume"),
+            "{message}"
+        );
+        ask(&mut fake, 2);
+        fake.run(5);
+        assert!(replaced(&fake), "a new request counts");
+    }
+}
+
+/// Fault: a request that had to wait took effect at any later time.
+#[test]
+fn a_request_expires_after_an_hour_unless_it_was_carried_out() {
+    let mut fake = on_local_disks(3);
+    fake.lose_node(MemberId(2));
+    ask(&mut fake, 2);
+    assert_eq!(answer(&fake.run(1790)).0, RequestState::Waiting);
+    fake.run(20);
+    fake.strand(MemberId(2));
+    let planned = fake.run(30);
+    assert!(!replaced(&fake), "{:#?}", fake.log);
+    let (state, message) = answer(&planned);
+    assert!(state == RequestState::Refused && message.starts_with("it expired "), "{message}");
+    ask(&mut fake, 2);
+    assert_eq!(answer(&fake.run(1900)), (RequestState::Done, ""));
+}
+
+/// Fault: the time counted from the creation of the pod. So a pod that had waited for another reason lost its volume at
+/// the moment when its node was away.
+#[test]
+fn the_time_of_the_resource_counts_from_the_loss_of_the_volume() {
+    let mut fake = on_local_disks(3);
+    fake.spec().replace_lost_members_after = Some("10m".to_owned());
+    fake.crash(MemberId(2), u32::MAX);
+    fake.run(400);
+    fake.member(2).store.stranded = true;
+    fake.run(290);
+    assert!(!replaced(&fake), "{:#?}", fake.log);
+    fake.run(20);
+    assert!(replaced(&fake));
 }

@@ -47,7 +47,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- define "zk-operator.rules" -}}
 {{- $rules := list }}
 {{- range (.Files.Get "files/rbac.yaml" | fromYaml).rules }}
-{{- if not (or (has "leases" .resources) (and (has "nodes" .resources) $.Values.watchNamespaces)) }}
+{{- if not (or (has "leases" .resources) (and (or (has "nodes" .resources) (has "persistentvolumes" .resources)) $.Values.watchNamespaces)) }}
 {{- $rules = append $rules . }}
 {{- end }}
 {{- end }}

@@ -8,7 +8,7 @@ use super::{Disk, Growing, History, Joined, Mismatches, NO_LEADER_GRACE_SECONDS,
 use crate::crd::ZkEnsemble;
 use crate::plan::consistency::Consistency;
 use crate::plan::ensemble::MemberId;
-use crate::plan::observed::{Observed, Volume};
+use crate::plan::observed::{Observed, Process, Volume};
 use crate::plan::view::{Leadership, Seat, Standing, View};
 
 type Volumes = BTreeMap<MemberId, Volume>;
@@ -36,6 +36,7 @@ impl History {
         self.committed = view.leader().map(|leader| leader.zxid_committed);
         self.note_troubles(view, now);
         self.note_mismatches(view);
+        self.note_lost_volumes(view, now);
         self.joined.retain(|id, _| view.seats.iter().any(|seat| seat.id == *id));
         for seat in &view.seats {
             let sample = match (seat.standing, seat.observed, seat.facts()) {
@@ -92,6 +93,14 @@ impl History {
             (key, Growing { requested: volume.requested, since })
         });
         self.growing = growing.collect();
+    }
+
+    fn note_lost_volumes(&mut self, view: &View<'_>, now: Timestamp) {
+        let lost = view.all().filter(|seat| {
+            seat.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }))
+        });
+        let since = |id| self.volume_lost_since.get(&id).copied().unwrap_or(now);
+        self.volume_lost_since = lost.map(|seat| (seat.id, since(seat.id))).collect();
     }
 
     fn note_mismatches(&mut self, view: &View<'_>) {

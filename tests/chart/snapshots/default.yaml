@@ -118,6 +118,12 @@ rules:
     - list
     - watch
   - apiGroups:
+    - ""
+    resources:
+    - persistentvolumes
+    verbs:
+    - get
+  - apiGroups:
     - apps
     resources:
     - statefulsets

@@ -39,7 +39,7 @@ impl Fake {
 
     fn observe_member(&self, id: MemberId, member: &FakeMember) -> ObservedMember {
         let process = match member.state {
-            State::Dead(_) if member.store.stranded => Process::Stranded { node: format!("node-{id}") },
+            State::Dead(_) if member.store.stranded => Process::Stranded { needs: format!("host=node-{id}") },
             State::Dead(_) => Process::Failed { detail: "exited with 1".to_owned() },
             State::Terminating(0) if member.node_lost => Process::Lost { node: format!("node-{id}") },
             State::Terminating(_) => Process::Terminating,
