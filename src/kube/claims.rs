@@ -6,14 +6,11 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition};
 
 use crate::crd::Quantity;
-use crate::plan::objects::{LOG_CLAIM, member_of_pod};
+use crate::plan::objects::{DATA_CLAIM, LOG_CLAIM, member_of_pod};
 use crate::plan::{MemberId, Timestamp, Volume};
 
 /// How long the operator assumes that a class still refuses. The class may have been changed after that.
 const REFUSED: Duration = Duration::from_secs(600);
-
-/// The part of a data claim's name before the name of the pod.
-pub(super) const DATA_CLAIM: &str = "data";
 
 /// Claims whose class did not allow them to grow, and when it refused. At most one entry for each claim of the
 /// ensemble.

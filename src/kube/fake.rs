@@ -48,6 +48,11 @@ impl FakeApi {
         self.objects.lock().insert(path.to_owned(), object);
     }
 
+    /// Null if there is no such object.
+    pub(super) fn get(&self, path: &str) -> Value {
+        self.objects.lock().get(path).cloned().unwrap_or_default()
+    }
+
     pub(super) fn has(&self, path: &str) -> bool {
         self.objects.lock().contains_key(path)
     }
@@ -105,7 +110,11 @@ async fn answer(
     // Lets other tasks run between two requests, as on a network.
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     let path = uri.path();
-    let place = path.split_once("/namespaces/").map_or(0, |(_, rest)| rest.split('/').count());
+    let place = path.split_once("/namespaces/").map_or(
+        // Nodes and volumes have no namespace.
+        path.strip_prefix("/api/v1/").map_or(0, |rest| rest.split('/').count() + 1),
+        |(_, rest)| rest.split('/').count(),
+    );
     let mut objects = objects.lock();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     match (method.as_str(), place) {

@@ -16,6 +16,8 @@ mod chroot;
 mod claims;
 mod cluster;
 mod context;
+#[cfg(test)]
+mod deletion_tests;
 mod error;
 mod events;
 mod evict;
@@ -31,6 +33,7 @@ mod object_store;
 mod objects;
 mod observe;
 mod old_ensemble;
+mod ownership;
 mod pass;
 mod platform;
 mod pods;

@@ -191,15 +191,18 @@ impl PassContext<'_> {
         needed.extend(seen.observed.members.values().map(|member| member.revision.clone()));
         needed.extend(seen.sets.values().filter_map(templates::held));
         for config in &seen.configs {
-            if revision_of_config(config).is_none_or(|revision| needed.contains(&revision)) {
+            let key = (Kind::of::<ConfigMap>(), config.metadata.name.clone().unwrap_or_default());
+            // Any ConfigMap can have the labels, so its owner decides.
+            if !seen.marks.contains_key(&key)
+                || revision_of_config(config).is_none_or(|revision| needed.contains(&revision))
+            {
                 continue;
             }
             if !seen.fresh {
                 *self.unsure = true;
                 return Ok(());
             }
-            let name = config.metadata.name.as_deref().unwrap_or_default();
-            self.applier().remove(Kind::of::<ConfigMap>(), name).await?;
+            self.applier().remove(key.0, &key.1).await?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use tracing::{debug, info};
 
 use super::agents::{Agents, Deployed};
 use super::apply::Applied;
-use super::claims::{DATA_CLAIM, Rigid};
+use super::claims::Rigid;
 use super::context::{Outcome, PassContext};
 use super::events::Happening;
 use super::publish::Published;
@@ -14,7 +14,7 @@ use super::seen::Seen;
 use super::sparse::Sparse;
 use super::{Cluster, Error};
 use crate::crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
-use crate::plan::objects::{Blueprint, LOG_CLAIM, Record};
+use crate::plan::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
 use crate::plan::{Concern, History, MemberFacts, MemberId, Plan, Step, Timestamp, plan, upgrade};
 use crate::retries::Retries;
 
@@ -84,14 +84,14 @@ impl Cluster {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
         let mut steps = Vec::new();
-        let acted = if ensemble.reconciliation_paused() {
-            Ok(None)
-        } else {
-            let Memory { applied, rigid, retries, unsure, .. } = &mut *memory;
-            let mut context =
-                PassContext { cluster: self, ensemble: &ensemble, applied, rigid, retries, unsure };
-            context.carry_out(&plan, &seen, &mut steps).await
+        let Memory { applied, rigid, retries, unsure, .. } = &mut *memory;
+        let mut context = PassContext { cluster: self, ensemble: &ensemble, applied, rigid, retries, unsure };
+        let owned = context.own_claims(&seen).await;
+        let acted = match ensemble.reconciliation_paused() {
+            true => Ok(None),
+            false => context.carry_out(&plan, &seen, &mut steps).await,
         };
+        let acted = owned.and(acted);
         let why = match &acted {
             Ok(why) => why.clone(),
             Err(error) => Some(error.to_string()),

@@ -16,19 +16,19 @@ use tracing::info;
 
 use super::Error;
 use super::apply::delete_only;
-use super::claims::{DATA_CLAIM, bytes, claims_of, member_of_claim, requested, size, template_of};
+use super::claims::{bytes, claims_of, member_of_claim, requested, size, template_of};
 use super::context::{Outcome, PassContext};
 use super::events::Happening;
 use super::seen::Seen;
 use crate::crd::in_words;
-use crate::plan::objects::{LOG_CLAIM, MANAGER, OWNER_UID};
+use crate::plan::objects::{DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID};
 use crate::plan::{Disk, MemberId, Timestamp};
 
 /// Why such a volume does not grow.
 const RIGID: &str = "its storage class does not allow it";
 
 impl PassContext<'_> {
-    /// Does the work on volumes that belongs to no step: sets the owner of claims, and grows the volumes for logs. It
+    /// Does the work on volumes that belongs to no step: labels the claims, and grows the volumes for logs. It
     /// passes no gate, because a full disk may be what keeps a gate closed.
     ///
     /// # Errors
@@ -70,15 +70,25 @@ impl PassContext<'_> {
         Ok(())
     }
 
-    /// Whether a claim asks for more than the resource does and never got a volume. Kubernetes does not allow such a
-    /// claim to be changed.
+    /// Whether a member's claim asks for more than the resource does and never got a volume. Kubernetes does not allow
+    /// such a claim to be changed. A claim that names a source or selects a volume is a user's way to existing data.
     fn is_in_vain(&self, claim: &PersistentVolumeClaim, seen: &Seen) -> bool {
         let pending = claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Pending");
-        let unbound = pending && claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_none());
-        let wanted = claim.metadata.name.as_deref().and_then(|name| size(self.wanted_size(name)?));
+        let blank = claim.spec.as_ref().is_some_and(|spec| {
+            spec.volume_name.is_none()
+                && spec.selector.is_none()
+                && spec.data_source.is_none()
+                && spec.data_source_ref.is_none()
+        });
+        let name = claim
+            .metadata
+            .name
+            .as_deref()
+            .filter(|name| member_of_claim(self.ensemble.numbering(), name).is_some());
+        let wanted = name.and_then(|name| size(self.wanted_size(name)?));
         // Before there is a set for the new size, a new claim would have the old size again.
         let more = requested(claim).zip(wanted).is_some_and(|(requested, wanted)| requested > wanted);
-        unbound && more && !seen.sets.values().any(|set| self.is_outgrown(set))
+        pending && blank && more && !seen.sets.values().any(|set| self.is_outgrown(set))
     }
 
     /// Deletes a claim that never got a volume, and its pod. The StatefulSet creates both again.
@@ -176,7 +186,7 @@ impl PassContext<'_> {
         }
     }
 
-    async fn patch(&self, claim: &str, change: &Value) -> Result<(), Error> {
+    pub(super) async fn patch(&self, claim: &str, change: &Value) -> Result<(), Error> {
         let api: Api<PersistentVolumeClaim> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
         let patched = api.patch(claim, &params, &Patch::Merge(change)).await;

@@ -16,6 +16,7 @@ pub mod affinity;
 mod agenda;
 pub mod agent;
 pub mod chroot;
+mod claim_owners;
 mod conditions;
 mod consistency;
 mod ensemble;
@@ -60,6 +61,7 @@ mod zoo_cfg;
 
 use std::collections::BTreeSet;
 
+pub use claim_owners::claim_owners;
 pub use consistency::Consistency;
 pub use ensemble::{MemberId, Membership};
 pub use facts::MemberFacts;

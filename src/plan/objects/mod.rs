@@ -39,7 +39,7 @@ pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_o
 pub use self::pod_monitor::POD_MONITOR;
 pub use self::secret::{token_secret, token_secret_name};
 pub use self::service::has_secure_port;
-pub use self::stateful_set::{LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
+pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
 use super::ensemble::Membership;
 use super::layout::Layout;
 pub use super::layout::TOKEN_KEY;

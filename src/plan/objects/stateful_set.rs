@@ -10,12 +10,13 @@ use serde_json::{Value, json};
 
 use super::labels::{self, OWNER_UID, stateful_set_name};
 use super::{Blueprint, Component, Manifest, pod};
-use crate::crd::ReclaimPolicy;
 use crate::plan::ensemble::MemberId;
 
 /// Annotation with the pending restarts: the stopped instances whose successors need the template that the set holds
 /// now.
 pub const PENDING_RESTARTS: &str = "zkensemble.dev/stakes";
+/// Name of the claim for the volume with the data. The name of the pod follows it.
+pub const DATA_CLAIM: &str = "data";
 /// Name of the claim for the separate volume for logs.
 pub const LOG_CLAIM: &str = "log";
 /// How many old templates Kubernetes keeps. That is enough to find the last completed one after several failed
@@ -55,12 +56,8 @@ pub fn stateful_set(
 ) -> Manifest {
     let ensemble = blueprint.ensemble;
     let storage = &ensemble.spec.storage;
-    let deleted = match storage.reclaim_policy {
-        ReclaimPolicy::Retain => "Retain",
-        ReclaimPolicy::Delete => "Delete",
-    };
     let mut claims =
-        vec![claim(blueprint, component, "data", &storage.size, storage.storage_class_name.as_deref())];
+        vec![claim(blueprint, component, DATA_CLAIM, &storage.size, storage.storage_class_name.as_deref())];
     if let Some(log) = &storage.log {
         claims.push(claim(blueprint, component, LOG_CLAIM, &log.size, log.storage_class_name.as_deref()));
     }
@@ -72,7 +69,8 @@ pub fn stateful_set(
             "podManagementPolicy": "Parallel",
             "updateStrategy": { "type": "OnDelete" },
             "revisionHistoryLimit": HISTORY,
-            "persistentVolumeClaimRetentionPolicy": { "whenDeleted": deleted, "whenScaled": "Retain" },
+            // The claims must outlive the set. `plan::claim_owners` applies `storage.reclaimPolicy`.
+            "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": labels::selector(ensemble.name(), Some(component)) },
             "template": template.unwrap_or_else(|| pod::template(blueprint, component)),
             "volumeClaimTemplates": claims,
