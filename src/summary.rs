@@ -37,6 +37,9 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     if status.migration.is_some() {
         return (Mood::Busy, "serving, migrating");
     }
+    if status.condition(ConditionType::Restored).is_some_and(|restored| restored.status == "False") {
+        return (Mood::Busy, "serving, not restored");
+    }
     match (status.is_true(ConditionType::Degraded), status.is_true(ConditionType::Ready)) {
         (true, _) => (Mood::Busy, "serving, degraded"),
         (false, false) => (Mood::Busy, "serving, changing"),

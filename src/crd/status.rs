@@ -269,6 +269,8 @@ pub enum ConditionType {
     ReconciliationPaused,
     /// The backups are current and verified. Only ensembles with `spec.backup` have it.
     BackupHealthy,
+    /// False if `spec.bootstrap` asks for a restore and the members already had data. No other ensemble has it.
+    Restored,
 }
 
 /// The reason of a condition.
@@ -308,6 +310,8 @@ pub enum Reason {
     /// A member was asked to stop, and its node does not answer.
     NodeLost,
     NotPaused,
+    /// A restore found data on the volumes, and left it there.
+    OldDataFound,
     PausedByAnnotation,
     QuorumLost,
     QuorumServing,

@@ -15,14 +15,15 @@ use super::events::Happening;
 use super::evict::{Stopped, delete, evict};
 use super::seen::Seen;
 use super::{Error, templates};
-use crate::plan::objects::{Component, grace_seconds, stateful_set_name};
+use crate::plan::objects::{Blueprint, Component, Record, grace_seconds, stateful_set_name};
 use crate::plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
 use crate::probe::{self, Act};
 
 /// The reason of the event for a step.
 fn event_reason(step: &Step) -> &'static str {
     match step {
-        Step::Bootstrap { .. } => "Bootstrapped",
+        Step::Record { begun: false, .. } => "MembersRecorded",
+        Step::Record { begun: true, .. } => "Bootstrapped",
         Step::Start { .. } => "MemberStarting",
         Step::Restart { .. } => "MemberRestarting",
         Step::Remove { .. } => "MemberRemoved",
@@ -52,7 +53,12 @@ impl PassContext<'_> {
             return Ok(Outcome::Later(why.to_owned()));
         }
         let outcome = match step {
-            Step::Bootstrap { .. } => return self.bootstrap(plan, seen).await,
+            Step::Record { members, begun, .. } => {
+                let record = Some(Record { members: members.clone(), begun: *begun });
+                self.apply(&Blueprint { record, ..self.blueprint(plan, seen) }.members_manifest(), seen)
+                    .await?;
+                Outcome::Done
+            }
             Step::Restart { member, uid, successor, reason } => {
                 match self.restart(plan, seen, *member, uid, *successor, reason).await? {
                     refused @ Outcome::Later(_) => refused,
@@ -83,7 +89,9 @@ impl PassContext<'_> {
             Outcome::Later(why) => (true, "StepRefused", why.clone()),
             Outcome::Soon => return,
         };
-        if self.retries.record(step.key(), &note, warning, Instant::now()) {
+        // Members of a new ensemble refuse until they find each other. The status says so, and the user need not act.
+        let usual = warning && matches!(step, Step::Initialize { .. }) && seen.observed.membership.is_none();
+        if self.retries.record(step.key(), &note, warning, Instant::now()) && !usual {
             let pod = step.member().and_then(|id| seen.pods.get(&id));
             let happening = Happening { warning, reason, note: &sentence(&note), pod };
             self.cluster.tell(self.ensemble, happening).await;
@@ -91,7 +99,7 @@ impl PassContext<'_> {
     }
 
     /// Stops one instance of a member. The StatefulSet creates its successor.
-    pub(super) async fn restart(
+    async fn restart(
         &self,
         plan: &Plan,
         seen: &Seen,
@@ -153,7 +161,7 @@ impl PassContext<'_> {
         }
     }
 
-    pub(super) async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
+    async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
         let token = seen.token.as_deref().unwrap_or_default();
         let host = seen.host(member).unwrap_or_default();
         let tls = self.member_tls(seen, member).await?;

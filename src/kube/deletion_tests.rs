@@ -2,9 +2,12 @@
 
 use serde_json::{Value, json};
 
+use super::agents::{Agents, Deployed};
 use super::fake::FakeApi;
 use super::pass::Memory;
 use crate::crd::{PAUSE, ZkEnsemble};
+use crate::plan::objects::{AGENT, Blueprint};
+use crate::plan::{Layout, Membership, Revision};
 
 const RESOURCE: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/zoo";
 const CLAIMS: &str = "persistentvolumeclaims";
@@ -21,6 +24,13 @@ fn labelled(api: &FakeApi, plural: &str, name: &str, mut object: Value) {
     metadata["labels"]["app.kubernetes.io/name"] = "zkensemble".into();
     metadata["labels"]["app.kubernetes.io/instance"] = "zoo".into();
     api.put(&path(plural, name), object);
+}
+
+/// The ensemble with the default policy. The operator takes no steps for it.
+fn paused(api: &FakeApi) -> ZkEnsemble {
+    let mut zoo = api.ensemble("zoo", "");
+    zoo.metadata.annotations = Some([(PAUSE.to_owned(), "true".to_owned())].into());
+    zoo
 }
 
 async fn pass(api: &FakeApi, zoo: &ZkEnsemble) {
@@ -41,6 +51,24 @@ async fn objects_of_other_owners_stay_although_they_have_the_labels() {
     labelled(&api, "services", "extra", json!({}));
     pass(&api, &api.ensemble("zoo", "")).await;
     assert!(api.has(&path("configmaps", "copy")) && api.has(&path("services", "extra")));
+}
+
+#[tokio::test]
+async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agent() {
+    let (api, other) = (FakeApi::start(), "/apis/apps/v1/namespaces/n/deployments/other");
+    api.put(other, json!({ "metadata": { "name": "other" } }));
+    let blueprint = Blueprint {
+        ensemble: &api.ensemble("zoo", ""),
+        revision: Revision::default(),
+        layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
+        members: Membership::default(),
+        record: None,
+        secure: false,
+        assigned_ids: false,
+    };
+    let pod = serde_json::from_value(json!({ "metadata": { "labels": { AGENT: "other" } } })).expect("a pod");
+    Agents::new(&api.cluster, &blueprint, &[pod], &mut Deployed::default()).remove_others().await;
+    assert!(api.has(other));
 }
 
 /// Fault: the operator withdrew each large claim that waited for its volume, also one that was to get a snapshot's data.
@@ -70,9 +98,7 @@ async fn the_claims_follow_the_policy_of_the_resource_even_while_it_is_paused() 
     let policy = json!({ "whenDeleted": "Retain", "whenScaled": "Retain" });
     assert_eq!(set["spec"]["persistentVolumeClaimRetentionPolicy"], policy);
     assert_eq!(owners(&api, "data-zoo-0"), ["uid-of-zoo"]);
-    let mut retained = api.ensemble("zoo", "");
-    retained.metadata.annotations = Some([(PAUSE.to_owned(), "true".to_owned())].into());
-    pass(&api, &retained).await;
+    pass(&api, &paused(&api)).await;
     assert_eq!(owners(&api, "data-zoo-0"), [""; 0]);
 }
 
@@ -114,7 +140,7 @@ async fn a_volume_is_lost_only_by_the_affinity_of_its_persistent_volume() {
         let volume = json!({ "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } } });
         api.put(&format!("/api/v1/persistentvolumes/pv-{number}"), volume);
     }
-    let passed = api.cluster.pass(&api.ensemble("zoo", ""), &mut Memory::default()).await.expect("a pass");
+    let passed = api.cluster.pass(&paused(&api), &mut Memory::default()).await.expect("a pass");
     let expected = [
         "no node takes it",
         "its volume is lost: no node has zone=b",

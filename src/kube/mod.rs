@@ -10,7 +10,6 @@ mod act;
 mod agents;
 mod apply;
 mod backup;
-mod bootstrap;
 mod cache;
 mod chroot;
 mod claims;

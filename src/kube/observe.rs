@@ -106,18 +106,16 @@ impl Cluster {
         let layout =
             Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
         let record = record(&configs, owner)?;
-        let membership = record.as_ref().filter(|record| record.begun).map(|record| record.members.clone());
+        let members = |begun| {
+            record.as_ref().filter(|record| record.begun == begun).map(|record| record.members.clone())
+        };
         let mut seen = Seen {
             observed: Observed {
-                layout,
-                membership,
-                members: BTreeMap::new(),
+                membership: members(true),
+                first_members: members(false),
                 history,
-                volumes: BTreeMap::new(),
-                log_volumes: BTreeMap::new(),
                 missing_secrets: sparse.missing_secrets.clone(),
-                hold: None,
-                old: Default::default(),
+                ..Observed::new(layout)
             },
             record,
             pods,

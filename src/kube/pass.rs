@@ -15,7 +15,7 @@ use super::sparse::Sparse;
 use super::{Cluster, Error};
 use crate::crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use crate::plan::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
-use crate::plan::{Concern, History, MemberFacts, MemberId, Plan, Step, Timestamp, plan, upgrade};
+use crate::plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan, upgrade};
 use crate::retries::Retries;
 
 /// Until the next pass while writes wait for a promotion.
@@ -160,7 +160,8 @@ impl Cluster {
 
     /// Writes an event for each condition that changed.
     async fn tell_changes(&self, ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) {
-        const TOLD: [ConditionType; 7] = [
+        const TOLD: [ConditionType; 8] = [
+            ConditionType::Restored,
             ConditionType::BackupHealthy,
             ConditionType::Available,
             ConditionType::Progressing,
@@ -197,14 +198,13 @@ fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Dur
         status.condition(ConditionType::BackupHealthy).is_some_and(|found| found.status == "Unknown");
     let well =
         status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded) && !backup_starts;
+    let begins = status.rollout.phase == Phase::Bootstrapping.to_string();
     match (waits || !plan.steps.is_empty(), well) {
         _ if takes_over(ensemble, status, now) => AT_ONCE,
         _ if status.migration.is_some() && ensemble.wants_promotion() => SOON / 2,
         // No watch shows the progress of a restore or a migration.
-        (true, _) if plan.concern == Some(Concern::Bootstrap) && ensemble.spec.bootstrap.is_some() => {
-            UNSETTLED
-        }
-        (true, _) if plan.concern == Some(Concern::Bootstrap) => patience(ensemble, now),
+        _ if begins && ensemble.spec.bootstrap.is_some() => UNSETTLED,
+        (false, _) if begins => patience(ensemble, now),
         (true, _) => SOON,
         (false, true) => SETTLED,
         (false, false) => UNSETTLED,
@@ -277,16 +277,11 @@ impl<'a> PassContext<'a> {
     }
 }
 
-/// The input for the objects. Before the ensemble has begun, its members are the recorded ones, even if the
-/// resource has changed. After that, they are those of the committed configuration and the guests.
+/// The input for the objects.
 fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprint<'a> {
-    let (members, record) = match &seen.record {
-        Some(record) if record.begun => {
-            (plan.objects.membership(), Some(Record { members: plan.membership.clone(), begun: true }))
-        }
-        Some(record) => (record.members.clone(), Some(record.clone())),
-        None => (plan.objects.membership(), None),
-    };
+    let members = plan.objects.membership();
+    let record =
+        seen.record.as_ref().map(|record| Record { members: plan.membership.clone(), begun: record.begun });
     let revision = plan.objects.revision.clone();
     let (layout, secure) = (seen.observed.layout.clone(), seen.secure());
     let assigned_ids = seen.assigned_ids;
@@ -303,15 +298,17 @@ mod tests {
     async fn no_step_begins_on_old_facts() {
         let (api, mut memory) = (FakeApi::start(), Memory::default());
         let zoo = api.ensemble("zoo", "");
-        for (age, expected) in [(11, "the API server is slow"), (0, "member 1 has yet to answer")] {
-            let (mut seen, plan) =
+        for (age, expected) in [(11, Some("the API server is slow")), (0, None)] {
+            let (mut seen, mut plan) =
                 api.cluster.look(&zoo, &mut memory, true, Timestamp::now()).await.expect("a plan");
+            plan.steps =
+                vec![Step::Record { members: plan.membership.clone(), begun: false, reason: String::new() }];
             seen.at -= Duration::from_secs(age);
             let Memory { applied, rigid, retries, unsure, .. } = &mut memory;
             let mut context =
                 PassContext { cluster: &api.cluster, ensemble: &zoo, applied, rigid, retries, unsure };
             let waits = context.carry_out(&plan, &seen, &mut Vec::new()).await.expect("a pass");
-            assert!(waits.as_ref().is_some_and(|why| why.starts_with(expected)), "{waits:?}");
+            assert_eq!(waits.as_deref().and_then(|why| why.split(':').next()), expected);
         }
     }
 }

@@ -9,7 +9,7 @@ use super::{PAGE_SIZE, words};
 use crate::crd::{BootstrapSpec, OldVolumesSpec, RestoreStatus, TreeStatus};
 use crate::plan::agent::{Job, OldVolume};
 use crate::plan::objects::AGENT;
-use crate::plan::{Zxid, old_volumes};
+use crate::plan::old_volumes;
 
 impl Agents<'_> {
     /// # Errors
@@ -45,15 +45,14 @@ impl Agents<'_> {
         Ok((report.epoch, report.tree.ok_or("an agent reads the data")?))
     }
 
-    /// The volume whose member would win an election among all.
+    /// Lets an agent read each volume, and returns the one that the planner chooses.
     async fn newest(&mut self, volumes: Vec<OldVolume>) -> Result<OldVolume, String> {
         let mut all = Vec::new();
         for volume in volumes {
             let read = self.read(&Job::Adopt { volume: volume.clone(), install: false }).await;
-            all.push(read.and_then(|(epoch, tree)| Ok(((epoch, tree.zxid.parse::<Zxid>()?), volume))));
+            all.push((volume, read.and_then(|(epoch, tree)| Ok((epoch, tree.zxid.parse()?)))));
         }
-        let all = all.into_iter().collect::<Result<Vec<_>, _>>()?;
-        all.into_iter().max_by_key(|(rank, _)| *rank).map(|(_, volume)| volume).ok_or_else(String::new)
+        old_volumes::newest(all)
     }
 
     /// The old volumes, if no pod uses them.
@@ -76,17 +75,7 @@ impl Agents<'_> {
                 .list(&page)
                 .await
                 .map_err(|error| words(&error))?;
-            for pod in &pods {
-                let mounted = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-                let mut used =
-                    mounted.filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name));
-                if let Some(claim) = used.find(|claim| volumes.iter().any(|volume| volume.claim == **claim)) {
-                    return Err(format!(
-                        "spec.bootstrap.volumes: pod {} uses the claim {claim}: scale the old ensemble to 0",
-                        pod.name_any()
-                    ));
-                }
-            }
+            pods.iter().try_for_each(|pod| old_volumes::check_unused(&volumes, pod))?;
             match pods.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => page = page.continue_token(&token),
                 None => return Ok(volumes),

@@ -5,6 +5,7 @@
 //! data must not vote as if it never had any (invariant 9). The record shows whether there was a bootstrap. Without a
 //! record, a history in any member's directory does.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{ErrorKind, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -18,14 +19,6 @@ use crate::probe;
 /// The size in bytes at which a member's log is moved aside. One older part is kept, so a member's logs take at most
 /// twice this size. They are on the disk with the data, and must not fill it.
 const LOG_BYTES_MAX: u64 = 16 << 20;
-
-/// The result of a bootstrap.
-pub(super) struct Bootstrap {
-    /// The membership.
-    pub(super) membership: Membership,
-    /// Directories that already had a history. If there are any, no member was allowed to begin without data.
-    pub(super) kept: Vec<String>,
-}
 
 /// The directory. It is locked while this value exists.
 pub(super) struct Root {
@@ -130,59 +123,33 @@ impl Root {
         Ok(Some(membership))
     }
 
-    /// Creates every member's directory with its marker, and then records the membership. If it is interrupted before
-    /// that, it starts again from the beginning. No member can have run by then.
-    ///
-    /// A history in one directory means that the ensemble has one: the record was lost, or the user copied the data.
-    /// Then no member gets a marker. Otherwise two members without data could elect each other and replace the history
-    /// of the third. A member without marker and data has no vote, so a majority must have the data before a member can
-    /// lead. The user has to decide which copy is the right one.
+    /// Creates every member's directory, and then records the membership. Unless the ensemble has `begun`, each member
+    /// gets its marker. After an interruption the planner decides again, because no member can have run by then.
     ///
     /// # Errors
-    /// Some directories have a history, but not those of a majority of the voters. Or a directory or file cannot be
-    /// read, written or synced. In both cases nothing is recorded.
-    pub(super) fn bootstrap(&self, name: &str, objects: &Objects) -> anyhow::Result<Bootstrap> {
-        let kept = self.histories(name)?;
-        let mut membership = Membership::default();
-        for member in &objects.members {
-            let kind = if member.voter { &mut membership.voters } else { &mut membership.observers };
-            kind.insert(member.id);
-        }
-        let voters = objects.members.iter().filter(|member| member.voter);
-        let holding = voters.filter(|member| kept.contains(&member.address.name)).count();
-        if !kept.is_empty() && holding < membership.quorum() {
-            bail!(
-                "there is data in {}, and {} of {} voters must have it before one can lead: copy data/version-2 as a whole \
-                 to the directories of others below {}, or move it away to start from nothing",
-                kept.join(", "),
-                membership.quorum(),
-                membership.voters.len(),
-                self.path.display(),
-            );
-        }
+    /// A directory or file cannot be written or synced. Nothing is recorded then.
+    pub(super) fn bootstrap(&self, name: &str, objects: &Objects, begun: bool) -> anyhow::Result<()> {
         for member in &objects.members {
             let marker = self.prepare(member)?.join("initialize");
-            if kept.is_empty() {
-                replace(&marker, "")?;
-            } else {
+            if begun {
                 // An interrupted bootstrap may have left a marker, before the user copied the history here.
                 remove(&marker)?;
+            } else {
+                replace(&marker, "")?;
             }
         }
-        self.record(name, &membership)?;
-        Ok(Bootstrap { membership, kept })
+        self.record(name, &objects.membership())
     }
 
     /// Directories of present and former members of `name` that have a history.
-    fn histories(&self, name: &str) -> anyhow::Result<Vec<String>> {
-        let mut found = Vec::new();
+    pub(super) fn histories(&self, name: &str) -> anyhow::Result<BTreeSet<String>> {
+        let mut found = BTreeSet::new();
         for directory in self.member_directories(name)? {
             let history = directory.join("data/version-2");
             if history.try_exists().with_context(|| format!("cannot look at {}", history.display()))? {
-                found.push(directory.file_name().unwrap_or_default().to_string_lossy().into_owned());
+                found.insert(directory.file_name().unwrap_or_default().to_string_lossy().into_owned());
             }
         }
-        found.sort();
         Ok(found)
     }
 

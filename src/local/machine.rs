@@ -88,6 +88,12 @@ impl Machine {
         self.look_at_file();
         self.look_at_children();
         let mut observed = self.observe().await;
+        if self.membership.is_none() {
+            match self.root.histories(self.source.ensemble().name()) {
+                Ok(found) => observed.stored = Some(found),
+                Err(error) => return self.printer.once("error", &format!("{error:#}")),
+            }
+        }
         let now = Timestamp::now();
         observed.note(self.source.ensemble(), now);
         self.history = observed.history.clone();
@@ -144,20 +150,12 @@ impl Machine {
             join_all(asked).await.into_iter().flatten().collect();
         let members =
             self.keepers.iter().map(|(id, keeper)| (*id, observed(keeper, answers.remove(id)))).collect();
-        let (layout, membership) = (self.layout.clone(), self.membership.clone());
-        let (volumes, log_volumes) = (BTreeMap::new(), BTreeMap::new());
-        let missing_secrets = self.missing_secrets();
-        let history = self.history.clone();
         Observed {
-            layout,
-            membership,
+            membership: self.membership.clone(),
             members,
-            history,
-            volumes,
-            log_volumes,
-            missing_secrets,
-            hold: None,
-            old: Default::default(),
+            history: self.history.clone(),
+            missing_secrets: self.missing_secrets(),
+            ..Observed::new(self.layout.clone())
         }
     }
 

@@ -61,7 +61,11 @@ impl Machine {
 
     async fn carry_out(&mut self, step: &Step, plan: &Plan, now: Timestamp) -> anyhow::Result<()> {
         match step {
-            Step::Bootstrap { .. } => self.bootstrap(&plan.objects),
+            Step::Record { members, begun, .. } => {
+                self.root.bootstrap(self.source.ensemble().name(), &plan.objects, *begun)?;
+                self.membership = Some(members.clone());
+                Ok(())
+            }
             Step::Start { member, .. } => self.launch(*member, &plan.objects, now),
             Step::Restart { member, uid, .. } | Step::Remove { member, uid, .. } => {
                 self.stop(*member, uid);
@@ -74,18 +78,6 @@ impl Machine {
                 Ok(())
             }
         }
-    }
-
-    fn bootstrap(&mut self, objects: &Objects) -> anyhow::Result<()> {
-        let done = self.root.bootstrap(self.source.ensemble().name(), objects)?;
-        if !done.kept.is_empty() {
-            self.printer.say(&format!(
-                "found data in {}, so no member begins without data: members that have none copy it from one that has it",
-                done.kept.join(", ")
-            ));
-        }
-        self.membership = Some(done.membership);
-        Ok(())
     }
 
     /// Starts a member with its part of `objects`.

@@ -8,7 +8,7 @@ use super::file_directory;
 use super::keeper::{Event, Keeper, Launch};
 use super::source::{Edit, Source};
 use crate::crd::strict;
-use crate::plan::{Layout, MemberId, Membership, Objects, Revision, Timestamp, Zxid};
+use crate::plan::{Layout, MemberId, Membership, Objects, Observed, Revision, Step, Timestamp, Zxid, plan};
 
 const THREE: &str = include_str!("../../examples/three-members.yaml");
 const NAME: &str = "three-members";
@@ -16,6 +16,7 @@ const NAME: &str = "three-members";
 struct Place {
     directory: tempfile::TempDir,
     root: Root,
+    layout: Layout,
     objects: Objects,
 }
 
@@ -27,10 +28,20 @@ fn place() -> Place {
         Layout::Machine { base_port: 2181, root: root.path().display().to_string(), secrets: String::new() };
     let objects =
         Objects::of(&ensemble, Revision::of(&ensemble), &Membership::wanted(&ensemble.spec), &layout);
-    Place { directory, root, objects }
+    Place { directory, root, layout, objects }
 }
 
 impl Place {
+    /// Carries out what the planner decides from the directories. Returns its reason, or what it waits for.
+    fn bootstrap(&self) -> Result<String, String> {
+        let stored = Some(self.root.histories(NAME).expect("readable"));
+        let observed = Observed { stored, ..Observed::new(self.layout.clone()) };
+        let planned = plan(&strict::read(THREE).expect("the example"), &observed, Timestamp::UNIX_EPOCH);
+        let [Step::Record { begun, .. }] = planned.steps[..] else { return Err(planned.summary) };
+        self.root.bootstrap(NAME, &planned.objects, begun).expect("it is written");
+        Ok(planned.summary)
+    }
+
     fn data(&self, id: u64) -> PathBuf {
         self.directory.path().join(format!("{NAME}-{id}/data"))
     }
@@ -44,10 +55,9 @@ impl Place {
 #[test]
 fn the_first_bootstrap_marks_every_member() {
     let place = place();
-    let done = place.root.bootstrap(NAME, &place.objects).expect("it works");
+    place.bootstrap().expect("it works");
     assert_eq!(place.marked(), [1, 2, 3]);
-    assert!(done.kept.is_empty());
-    assert_eq!(place.root.membership(NAME).expect("a record"), Some(done.membership));
+    assert_eq!(place.root.membership(NAME).expect("a record"), Some(place.objects.membership()));
 }
 
 /// Fault: only the members with data got no marker. The others could elect each other without data, and replace the
@@ -58,9 +68,9 @@ fn data_of_a_majority_keeps_the_marker_from_all_members() {
     for id in [1, 3] {
         fs::create_dir_all(place.data(id).join("version-2")).expect("data");
     }
-    let done = place.root.bootstrap(NAME, &place.objects).expect("it works");
+    let done = place.bootstrap().expect("it works");
     assert_eq!(place.marked(), [] as [u64; 0]);
-    assert_eq!(done.kept, [format!("{NAME}-1"), format!("{NAME}-3")]);
+    assert!(done.contains(&format!("found data in {NAME}-1, {NAME}-3")), "{done}");
 }
 
 /// Fault: if only a minority had data, the others either began without it, which lost the data, or had no vote. Then no
@@ -70,8 +80,7 @@ fn data_of_a_minority_is_no_bootstrap_and_says_what_to_do() {
     for id in [1, 5] {
         let place = place();
         fs::create_dir_all(place.data(id).join("version-2")).expect("data");
-        let Err(error) = place.root.bootstrap(NAME, &place.objects) else { panic!("member {id} has data") };
-        let text = error.to_string();
+        let Err(text) = place.bootstrap() else { panic!("member {id} has data") };
         assert!(
             text.contains(&format!("there is data in {NAME}-{id}, and 2 of 3 voters must have it")),
             "{text}"
@@ -85,12 +94,12 @@ fn data_of_a_minority_is_no_bootstrap_and_says_what_to_do() {
 #[test]
 fn markers_left_before_data_was_brought_are_removed() {
     let place = place();
-    place.root.bootstrap(NAME, &place.objects).expect("it works");
+    place.bootstrap().expect("it works");
     fs::remove_file(place.directory.path().join(format!("{NAME}.membership.yaml"))).expect("no record");
     for id in [1, 2] {
         fs::create_dir_all(place.data(id).join("version-2")).expect("data");
     }
-    place.root.bootstrap(NAME, &place.objects).expect("it works");
+    place.bootstrap().expect("it works");
     assert_eq!(place.marked(), [] as [u64; 0]);
 }
 
@@ -99,7 +108,7 @@ fn markers_left_before_data_was_brought_are_removed() {
 #[test]
 fn the_newest_members_are_those_that_any_of_them_has_on_disk() {
     let place = place();
-    place.root.bootstrap(NAME, &place.objects).expect("it works");
+    place.bootstrap().expect("it works");
     let at = |name: &str| place.directory.path().join(format!("{NAME}-2")).join(name);
     let lines = "server.1=a:1:2:participant;127.0.0.1:3\nserver.101=a:4:5:observer;127.0.0.1:6\n";
     fs::write(at("zoo.cfg.dynamic.10000000a"), lines).expect("a committed configuration");
@@ -117,7 +126,7 @@ fn the_newest_members_are_those_that_any_of_them_has_on_disk() {
 #[test]
 fn a_members_log_is_bounded() {
     let place = place();
-    place.root.bootstrap(NAME, &place.objects).expect("it works");
+    place.bootstrap().expect("it works");
     let member = format!("{NAME}-1");
     let log = place.root.log(&member).expect("the log");
     let path = place.directory.path().join(&member).join("server.log");

@@ -54,8 +54,8 @@ pub(super) fn decide(scene: &Scene<'_>) -> Decision {
         return decision;
     }
     for (concern, ask) in AGENDA {
-        // Until the promotion, the quorum is that of the old ensemble, which no other concern knows.
-        if concern != Concern::Bootstrap && scene.observed.migrates(scene.ensemble) {
+        // The other concerns rely on a quorum with data. Until a promotion, that is the quorum of the old ensemble.
+        if concern != Concern::Bootstrap && scene.observed.membership.is_none() {
             break;
         }
         // Another concern may wait for the present leader to settle. If the leader moved meanwhile, the two concerns would hand over

@@ -12,7 +12,7 @@ use super::consistency::Consistency;
 use super::rollout_state::{Phase, Rollout};
 use super::scene::Scene;
 use super::view::{Leadership, Seat, Standing, View};
-use super::{resync, scaling, secrets, storage};
+use super::{bootstrap, resync, scaling, secrets, storage};
 use crate::crd::{ConditionType, PAUSE, Reason, ZkEnsembleStatus};
 
 /// A condition, whether it is true (`None` is Unknown), its reason and its message.
@@ -42,7 +42,10 @@ pub(super) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
             String::new(),
         ),
     ];
-    for (kind, holds, reason, message) in verdicts {
+    let unrestored = bootstrap::nothing_restored(scene.ensemble, view, scene.observed);
+    let unrestored =
+        unrestored.map(|text| (ConditionType::Restored, Some(false), Reason::OldDataFound, text));
+    for (kind, holds, reason, message) in verdicts.into_iter().chain(unrestored) {
         status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
     }
 }

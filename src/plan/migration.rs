@@ -13,10 +13,10 @@ use std::cmp::Reverse;
 use k8s_openapi::jiff::Timestamp;
 use zk_member_api::{Past, Role, Zxid};
 
+use super::bootstrap::{Bootstrap, Next};
 use super::facts::{MemberFacts, has_leader, is_promoted};
 use super::observed::Observed;
 use super::requests::survivor;
-use super::rollout_state::{Phase, Rollout};
 use super::step::Step;
 use super::view::{Seat, Standing, View};
 use super::zoo_cfg::server_lines;
@@ -25,9 +25,6 @@ use crate::crd::{OldEnsembleSpec, ZkEnsemble};
 
 /// Operators find their fence by this text, so it must not change.
 const FENCE: &str = "the members take over from the old ensemble";
-
-/// The steps, or what the migration waits for.
-type Next = Result<Vec<Step>, String>;
 
 struct Migration<'a> {
     ensemble: &'a ZkEnsemble,
@@ -44,13 +41,10 @@ pub(super) fn decide(
     view: &View<'_>,
     observed: &Observed,
     now: Timestamp,
-) -> Rollout {
+) -> Next {
     let mut members: Vec<_> = view.seats.iter().filter_map(Seat::facts).collect();
     members.sort_by_key(|facts| Reverse((facts.current_epoch, facts.zxid_logged, facts.my_id)));
-    match (Migration { ensemble, view, observed, members, now }).next(spec) {
-        Ok(steps) => Rollout::act(Phase::Bootstrapping, steps),
-        Err(why) => Rollout::idle(Phase::Bootstrapping, None, why),
-    }
+    Migration { ensemble, view, observed, members, now }.next(spec)
 }
 
 impl Migration<'_> {
@@ -222,9 +216,8 @@ impl Migration<'_> {
         }
         let rest = self.unfence(usize::MAX, "a leader serves");
         if rest.is_empty() {
-            return Ok(vec![Step::Bootstrap {
-                reason: "the members have taken over from the old ensemble".to_owned(),
-            }]);
+            let Self { ensemble, view, observed, now, .. } = *self;
+            return Bootstrap { ensemble, view, observed, now }.next();
         }
         if self.view.leader().is_some_and(|leader| leader.synced) {
             return Ok(rest);

@@ -15,6 +15,7 @@
 pub mod affinity;
 mod agenda;
 pub mod agent;
+mod bootstrap;
 pub mod chroot;
 mod claim_owners;
 mod conditions;
@@ -77,7 +78,6 @@ pub use observed::{Hold, Node, Observed, ObservedMember, OldEnsemble, Process, V
 pub use old_servers::old_pods;
 pub use quorum_tls::QuorumTls;
 pub use release::Release;
-pub(crate) use requests::survivor;
 pub use revision::Revision;
 pub use rollout_state::{Phase, Rollout};
 pub use secrets::secrets_of;
@@ -214,7 +214,8 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let decision = agenda::decide(&scene);
     let mut steps = storage::upkeep(&scene);
     steps.extend(decision.steps.iter().cloned());
-    let guests = if observed.migrates(ensemble) { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
+    let fixed = observed.migrates(ensemble) || observed.first_members.is_some();
+    let guests = if fixed { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
     if let Some(concern) = decision.concern {
         rollout.yield_to(concern);
     }

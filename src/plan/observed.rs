@@ -1,6 +1,6 @@
 //! What an adapter saw of an ensemble. The planner has no other information about the world.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 use zk_member_api::Source;
@@ -20,6 +20,11 @@ pub struct Observed {
     /// The membership that was recorded last: first that of the bootstrap, then [`super::Plan::membership`] of each
     /// pass. None before the bootstrap.
     pub membership: Option<Membership>,
+    /// The members that were recorded when none of them had data, until the ensemble has begun.
+    pub first_members: Option<Membership>,
+    /// Before the bootstrap, the names of the members' directories that have a history. None if the platform cannot
+    /// look at the data of stopped members: it starts them, and they report it.
+    pub stored: Option<BTreeSet<String>>,
     /// The members that exist. A member that is not in the map was never created, or was deleted.
     pub members: BTreeMap<MemberId, ObservedMember>,
     /// What the planner knows only from earlier passes. A restart of the operator loses it, which costs one settle
@@ -48,6 +53,24 @@ pub struct OldEnsemble {
 }
 
 impl Observed {
+    /// An ensemble of which nothing exists.
+    #[must_use]
+    pub fn new(layout: Layout) -> Self {
+        Self {
+            layout,
+            membership: None,
+            first_members: None,
+            stored: None,
+            members: BTreeMap::new(),
+            history: History::default(),
+            volumes: BTreeMap::new(),
+            log_volumes: BTreeMap::new(),
+            missing_secrets: Vec::new(),
+            hold: None,
+            old: OldEnsemble::default(),
+        }
+    }
+
     /// Whether the members have yet to take over from the old ensemble.
     #[must_use]
     pub fn migrates(&self, ensemble: &ZkEnsemble) -> bool {

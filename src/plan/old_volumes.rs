@@ -1,6 +1,9 @@
-//! Finds the claims of `spec.bootstrap.volumes`, and the data on them.
+//! Finds the claims of `spec.bootstrap.volumes`, and chooses the one whose data to keep.
 
 use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
+use zk_member_api::Zxid;
 
 use super::agent::{LOG_VOLUME, OldVolume, VOLUME};
 use crate::crd::{OldVolumesSpec, Preset};
@@ -52,4 +55,31 @@ pub fn find(spec: &OldVolumesSpec, claims: &BTreeSet<String>) -> Result<Vec<OldV
         "spec.bootstrap.volumes: this namespace has {} claims called {prefix}N: correct name, preset or dataClaim",
         found.len()
     ))
+}
+
+/// Checks that `pod` has none of the old volumes. An old member that runs may still write.
+///
+/// # Errors
+/// The field, the cause and the remedy.
+pub fn check_unused(volumes: &[OldVolume], pod: &Pod) -> Result<(), String> {
+    let mounted = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    let mut used = mounted.filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name));
+    let Some(claim) = used.find(|claim| volumes.iter().any(|volume| volume.claim == **claim)) else {
+        return Ok(());
+    };
+    let pod = pod.metadata.name.as_deref().unwrap_or_default();
+    Err(format!("spec.bootstrap.volumes: pod {pod} uses the claim {claim}: scale the old ensemble to 0"))
+}
+
+/// The current epoch and the last zxid on a volume, or why they are not known yet.
+pub type Reading = Result<(u32, Zxid), String>;
+
+/// The volume whose member would win an election among all.
+///
+/// # Errors
+/// A volume was not read. It may have the newest data.
+pub fn newest<V>(read: Vec<(V, Reading)>) -> Result<V, String> {
+    let ranked = read.into_iter().map(|(volume, reading)| Ok((reading?, volume)));
+    let newest = ranked.collect::<Result<Vec<_>, String>>()?.into_iter().max_by_key(|(rank, _)| *rank);
+    newest.map(|(_, volume)| volume).ok_or_else(|| "there is no old volume".to_owned())
 }

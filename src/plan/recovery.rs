@@ -80,13 +80,16 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     if voters.iter().filter(|seat| seat.facts().is_some_and(votes)).count() >= quorum {
         return Ok(Turn::Await(format!("member {survivor} is about to lead")));
     }
-    if empty.len() + 1 >= quorum {
+    // A member may have refused the step, or lost its volume again. Asking it once more adds no empty voter.
+    let waiting =
+        voters.iter().filter(|seat| seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced));
+    let lost = waiting.min_by_key(|seat| !empty.contains(&seat.id));
+    if empty.len() + 1 >= quorum && !lost.is_some_and(|seat| empty.contains(&seat.id)) {
         let ids: Vec<u64> = empty.iter().map(|id| id.0).collect();
         return Err(format!(
             "members {ids:?} began without data and must run first: with one more such member, a quorum could form without any data"
         ));
     }
-    let lost = voters.iter().find(|seat| seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced));
     let unusable = voters.iter().find(|seat| seat.unusable()).map(|seat| seat.id);
     let lost = lost.ok_or_else(|| match unusable {
         Some(id) => format!(
@@ -99,7 +102,7 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
         }
     })?;
     let reason = "a majority lost its data, and a user chose the member whose data to keep".to_owned();
-    Ok(Step::Initialize { member: lost.id, beside: survivor, reason }.into())
+    Ok(Step::Initialize { member: lost.id, beside: Some(survivor), reason }.into())
 }
 
 /// Voters that vote with an empty history since there last was a leader, according to their answers or the last status.

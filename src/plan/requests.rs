@@ -73,7 +73,7 @@ pub(super) fn recover(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Re
 }
 
 /// The member whose data to keep, if there is a valid recovery request.
-pub(crate) fn survivor(ensemble: &ZkEnsemble, now: Timestamp) -> Option<MemberId> {
+pub(super) fn survivor(ensemble: &ZkEnsemble, now: Timestamp) -> Option<MemberId> {
     Some(recover(ensemble, now)?.ok()?.survivor)
 }
 

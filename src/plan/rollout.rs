@@ -12,6 +12,7 @@
 use k8s_openapi::jiff::Timestamp;
 use zk_member_api::Role;
 
+use super::bootstrap::Bootstrap;
 use super::ensemble::MemberId;
 use super::gate::{self, Closed};
 use super::handover::{Handover, hand_over};
@@ -53,12 +54,15 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         if let Some(waits) = missing_secret {
             return waits;
         }
-        if let Some(old) = ensemble.spec.old_ensemble() {
-            return migration::decide(ensemble, old, view, observed, now).of(Concern::Bootstrap);
-        }
-        let data = if ensemble.spec.restores() { "with the data of spec.bootstrap" } else { "without data" };
-        let reason = format!("the ensemble is new; each voter starts {data} unless it already has some");
-        return Rollout::act(Phase::Bootstrapping, vec![Step::Bootstrap { reason }]).of(Concern::Bootstrap);
+        let next = match ensemble.spec.old_ensemble() {
+            Some(old) => migration::decide(ensemble, old, view, observed, now),
+            None => Bootstrap { ensemble, view, observed, now }.next(),
+        };
+        let rollout = match next {
+            Ok(steps) => Rollout::act(Phase::Bootstrapping, steps),
+            Err(why) => Rollout::idle(Phase::Bootstrapping, None, why),
+        };
+        return rollout.of(Concern::Bootstrap);
     }
     let stalled = failing(ensemble, view, now);
     if let Some(rollout) = missing(ensemble, view, now) {

@@ -35,6 +35,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         Leadership::One(leader) => Some(leader.my_id),
         Leadership::None | Leadership::Many(_) | Leadership::Foreign(_) => None,
     };
+    let restores = ensemble.spec.restores() && observed.first_members.is_some();
     let mut status = ZkEnsembleStatus {
         observed_generation: ensemble.metadata.generation,
         replicas: count(&|seat| seat.voter && seat.standing != Standing::Missing),
@@ -57,7 +58,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         requests: requests_status(scene, decision),
         // The adapter updates these two from the reports of the agents.
         backup: old.backup.clone().filter(|_| ensemble.spec.backup.is_some()),
-        restore: old.restore.clone(),
+        restore: old.restore.clone().or_else(|| restores.then(Default::default)),
         migration: None,
         conditions: Vec::new(),
         members: view.all().map(|seat| member(scene, seat, steps, &old)).collect(),
@@ -72,7 +73,11 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
 /// The concern that acts. If none does, the first one that waits.
 fn activity(scene: &Scene<'_>, decision: &Decision) -> Option<Concern> {
     let waiting = decision.waiting.first().map(|(concern, _)| *concern);
-    let rolling = (scene.rollout.phase != Phase::Complete).then_some(Concern::Rollout);
+    let rolling = match scene.rollout.phase {
+        Phase::Complete => None,
+        Phase::Bootstrapping => Some(Concern::Bootstrap),
+        _ => Some(Concern::Rollout),
+    };
     decision.concern.or(waiting).or(rolling).filter(|_| !scene.ensemble.reconciliation_paused())
 }
 

@@ -2,15 +2,16 @@
 
 use zk_member_api::Zxid;
 
-use super::ensemble::MemberId;
+use super::ensemble::{MemberId, Membership};
 use super::revision::Revision;
 
 /// One step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Give every member an empty data directory with the `initialize` marker, and record the membership. This happens
-    /// only once in the life of an ensemble: with a later marker, a member that lost its data could vote (invariant 9).
-    Bootstrap { reason: String },
+    /// Record the first members. Without `begun`, none of them has data and they may begin empty: a platform that has
+    /// not started them yet writes their `initialize` markers. With `begun`, members have a history. From then on, a
+    /// member that lost its data must not vote (invariant 9).
+    Record { members: Membership, begun: bool, reason: String },
     /// Create a member that does not exist, without the marker, from the template `revision`. That is the current
     /// template, or the previous one until a member has joined with the current one.
     Start { member: MemberId, revision: Revision, reason: String },
@@ -32,8 +33,9 @@ pub enum Step {
     Unfence { member: MemberId, reason: String },
     /// Ask a member to move its data aside and copy the leader's.
     Resync { member: MemberId, reason: String },
-    /// Let a member without a history vote as if its history were empty, beside the member whose data to keep.
-    Initialize { member: MemberId, beside: MemberId, reason: String },
+    /// Let a member without a history vote as if its history were empty. `beside` is the member whose data to keep, if
+    /// any member has data.
+    Initialize { member: MemberId, beside: Option<MemberId>, reason: String },
     /// Turn a fenced observer of the old ensemble into one of `members`, the `server.N` lines of configuration `version`.
     Promote { member: MemberId, members: String, version: Zxid },
     /// Delete the volumes of a member and its instance `uid`, so that the platform creates both again.
@@ -68,7 +70,7 @@ impl Step {
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
-            Self::Bootstrap { .. } => "bootstrap",
+            Self::Record { .. } => "bootstrap",
             Self::Start { .. } => "start",
             Self::Restart { .. } => "restart",
             Self::Remove { .. } => "remove",
@@ -85,11 +87,11 @@ impl Step {
         }
     }
 
-    /// The member that the step is for. None for the bootstrap.
+    /// The member that the step is for. None for a record.
     #[must_use]
     pub fn member(&self) -> Option<MemberId> {
         match self {
-            Self::Bootstrap { .. } => None,
+            Self::Record { .. } => None,
             Self::Reconfigure { change, .. } => Some(change.member()),
             Self::Start { member, .. }
             | Self::Restart { member, .. }
@@ -110,7 +112,7 @@ impl Step {
 impl std::fmt::Display for Step {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Bootstrap { reason } => write!(f, "bootstrap: {reason}"),
+            Self::Record { reason, .. } => write!(f, "bootstrap: {reason}"),
             Self::Start { member, revision, reason } => {
                 write!(f, "start member {member} at revision {revision}: {reason}")
             }
@@ -128,7 +130,10 @@ impl std::fmt::Display for Step {
             Self::Fence { member, reason } => write!(f, "fence member {member}: {reason}"),
             Self::Unfence { member, reason } => write!(f, "unfence member {member}: {reason}"),
             Self::Resync { member, reason } => write!(f, "resync member {member}: {reason}"),
-            Self::Initialize { member, beside, reason } => {
+            Self::Initialize { member, beside: None, reason } => {
+                write!(f, "let member {member} begin empty: {reason}")
+            }
+            Self::Initialize { member, beside: Some(beside), reason } => {
                 write!(f, "let member {member} begin empty beside member {beside}: {reason}")
             }
             Self::Promote { member, .. } => write!(f, "promote member {member}: no old voter runs"),

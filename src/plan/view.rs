@@ -324,7 +324,7 @@ fn committed(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
 fn first_members(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
     let wanted = Membership::wanted(&ensemble.spec);
     if !observed.migrates(ensemble) {
-        return wanted;
+        return observed.first_members.clone().unwrap_or(wanted);
     }
     let answers = observed.members.iter().filter_map(|(id, member)| answer(*id, member));
     let told = answers.filter(|facts| is_promoted(facts)).filter_map(Membership::told);

@@ -29,13 +29,13 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
         Step::Unfence { member, reason } => (*member, Act::Unfence { reason: reason.clone() }),
         Step::Resync { member, reason } => (*member, Act::Resync { reason: reason.clone() }),
         Step::Initialize { member, beside, .. } => {
-            (*member, Act::Initialize { beside: Some((*beside).into()) })
+            (*member, Act::Initialize { beside: beside.map(Into::into) })
         }
         Step::Promote { member, members, version } => {
             (*member, Act::Promote { members: members.clone(), version: *version })
         }
         Step::Purge { member, .. } => (*member, Act::Purge { quarantine: None }),
-        Step::Bootstrap { .. }
+        Step::Record { .. }
         | Step::Start { .. }
         | Step::Restart { .. }
         | Step::Remove { .. }

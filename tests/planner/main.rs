@@ -1,5 +1,7 @@
 //! Tests the planner against a fake ensemble.
 
+mod beginnings;
+mod bootstrap;
 mod disk;
 mod facts;
 mod fake;
@@ -7,6 +9,7 @@ mod gate;
 mod held_template;
 mod lost_nodes;
 mod migration;
+mod random;
 mod replace;
 mod requests;
 mod resync;

@@ -20,17 +20,7 @@ fn stopped(zxids: &[i64]) -> World {
     let resource =
         json!({ "metadata": { "name": "zoo" }, "spec": { "replicas": zxids.len(), "bootstrap": bootstrap } });
     let ensemble: ZkEnsemble = serde_json::from_value(resource).expect("an ensemble");
-    let mut observed = Observed {
-        layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
-        membership: None,
-        members: [].into(),
-        history: Default::default(),
-        volumes: [].into(),
-        log_volumes: [].into(),
-        missing_secrets: Vec::new(),
-        hold: None,
-        old: Default::default(),
-    };
+    let mut observed = Observed::new(Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() });
     for (my_id, zxid) in (81..).map(MemberId).zip(zxids) {
         let facts = MemberFacts {
             my_id,
@@ -136,7 +126,7 @@ fn the_newest_member_leads_whichever_steps_fail() {
             // The operator may restart between any two passes.
             world.ensemble.status = None;
             let steps = world.plan().steps;
-            if matches!(steps[..], [Step::Bootstrap { .. }]) {
+            if matches!(steps[..], [Step::Record { begun: true, .. }]) {
                 return true;
             }
             steps.iter().filter(|_| works.next() == Some(true)).for_each(|step| world.take(step));

@@ -64,6 +64,18 @@ fn a_lost_majority_is_given_back_from_the_copy_that_a_person_named() {
     assert!(fake.done() && fake.members.values().all(|member| member.store.data == 7), "{}", fake.picture());
 }
 
+/// Fault: a member that refused to begin empty counted as one that had begun, and the recovery waited for ever.
+#[test]
+fn a_recovery_goes_on_after_a_member_has_refused_its_step() {
+    let mut fake = lost_majority();
+    fake.run(100);
+    fake.refusals = 2;
+    recover(&mut fake, 1, 1);
+    fake.run(60);
+    assert_eq!(fake.acts(), ["let member 2 begin empty beside member 1"]);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
 #[test]
 fn what_would_lose_data_or_was_forgotten_is_refused_in_words() {
     for (survivor, hours, says) in [

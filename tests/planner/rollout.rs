@@ -148,6 +148,8 @@ fn an_ensemble_bootstrapped_from_a_broken_template_heals_with_a_corrected_one() 
 #[test]
 fn without_a_leader_no_live_member_is_touched_until_the_grace_is_over() {
     let mut fake = Fake::new(ensemble(3, 0));
+    // Only in local mode has an ensemble begun before its first election.
+    fake.local = true;
     fake.edit(2001, Quality::Loner);
     fake.run(10);
     fake.edit(2002, Quality::Good);

@@ -133,7 +133,10 @@ fn a_member_lost_after_one_joined_with_the_template_starts_from_it() {
 fn before_any_rollout_was_complete_a_lost_member_starts_as_those_that_joined() {
     let mut fake = Fake::new(ensemble(5, 0));
     let before = Revision::of(&fake.ensemble);
+    // Only in local mode does an ensemble begin without the answers of all voters.
+    fake.local = true;
     fake.run(2);
+    fake.local = false;
     fake.member(5).state = State::Booting(1000);
     fake.run(10);
     assert!(fake.synced() >= 3);

@@ -1,43 +1,16 @@
 //! Walks random ensembles through random failures and random edits, and holds the planner to its promises at every
-//! step. The promises are asserted where steps are carried out, in `fake`.
+//! step. `beginnings` has the first part of each walk. The promises are asserted where steps are carried out, in `fake`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::fake::{Fake, FakeMember, Quality, ensemble, quorum_tls};
-use zk_operator::crd::{AutoExpandSpec, ConditionType, FENCE, RECOVER, REPLACE, RESYNC, ResyncPolicy};
+use crate::beginnings::{begin, new_ensemble, recover};
+use crate::fake::{Fake, FakeMember, Quality, quorum_tls};
+use crate::random::Random;
+use zk_operator::crd::{AutoExpandSpec, ConditionType, FENCE, REPLACE, RESYNC, ResyncPolicy};
 use zk_operator::plan::{History, MemberId, Membership, Volume};
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
 const SEEDS: u64 = 100;
-
-/// SplitMix64: enough randomness for a walk, and the same walk for the same seed.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-
-    fn one_in(&mut self, chances: u64) -> bool {
-        self.below(chances) == 0
-    }
-
-    fn pick<T: Clone>(&mut self, items: &[T]) -> T {
-        items[usize::try_from(self.below(items.len() as u64)).expect("an index")].clone()
-    }
-
-    fn ticks(&mut self, most: u64) -> u32 {
-        u32::try_from(self.below(most)).expect("few ticks")
-    }
-}
 
 fn fail(fake: &mut Fake, random: &mut Random) {
     let wanted = Membership::wanted(&fake.ensemble.spec);
@@ -135,6 +108,7 @@ fn heal(fake: &mut Fake) {
 
 /// Makes a request other than a new template.
 fn ask(fake: &mut Fake, random: &mut Random) {
+    let offset = fake.ensemble.spec.id_offset();
     if random.one_in(60) {
         fake.spec().replicas = random.pick(&[1, 3, 3, 5, 5, 7]);
     }
@@ -146,11 +120,11 @@ fn ask(fake: &mut Fake, random: &mut Random) {
         fake.annotate(FENCE, list);
     }
     if random.one_in(80) {
-        let request = format!("{}@{}", 1 + random.below(5), fake.now);
+        let request = format!("{}@{}", offset + 1 + random.below(5), fake.now);
         fake.annotate(RESYNC, &request);
     }
     if random.one_in(80) {
-        let request = format!("{}@{}", 1 + random.below(5), fake.now);
+        let request = format!("{}@{}", offset + 1 + random.below(5), fake.now);
         fake.annotate(REPLACE, &request);
     }
     if random.one_in(100) {
@@ -188,39 +162,16 @@ fn give_volumes(fake: &mut Fake, random: &mut Random) {
     const SIZE: u64 = 10 << 30;
     let expandable = random.pick(&[None, Some(true), Some(false)]);
     let volume = Volume { requested: SIZE, capacity: SIZE, expandable, ..Volume::default() };
-    fake.volumes = (1..=7).chain(101..=103).map(|id| (MemberId(id), volume.clone())).collect();
+    let offset = fake.ensemble.spec.id_offset();
+    fake.volumes = (1..=7).chain(101..=103).map(|id| (MemberId(offset + id), volume.clone())).collect();
     fake.spec().storage.auto_expand =
         Some(AutoExpandSpec { threshold: 80, step: "10Gi".to_owned(), max: "45Gi".to_owned() });
 }
 
-/// Recovers the ensemble as a user would after a majority has lost its data.
-fn recover(fake: &mut Fake) {
-    let voters = fake.wanted().voters;
-    let holders = fake.members.iter().filter(|(id, member)| {
-        let store = &member.store;
-        let whole = !store.no_history && !store.empty && !store.unusable;
-        voters.contains(id) && whole && store.fenced.is_none()
-    });
-    let best = holders.min_by_key(|(_, member)| member.lag).map(|(id, _)| *id);
-    if let Some(id) = best.filter(|_| fake.leader.is_none()) {
-        let expiry = fake.now.checked_add(std::time::Duration::from_secs(3600)).expect("a time");
-        fake.annotate(RECOVER, &format!("{id}@{expiry}"));
-        // What the operator asks for where a copy that cannot be used is needed to vote.
-        let unusable =
-            |other: &&MemberId| fake.members.get(*other).is_some_and(|member| member.store.unusable);
-        let emptied: Vec<MemberId> = voters.iter().filter(unusable).copied().collect();
-        emptied.into_iter().for_each(|other| fake.wipe(other));
-    }
-}
-
 fn walk(seed: u64) -> usize {
     let mut random = Random(seed);
-    let voters = random.pick(&[1, 3, 3, 5, 5, 7]);
-    let observers = random.pick(&[0, 0, 1, 3]);
-    let mut fake = Fake::new(ensemble(voters, observers));
-    fake.spec().rollout.settle_seconds = random.pick(&[0, 4, 10]);
-    fake.spec().rollout.max_lag_zxids = random.pick(&[0, 50, 1000]);
-    fake.local = random.one_in(2);
+    let mut fake = begin(new_ensemble(&mut random), &mut random);
+    fake.volumes.clear();
     if random.one_in(2) {
         give_volumes(&mut fake, &mut random);
     }

@@ -150,6 +150,8 @@ impl Fake {
         for volume in self.volumes.values_mut() {
             volume.capacity = volume.requested.min(self.volume_limit);
         }
+        self.restore();
+        self.follow_old();
         self.check_leader();
         self.elect();
         self.check_odd();
@@ -162,7 +164,8 @@ impl Fake {
     }
 
     fn tick_member(&mut self, id: MemberId) {
-        let leader = self.leader.and_then(|id| self.members.get(&id));
+        let follows_old = self.members.get(&id).is_some_and(|member| self.follows_old(member));
+        let leader = self.leader.filter(|_| !follows_old).and_then(|id| self.members.get(&id));
         let leader = leader.map(|leader| (leader.store.data, leader.revision.clone()));
         let Some(member) = self.members.get_mut(&id) else { return };
         let leaders_data =
@@ -220,7 +223,7 @@ impl Fake {
                 let votes = m.store.fenced.is_none() && !m.store.no_history && !m.store.unusable;
                 let quality = self.quality.get(&m.revision).copied().unwrap_or_default();
                 let finds = matches!(quality, Quality::Good | Quality::BadSidecar);
-                m.state == State::Looking && votes && finds
+                m.state == State::Looking && votes && finds && !self.follows_old(m)
             })
         };
         let able: Vec<MemberId> = membership.voters.iter().filter(able).copied().collect();
@@ -236,11 +239,7 @@ impl Fake {
         if candidates.len() < membership.quorum() {
             return;
         }
-        let holders: Vec<MemberId> =
-            candidates.iter().filter(|id| !self.members[id].store.empty).copied().collect();
-        assert!(!holders.is_empty(), "members without any data elect each other:\n{}", self.picture());
-        let turn = usize::try_from(self.epoch).unwrap_or(0) % holders.len();
-        let leader = holders[turn];
+        let leader = self.winner(&candidates);
         let data = self.members[&leader].store.data;
         for id in candidates {
             self.members.get_mut(&id).expect("a candidate exists").synchronize(data);
@@ -258,7 +257,7 @@ fn understand(one: &Revision, other: &Revision) -> bool {
 impl FakeMember {
     /// The member takes part from now on. Without data it gets the leader's. With data it keeps that, right or wrong.
     fn synchronize(&mut self, data: u64) {
-        self.state = State::Synced;
+        (self.state, self.store.until) = (State::Synced, None);
         if self.store.no_history || self.store.empty {
             (self.store.data, self.store.no_history, self.store.empty) = (data, false, false);
             self.lag = 30;

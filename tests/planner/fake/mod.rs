@@ -2,17 +2,22 @@
 //! data, join and leave, one tick at a time, and answer the probe as zk-server does. It knows the truth the planner can
 //! only infer, which is what makes its checks worth something.
 
+mod begin;
 mod life;
 mod observe;
+mod origin;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use zk_operator::crd::{QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_operator::plan::{
     History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Plan, QuorumTls, ResyncPhase,
     Revision, Timestamp, Volume, plan,
 };
+
+pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 
 /// Seconds a tick of the fake lasts.
 pub(crate) const TICK: i64 = 2;
@@ -54,6 +59,10 @@ pub(crate) struct Store {
     pub(crate) no_history: bool,
     /// Whether it votes with an empty history.
     pub(crate) empty: bool,
+    /// Its last zxid, if its history is from before this ensemble's first leader.
+    pub(crate) until: Option<i64>,
+    /// Whether it has left the old ensemble of a migration.
+    pub(crate) promoted: bool,
     /// Whether no server can use what it holds.
     pub(crate) unusable: bool,
     /// Whether the node that it is on was deleted.
@@ -66,6 +75,13 @@ pub(crate) struct Store {
     pub(crate) disk_low: bool,
     /// Whether it refuses writes for that.
     pub(crate) disk_critical: bool,
+}
+
+impl Store {
+    /// Whether it has a history that is not empty.
+    pub(crate) fn has_data(&self) -> bool {
+        !self.no_history && !self.empty
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -106,6 +122,7 @@ pub(crate) struct Fake {
     pub(crate) membership: Option<Membership>,
     /// What the adapter recorded of it.
     pub(crate) recorded: Option<Membership>,
+    pub(crate) origin: Origin,
     pub(crate) members: BTreeMap<MemberId, FakeMember>,
     /// Volumes without a member.
     pub(crate) shelf: BTreeMap<MemberId, Store>,
@@ -148,10 +165,14 @@ pub(crate) struct Fake {
 
 /// An ensemble named `zoo` with this many voters and observers.
 pub(crate) fn ensemble(voters: i32, observers: i32) -> ZkEnsemble {
-    let text = format!(
-        "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ replicas: {voters}, observers: {observers} }}"
-    );
-    strict::read(&text).expect("a valid ensemble")
+    // Reading a resource builds its schema, which takes longer than many passes.
+    static ZOO: LazyLock<ZkEnsemble> = LazyLock::new(|| {
+        let text = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: { name: zoo }\nspec: {}";
+        strict::read(text).expect("a valid ensemble")
+    });
+    let mut zoo = ZOO.clone();
+    (zoo.spec.replicas, zoo.spec.observers) = (voters, observers);
+    zoo
 }
 
 /// Members that speak TLS with each other by the certificate of this Secret.
@@ -165,6 +186,7 @@ impl Fake {
             ensemble,
             membership: None,
             recorded: None,
+            origin: Origin::default(),
             members: BTreeMap::new(),
             shelf: BTreeMap::new(),
             volumes: BTreeMap::new(),
@@ -294,17 +316,21 @@ impl Fake {
     /// One pass of an adapter: observe, plan, carry out, publish. Checks the planner's promises on the way.
     pub(crate) fn pass(&mut self) -> Plan {
         let observed = self.observe();
+        let plan = self.origin.mutant.unwrap_or(plan);
         let planned = plan(&self.ensemble, &observed, self.now);
-        if self.zxid % 16 == 0 {
+        if self.now.as_second() % (16 * TICK) == 0 {
             let again = plan(&self.ensemble, &observed, self.now);
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
         self.target = planned.objects.revision.clone();
+        if observed.membership.is_none() && !self.local {
+            self.create_pods(&planned);
+        }
         for step in &planned.steps {
             self.carry_out(step);
         }
-        if self.recorded.is_some() {
+        if observed.membership.is_some() {
             self.recorded = Some(planned.membership.clone());
         }
         self.ensemble.status = Some(planned.status.clone());

@@ -17,20 +17,23 @@ impl Fake {
         // As adapters do: they look up only Secrets that members need.
         let asked = secrets_of(&self.ensemble).into_iter().map(str::to_owned);
         let missing_secrets = asked.filter(|secret| self.missing_secrets.contains(secret)).collect();
+        let layout =
+            Layout::Machine { base_port: 2181, root: "/zoo".to_owned(), secrets: "/secrets".to_owned() };
+        let stored = self.stores().filter(|(_, store)| store.has_data());
+        let stored = (self.local && self.recorded.is_none())
+            .then(|| stored.map(|(id, _)| layout.address("zoo", id).name).collect());
         let mut observed = Observed {
-            layout: Layout::Machine {
-                base_port: 2181,
-                root: "/zoo".to_owned(),
-                secrets: "/secrets".to_owned(),
-            },
+            layout,
             membership: self.recorded.clone(),
+            first_members: self.origin.first_members.clone(),
+            stored,
             members,
             history: self.history.clone(),
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
             missing_secrets,
             hold: self.hold.clone(),
-            old: Default::default(),
+            old: self.old_ensemble(),
         };
         observed.note(&self.ensemble, self.now);
         self.history = observed.history.clone();
@@ -97,8 +100,9 @@ impl Fake {
         let logged = match (store.no_history, store.empty || store.unusable) {
             (true, _) => -1,
             (_, true) => 0,
-            _ => self.zxid - member.lag,
+            _ => store.until.unwrap_or(self.zxid - member.lag),
         };
+        let epoch = if store.empty { 0 } else { self.epoch };
         let elapsed = |since| u64::try_from(self.now.duration_since(since).as_millis()).expect("the past");
         let mut facts = MemberFacts {
             version: "0.1.0".to_owned(),
@@ -106,10 +110,10 @@ impl Fake {
             my_id: id,
             role: self.role(id, member),
             leader_id: if synced { self.leader } else { None },
-            accepted_epoch: self.epoch,
-            current_epoch: self.epoch,
-            accepted_epoch_disk: Some(self.epoch),
-            current_epoch_disk: Some(self.epoch),
+            accepted_epoch: epoch,
+            current_epoch: epoch,
+            accepted_epoch_disk: Some(epoch),
+            current_epoch_disk: Some(epoch),
             epoch_files_error: member.epoch_files_error.clone(),
             zxid_logged: Zxid(logged),
             zxid_committed: Zxid(self.zxid),
@@ -137,6 +141,9 @@ impl Fake {
             ..ResyncFacts::default()
         });
         facts.self_check = Some(SelfCheck { checked_ms_ago: Some(0), faults: member.faults.clone() });
+        if self.ensemble.spec.old_ensemble().is_some() {
+            self.migrating(member, &mut facts);
+        }
         if let Some(lie) = member.lie {
             lie(&mut facts);
         }

@@ -1,20 +1,22 @@
 //! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth.
 
 use zk_operator::crd::RESYNC;
-use zk_operator::plan::{Change, MemberId, Membership, ResyncPhase, Revision, Step, Zxid};
+use zk_operator::plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, FakeMember, State, Store};
 
 impl Fake {
     pub(super) fn carry_out(&mut self, step: &Step) {
-        let on_member = !matches!(step, Step::Bootstrap { .. } | Step::Start { .. } | Step::Remove { .. });
+        let on_member = !matches!(step, Step::Record { .. } | Step::Start { .. } | Step::Remove { .. });
         if on_member && self.refusals > 0 {
             self.refusals -= 1;
             return;
         }
         self.log.push(step.to_string());
+        if self.recorded.is_none() {
+            return self.begin(step);
+        }
         match step {
-            Step::Bootstrap { .. } => self.bootstrap(),
             Step::Start { member, revision, .. } => self.start(*member, revision),
             Step::Restart { member, uid, successor, .. } => self.restart(*member, uid, *successor),
             Step::Remove { member, uid, .. } => self.remove(*member, uid),
@@ -23,9 +25,11 @@ impl Fake {
             Step::Fence { member, reason } => self.fence(*member, reason),
             Step::Unfence { member, .. } => self.unfence(*member),
             Step::Resync { member, .. } => self.resync(*member),
-            Step::Initialize { member, beside, .. } => self.initialize(*member, *beside),
+            Step::Initialize { member, beside: Some(beside), .. } => self.initialize(*member, *beside),
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
-            Step::Promote { .. } => panic!("no migration: {step}"),
+            Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
+                panic!("oracle: {step}: the ensemble has begun")
+            }
             Step::Purge { member, .. } => self.member(member.0).store.disk_low = false,
             Step::Expand { member, bytes, .. } => {
                 let volume = self.volumes.get_mut(member).expect("only a volume that exists grows");
@@ -52,13 +56,6 @@ impl Fake {
         self.members.remove(&id);
         self.volumes.get_mut(&id).expect("only a volume that exists is replaced").created_at = self.now;
         self.shelf.insert(id, Store { no_history: true, ..Store::default() });
-    }
-
-    fn bootstrap(&mut self) {
-        assert!(self.membership.is_none(), "an ensemble is bootstrapped once");
-        let wanted = Membership::wanted(&self.ensemble.spec);
-        self.shelf = wanted.ids().map(|id| (id, Store::default())).collect();
-        (self.membership, self.recorded) = (Some(wanted.clone()), Some(wanted));
     }
 
     fn start(&mut self, id: MemberId, revision: &Revision) {

@@ -1,0 +1,106 @@
+//! Stories about how an ensemble begins.
+
+use zk_operator::crd::ConditionType;
+use zk_operator::plan::old_volumes::newest;
+use zk_operator::plan::{History, MemberId, Membership, Plan, Zxid};
+use zk_operator::summary;
+
+use crate::beginnings::{ask_for_restore, leave_data};
+use crate::fake::{Fake, Quality, ensemble};
+
+/// A new resource over the volumes of an earlier one with `voters`, of which `holders` are left.
+fn over_old_volumes(mut fake: Fake, voters: i32, holders: &[u64]) -> Fake {
+    let earlier = Membership::wanted(&ensemble(voters, fake.ensemble.spec.observers).spec);
+    leave_data(&mut fake, earlier, &holders.iter().copied().map(MemberId).collect::<Vec<_>>());
+    fake
+}
+
+fn restoring() -> Fake {
+    let mut fake = Fake::new(ensemble(3, 0));
+    ask_for_restore(&mut fake, vec![77]);
+    fake
+}
+
+fn restored(planned: &Plan) -> Option<(&str, &str, &str)> {
+    let found = planned.status.condition(ConditionType::Restored)?;
+    Some((&found.status, &found.reason, &found.message))
+}
+
+/// Fault: a resource with 5 members was deleted and created again with 3. The operator took the 3 for all members, but a
+/// quorum of 3 need not have what 5 had acknowledged.
+#[test]
+fn the_members_on_disk_count_and_not_those_of_a_new_resource() {
+    let mut fake = over_old_volumes(Fake::new(ensemble(3, 0)), 5, &[1, 2, 3, 4, 5]);
+    fake.run(4);
+    assert_eq!(fake.recorded.as_ref().map(|members| members.voters.len()), Some(5));
+    fake.run(200);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: only voters were asked, so they began empty while an observer had the last copy.
+#[test]
+fn no_member_begins_empty_while_any_member_has_data() {
+    for holder in [2, 101] {
+        let mut fake = over_old_volumes(Fake::new(ensemble(3, 1)), 3, &[holder]);
+        fake.pass();
+        fake.member(holder).unreachable = 20;
+        assert_eq!(fake.run(10).summary, format!("member {holder} has yet to answer"));
+        let waits = fake.run(50).summary;
+        assert!(
+            waits.starts_with(&format!("members [{holder}] have data and the others have none")),
+            "{waits}"
+        );
+        assert_eq!(fake.acts(), [""; 0]);
+    }
+}
+
+/// Fault: the first voter kept a template that could not find the others, because it had the restored data.
+#[test]
+fn a_template_that_is_mended_reaches_all_members_of_a_restore() {
+    let mut fake = restoring();
+    fake.edit(2001, Quality::Loner);
+    fake.run(30);
+    assert!(fake.origin.restored);
+    fake.edit(2002, Quality::Good);
+    fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: a restore under the old name found the old volumes, restored nothing, and reported only Ready.
+#[test]
+fn a_restore_that_finds_old_data_says_so_until_the_user_accepts_that_data() {
+    let mut fake = over_old_volumes(restoring(), 3, &[1, 2, 3]);
+    fake.run(50);
+    (fake.history, fake.ensemble.status) = (History::default(), None);
+    let planned = fake.run(10);
+    let message = "nothing was restored, because the claims data-zoo-1, data-zoo-2, data-zoo-3 already had data. To restore, delete \
+                   the ensemble and these claims, and create the ensemble again. To keep the present data, remove spec.bootstrap";
+    assert_eq!(restored(&planned), Some(("False", "OldDataFound", message)));
+    assert_eq!(summary::of(&fake.ensemble).1, "serving, not restored");
+    fake.spec().bootstrap = None;
+    assert_eq!(restored(&fake.pass()), None);
+    let planned = over_old_volumes(restoring(), 3, &[2]).run(20);
+    assert!(
+        restored(&planned).is_some_and(|(.., message)| message.contains("the claims data-zoo-2 already"))
+    );
+}
+
+#[test]
+fn a_restore_into_empty_volumes_never_reports_old_data() {
+    let mut fake = restoring();
+    for _ in 0..60 {
+        assert_eq!(restored(&fake.pass()), None);
+        fake.tick();
+    }
+    assert!(fake.done() && fake.origin.restored);
+    // A user deletes the ConfigMap with the record.
+    fake.recorded = None;
+    assert_eq!((restored(&fake.pass()), restored(&fake.run(5))), (None, None));
+}
+
+#[test]
+fn the_old_volume_that_would_win_an_election_is_chosen_when_all_were_read() {
+    let read = |epoch, zxid| Ok((epoch, Zxid(zxid)));
+    assert_eq!(newest(vec![("a", read(1, 9)), ("b", read(2, 7)), ("c", read(2, 5))]), Ok("b"));
+    assert_eq!(newest(vec![("a", read(1, 9)), ("b", Err("not yet".to_owned()))]), Err("not yet".to_owned()));
+}
