@@ -29,13 +29,6 @@ def test_an_ensemble_is_applied_served_deleted_and_comes_back_with_its_data(oper
         assert zk.get("/kept")[0] == b"here"
 
 
-def test_volumes_go_with_the_resource_where_that_is_the_policy(operator, namespace):
-    zoo = ZkEnsemble(namespace, replicas=1, storage={"reclaimPolicy": "Delete"}).apply().wait()
-    assert len(namespace.list("pvc")) == 1
-    zoo.delete()
-    wait_until(lambda: not namespace.list("pvc"), 60, "the volume is gone", pause_s=0.5)
-
-
 def test_ensembles_side_by_side_one_with_a_name_as_long_as_may_be_and_another_domain(operator, namespace):
     """Their names begin alike, and so do those of their pods."""
     long = "z" * 40

@@ -105,6 +105,7 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
         old.scale(0)
         zoo.wait_rolled_out()
     assert zoo.status()["configuration"]["observers"] == [181]
+    assert zoo.condition("Restored")["status"] == "absent"
     namespace.kubectl("delete", "secret", "old-tls", "old-auth")
     zoo.hand_over()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
@@ -123,5 +124,6 @@ def test_the_newest_volume_of_a_stopped_ensemble_is_taken_over(operator, namespa
         wait_writes(writers)
     old.scale(0)
     assert zoo.wait_rolled_out().status()["restore"]["claim"] != f"data-{NAME}-2"
+    assert zoo.condition("Restored")["status"] == "absent"
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     wait_until(lambda: not namespace.list("deployments"), 30, "the agents are gone", pause_s=0.5)

@@ -39,5 +39,6 @@ def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator,
     with lost_during_a_restart(zoo) as (pod, node, _):
         namespace.kubectl("delete", "node", node)
         zoo.wait_rolled_out()
-    assert "MemberReplaced" in namespace.reasons("zoo")
+    replaced = [event["message"] for event in namespace.list("events").values() if event["reason"] == "MemberReplaced"]
+    assert replaced and all(message.endswith("no node can use its volume") for message in replaced), replaced
     assert zoo.pods()[pod]["spec"]["nodeName"] != node
