@@ -105,9 +105,6 @@ pub enum Port {
 pub enum PersistOp {
     /// Read the whole data directory again, repairing a torn tail. Also clears a failed stream.
     Load,
-    /// Read it again in the middle of the stream, after a cut below what is in memory. Unlike [`Self::Load`] this
-    /// clears no failure: if the cut failed, this operation and all after it are dropped.
-    Reload,
     /// Append one transaction to the log. Completes when it is fsynced; the adapter groups neighbours into one fsync.
     Append {
         zxid: Zxid,
@@ -115,6 +112,8 @@ pub enum PersistOp {
     },
     WriteAcceptedEpoch(Epoch),
     WriteCurrentEpoch(Epoch),
+    /// Store what the next cut or installation removes and the leader lacks.
+    Keep(Keep),
     /// Drop everything after `zxid` from the log, and every snapshot that ends after it.
     Truncate {
         zxid: Zxid,
@@ -137,10 +136,26 @@ pub enum PersistOp {
     WriteMembers(Arc<Membership>),
     /// Store a configuration that is proposed and not committed, or that there is none.
     WriteSeenMembers(Option<Arc<Membership>>),
-    /// Record a clean stop: everything up to `zxid` is in the log.
+    /// Record a clean stop: everything up to `zxid` is in the log, and everything up to `committed` is committed.
     WriteCleanMarker {
         zxid: Zxid,
+        committed: Zxid,
     },
+}
+
+/// What a member has and its leader lacks.
+#[derive(Clone, Debug)]
+pub enum Keep {
+    /// All snapshots and logs. They stay until a person deletes them.
+    History {
+        /// The same history always gets the same name, so a second attempt makes no second copy.
+        name: String,
+        /// A node that proves the difference. `None` if nothing proves a common origin either.
+        differs_at: Option<Arc<str>>,
+    },
+    /// The end of the log, which may never have been committed. It stays until the next one replaces it. Bound: what is
+    /// logged between two snapshots.
+    Tail(Vec<(Zxid, Bytes)>),
 }
 
 /// What a client connection is told, in this order.

@@ -69,6 +69,8 @@ pub struct Recovery {
     pub tail: Vec<LoggedTxn>,
     /// zxid of the last of `tail`, else of the snapshot.
     pub last_logged: Zxid,
+    /// What was known to be committed at the last orderly stop.
+    pub committed: Zxid,
     /// `acceptedEpoch` and `currentEpoch` as on disk; absent in a new directory. The store has already repaired
     /// accepted < current (ZOOKEEPER-4781) and missing files as far as the log allows it.
     pub accepted: Epoch,

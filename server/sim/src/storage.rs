@@ -9,7 +9,7 @@ use std::path::Path;
 
 use zk_core::acts::Mark;
 use zk_core::config::Membership;
-use zk_core::effect::{IoId, PersistOp};
+use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Persisted, Recovery};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
@@ -192,7 +192,8 @@ impl Storage {
                 self.broken = false;
                 return loaded;
             }
-            PersistOp::Reload => return self.load(),
+            PersistOp::Keep(Keep::History { name, .. }) => self.store.keep_history(name).map(drop),
+            PersistOp::Keep(Keep::Tail(txns)) => self.store.keep_tail(txns).map(drop),
             PersistOp::Append { zxid, bytes } => {
                 self.store.append(*zxid, bytes).and_then(|()| self.store.sync())
             }
@@ -217,7 +218,9 @@ impl Storage {
             PersistOp::Mark(Mark::Initialize) => self.store.initialize(),
             PersistOp::Mark(Mark::Resync { since_ms, reason }) => self.store.begin_resync(*since_ms, reason),
             PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),
-            PersistOp::WriteCleanMarker { zxid } => self.store.write_clean_marker(*zxid),
+            PersistOp::WriteCleanMarker { zxid, committed } => {
+                self.store.write_clean_marker(*zxid).and_then(|()| self.store.note_committed(*committed))
+            }
         };
         done.map(|()| Persisted::Done).map_err(|error| {
             self.fail();
@@ -234,6 +237,7 @@ impl Storage {
             tree: found.image,
             tail: found.tail,
             last_logged: found.last_logged,
+            committed: found.committed,
             accepted: found.accepted,
             current: found.current,
             no_history: found.no_history,

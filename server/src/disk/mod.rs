@@ -10,6 +10,7 @@
 
 mod background;
 pub mod handle;
+mod kept;
 mod marks;
 mod monitor;
 pub mod status;
@@ -179,11 +180,12 @@ impl Storage {
         }
         let load = matches!(op, PersistOp::Load);
         let result = match op {
-            PersistOp::Load | PersistOp::Reload => {
+            PersistOp::Load => {
                 self.failed = false;
                 let loaded = self.load().map(|recovery| Persisted::Loaded(Box::new(recovery)));
                 if loaded.is_ok() && !std::mem::replace(&mut self.loaded, true) {
                     self.start_purge_timer();
+                    self.remind_of_kept();
                 }
                 loaded
             }
@@ -194,6 +196,7 @@ impl Storage {
             PersistOp::WriteCurrentEpoch(epoch) => {
                 self.store.write_current_epoch(epoch).map(|()| Persisted::Done)
             }
+            PersistOp::Keep(keep) => self.keep(&keep).map(|()| Persisted::Done),
             PersistOp::Truncate { zxid } => self.store.truncate(zxid).map(|_| Persisted::Done),
             PersistOp::InstallSnapshot { image, current, tail } => {
                 let zxid = image.last_processed();
@@ -210,8 +213,9 @@ impl Storage {
                 files.map_or(Ok(()), |files| files.write_seen(text.as_deref())).map(|()| Persisted::Done)
             }
             PersistOp::Mark(mark) => self.mark(&mark).map(|()| Persisted::Done),
-            PersistOp::WriteCleanMarker { zxid } => {
-                self.store.write_clean_marker(zxid).map(|()| Persisted::Done)
+            PersistOp::WriteCleanMarker { zxid, committed } => {
+                let clean = self.store.write_clean_marker(zxid);
+                clean.and_then(|()| self.store.note_committed(committed)).map(|()| Persisted::Done)
             }
         };
         self.report(io, result);
@@ -342,6 +346,7 @@ impl Storage {
             tree,
             tail: recovered.tail,
             last_logged: recovered.last_logged,
+            committed: recovered.committed,
             accepted: recovered.accepted,
             current: recovered.current,
             no_history: recovered.no_history,

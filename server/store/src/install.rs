@@ -28,7 +28,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::log_reader::{HEADER, encode_record, zxid_of};
-use crate::names::{self, CURRENT_EPOCH, INSTALLING};
+use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
 use crate::repair::Repair;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
@@ -124,6 +124,7 @@ impl<D: Disk> Store<D> {
         if files::exists(&self.disk, &tmp)? {
             files::rename(&self.disk, &tmp, &path)?;
         }
+        files::remove_durably(&self.disk, &self.layout.in_snap_dir(COMMITTED))?;
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
             if snapshot.path != path {
@@ -280,7 +281,7 @@ impl Announcement {
 
 /// Writes and fsyncs a whole log. Bound: what a leader sends between its snapshot and NEWLEADER, which it holds in memory
 /// itself.
-fn write_log<D: Disk>(disk: &D, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
+pub(crate) fn write_log<D: Disk>(disk: &D, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
     let mut file = disk.create(path).map_err(StoreError::io(path, "create"))?;
     let mut chunk = HEADER.to_vec();
     let mut offset = 0;

@@ -16,6 +16,8 @@ pub(crate) const CURRENT_EPOCH: &str = "currentEpoch";
 pub(crate) const INSTALLING: &str = "installing";
 /// Written at an orderly stop; holds the last logged zxid in hexadecimal.
 pub(crate) const CLEAN: &str = "clean";
+/// Written at an orderly stop; holds the last zxid that is known to be committed, in hexadecimal.
+pub(crate) const COMMITTED: &str = "committed";
 /// Holds the first zxid ever logged here, which proves that a log starting with it needs no snapshot.
 pub(crate) const ORIGIN: &str = "origin";
 /// Space kept aside for the small files above.
@@ -30,6 +32,12 @@ pub(crate) const MY_ID: &str = "myid";
 pub(crate) const RESYNC: &str = "resync";
 /// Beginning of the name of a directory with data that was set aside.
 pub(crate) const QUARANTINE: &str = "quarantine-";
+/// Beginning of the name of a directory with a history that a leader never had; see [`crate::keep`].
+pub(crate) const KEPT: &str = "kept-";
+/// Such a directory until it is complete.
+pub(crate) const KEEPING: &str = ".keeping";
+/// Beginning of the name of a file with transactions that were cut from the log.
+pub(crate) const CUT: &str = "cut.";
 const TMP: &str = ".tmp";
 const INSTALL_TMP: &str = ".snapshot.installing";
 const INSTALL_LOG_TMP: &str = ".log.installing";
@@ -127,9 +135,15 @@ pub(crate) fn tmp_of(path: &Path) -> PathBuf {
 
 /// True for names that only an interrupted write of ours, or of upstream's epoch files, leaves behind.
 pub(crate) fn is_leftover(name: &str) -> bool {
-    let small = [ACCEPTED_EPOCH, CURRENT_EPOCH, INSTALLING, CLEAN, ORIGIN, FENCED, RESYNC, INITIALIZE];
+    let small =
+        [ACCEPTED_EPOCH, CURRENT_EPOCH, INSTALLING, CLEAN, COMMITTED, ORIGIN, FENCED, RESYNC, INITIALIZE];
     match name.strip_suffix(TMP) {
-        Some(stem) => small.contains(&stem) || stem.starts_with(".snapshot.") || stem == RESERVE,
+        Some(stem) => {
+            small.contains(&stem)
+                || stem.starts_with(".snapshot.")
+                || stem == RESERVE
+                || parse_cut(stem).is_some()
+        }
         None => name == INSTALL_TMP || name == INSTALL_LOG_TMP,
     }
 }
@@ -143,6 +157,11 @@ pub(crate) fn shortened(reason: &str) -> &str {
 /// The first zxid of `log.<hex>`.
 pub(crate) fn parse_log(name: &str) -> Option<Zxid> {
     parse_hex(name.strip_prefix("log.")?)
+}
+
+/// The first zxid of `cut.<hex>`.
+pub(crate) fn parse_cut(name: &str) -> Option<Zxid> {
+    parse_hex(name.strip_prefix(CUT)?)
 }
 
 /// Zxid and compression of `snapshot.<hex>[.gz|.snappy]`.

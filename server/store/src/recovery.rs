@@ -18,7 +18,7 @@ use crate::error::StoreError;
 use crate::files::{self, Marker, WINDOW};
 use crate::log_chain::{self, FilledLog, Seen, Walked};
 use crate::log_reader::HEADER_LEN;
-use crate::names::{self, CLEAN, Layout, Named, ORIGIN};
+use crate::names::{self, CLEAN, COMMITTED, Layout, Named, ORIGIN};
 use crate::quarantine::Resync;
 use crate::repair::Repair;
 use crate::snapshot_reader::load_within;
@@ -40,6 +40,8 @@ pub struct Recovered<T> {
     pub tail: Vec<LoggedTxn>,
     /// The end of history: the last of `tail`, or the snapshot. [`Zxid::ZERO`] without either.
     pub last_logged: Zxid,
+    /// See [`Store::note_committed`]. [`Zxid::ZERO`] without a note.
+    pub committed: Zxid,
     pub accepted: Epoch,
     pub current: Epoch,
     /// There is no history, and nothing says that there should not be: this member must not vote as if it had one
@@ -161,6 +163,7 @@ impl<D: Disk> Store<D> {
             snapshot_tail: history.snapshot.map(|(_, tail)| tail).unwrap_or_default(),
             tail: history.tail,
             last_logged,
+            committed: self.read_committed(last_logged)?,
             accepted: self.accepted,
             current: self.current,
             no_history,
@@ -362,6 +365,14 @@ impl<D: Disk> Store<D> {
                 repairs.push(Repair::MarkerIgnored { file: path, content });
                 None
             }
+        })
+    }
+
+    /// A note beyond the end of the log belongs to files that a user has replaced.
+    fn read_committed(&self, last_logged: Zxid) -> Result<Zxid, StoreError> {
+        Ok(match files::read_marker(&self.disk, self.layout.in_snap_dir(COMMITTED))? {
+            Marker::At(zxid) if zxid <= last_logged => zxid,
+            Marker::At(_) | Marker::Absent | Marker::Unreadable { .. } => Zxid::ZERO,
         })
     }
 

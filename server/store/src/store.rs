@@ -14,7 +14,7 @@ use crate::files;
 use crate::log_reader::zxid_of;
 use crate::log_tail::LogTail;
 use crate::log_writer::LogWriter;
-use crate::names::{CLEAN, Layout, ORIGIN};
+use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
 
 /// Whether the store may be used.
 #[derive(Debug)]
@@ -203,6 +203,18 @@ impl<D: Disk> Store<D> {
         self.clean_marker = true;
         let written = self.write_reserved(&path, &format!("{:x}", zxid.0));
         self.settle_small(written)
+    }
+
+    /// Notes that everything up to `zxid` is committed. On a full disk the older note stays, which is true too.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn note_committed(&mut self, zxid: Zxid) -> Result<(), StoreError> {
+        self.ready()?;
+        match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &format!("{:x}", zxid.0)) {
+            Err(StoreError::NoSpace { .. }) => Ok(()),
+            written => self.settle(written),
+        }
     }
 
     pub(crate) fn ready(&self) -> Result<(), StoreError> {

@@ -40,8 +40,8 @@ impl Peer {
     /// Every disk operation is complete: writes the clean marker.
     pub(super) fn write_clean_marker(&mut self, parts: &mut CtxParts<'_>) {
         self.role = RoleState::Stopping;
-        let zxid = self.base.journal.durable();
-        self.base.io.submit(PersistOp::WriteCleanMarker { zxid }, parts.out);
+        let (zxid, committed) = (self.base.journal.durable(), self.base.known_committed());
+        self.base.io.submit(PersistOp::WriteCleanMarker { zxid, committed }, parts.out);
     }
 
     pub(super) fn drained(&mut self, parts: &mut CtxParts<'_>, zxid: Zxid) {

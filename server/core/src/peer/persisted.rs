@@ -24,16 +24,15 @@ impl Peer {
     }
 
     fn completed(&mut self, parts: &mut CtxParts<'_>, io: IoId, outcome: Persisted) {
-        let mut recovery = match outcome {
+        let recovery = match outcome {
             Persisted::Loaded(recovery) => Some(recovery),
             Persisted::Done => None,
         };
         let completed = self.base.io.complete(io);
         let last_append = completed.iter().rposition(|done| matches!(done.kind, IoKind::Append(_)));
         // The durable state of the whole batch changes first, so that a commit decision sees all of it at once.
-        let learning = matches!(self.role, RoleState::Learning(_));
         for done in &completed {
-            parts.ctx(&mut self.base).advance(done, learning, &mut recovery);
+            parts.ctx(&mut self.base).advance(done);
         }
         for (at, done) in completed.iter().enumerate() {
             // A leader needs to know the last append only, because its own acknowledgements are cumulative.

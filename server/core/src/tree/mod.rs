@@ -15,6 +15,7 @@ mod digest;
 mod ephemeral;
 mod image;
 mod ip;
+mod lineage;
 mod node;
 pub mod path;
 mod quota;

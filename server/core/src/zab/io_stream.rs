@@ -18,10 +18,10 @@ use crate::tree::DataTree;
 #[derive(Clone, Debug)]
 pub(crate) enum IoKind {
     Load,
-    Reload,
     Append(Zxid),
     AcceptedEpoch(Epoch),
     CurrentEpoch(Epoch),
+    Keep,
     Truncate,
     /// The image that becomes the tree, where the log that came with it ends, and the current epoch.
     Install {
@@ -70,7 +70,7 @@ impl IoStream {
         let io = IoId(self.last);
         let kind = match &op {
             PersistOp::Load => IoKind::Load,
-            PersistOp::Reload => IoKind::Reload,
+            PersistOp::Keep(_) => IoKind::Keep,
             PersistOp::Append { zxid, .. } => IoKind::Append(*zxid),
             PersistOp::WriteAcceptedEpoch(epoch) => IoKind::AcceptedEpoch(*epoch),
             PersistOp::WriteCurrentEpoch(epoch) => IoKind::CurrentEpoch(*epoch),
@@ -83,7 +83,7 @@ impl IoStream {
             PersistOp::WriteMembers(members) => IoKind::Members(Arc::clone(members)),
             PersistOp::WriteSeenMembers(_) => IoKind::SeenMembers,
             PersistOp::Mark(mark) => IoKind::Mark(mark.clone()),
-            PersistOp::WriteCleanMarker { zxid } => IoKind::CleanMarker(*zxid),
+            PersistOp::WriteCleanMarker { zxid, .. } => IoKind::CleanMarker(*zxid),
         };
         self.pending.push_back(Pending { io, kind, incarnation: self.incarnation });
         out.emit(Effect::Persist { io, op });

@@ -146,21 +146,6 @@ impl Journal {
         self.durable = self.appended;
     }
 
-    /// Disk was read again in the middle of the stream (TRUNC below what was applied): what was appended after that
-    /// read stays.
-    pub(crate) fn rebase(&mut self, recovery: &mut Recovery) {
-        let later = std::mem::take(&mut self.entries);
-        let durable = self.durable;
-        let unlogged = (std::mem::take(&mut self.unlogged), self.unlogged_bytes);
-        self.reset(recovery);
-        (self.unlogged, self.unlogged_bytes) = unlogged;
-        for txn in later {
-            self.push(txn);
-        }
-        self.durable = self.durable.max(durable.min(self.appended));
-        self.dirty = true;
-    }
-
     /// The history is replaced by a snapshot that ends at `zxid`. The tree follows when the snapshot is durable.
     pub(crate) fn replace_history(&mut self, zxid: Zxid) {
         self.entries.clear();
@@ -243,11 +228,6 @@ impl Journal {
         self.durable = self.durable.min(self.appended);
         self.committed = self.committed.min(self.appended);
         self.dirty = true;
-    }
-
-    /// Drops all entries and waits for [`Self::rebase`]: the cut lies below what is applied.
-    pub(crate) fn truncate_below_applied(&mut self, zxid: Zxid) {
-        self.replace_history(zxid);
     }
 
     /// The first transaction that is logged or being logged and not yet committed.

@@ -15,6 +15,7 @@ pub(crate) mod leader;
 pub(crate) mod learner;
 pub(crate) mod learner_handler;
 mod observer_master;
+mod own_history;
 mod packets;
 mod primary;
 mod quorum_verifier;

@@ -1,7 +1,7 @@
 //! The storage threads of the members, and the ledgers that follow them.
 
 use bytes::Bytes;
-use zk_core::effect::{IoId, PersistOp};
+use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Input, Persisted, Recovery};
 use zk_jute::Zxid;
 
@@ -71,13 +71,18 @@ impl World {
     }
 
     fn operation_done(&mut self, id: i64, io: IoId, op: &PersistOp) {
+        // A run has one history, so such a copy would only fill the disk.
+        if let PersistOp::Keep(Keep::History { differs_at: Some(path), .. }) = op {
+            let text = format!("{id} takes its history for another than the leader's, because of {path}");
+            self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
+        }
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match op {
             PersistOp::Truncate { zxid } => ledger.doubt = Some(Doubt::Truncate(*zxid)),
             PersistOp::InstallSnapshot { image, tail, .. } => {
                 ledger.doubt = Some(Doubt::Install(image.last_processed(), entries_of(tail)));
             }
-            PersistOp::Load | PersistOp::Reload => {}
+            PersistOp::Load => {}
             _ => ledger.doubt = None,
         }
         let Some(process) = &mut self.node_mut(id).proc else { return };
@@ -104,7 +109,7 @@ impl World {
             (PersistOp::InstallSnapshot { image, tail, .. }, _) => {
                 ledger.install(image.last_processed(), entries_of(tail));
             }
-            (PersistOp::Load | PersistOp::Reload, Persisted::Loaded(found)) => self.recovered(id, found),
+            (PersistOp::Load, Persisted::Loaded(found)) => self.recovered(id, found),
             _ => {}
         }
     }
@@ -119,8 +124,8 @@ impl World {
         let base = found.tree.last_processed();
         let tail: Vec<Entry> = found.tail.iter().map(|txn| Entry::new(txn.zxid(), &txn.bytes)).collect();
         let node = self.node(id);
-        // No member uses the data in a quarantine.
-        let relied_on = |path: &String| path.contains("/log.") && !path.contains("/quarantine-");
+        // No member uses the data in a quarantine or in a copy.
+        let relied_on = |path: &String| path.contains("/version-2/log.");
         let undurable =
             node.disk.paths().into_iter().find(|path| relied_on(path) && node.disk.is_dirty(path));
         let ledger = self.oracles.ledgers.entry(id).or_default();

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use zk_jute::Zxid;
+
 use super::Ctx;
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation};
@@ -12,9 +14,8 @@ use crate::zab::io_stream::{Completed, IoKind};
 use crate::zab::resync_state::Resync;
 
 impl Ctx<'_> {
-    /// Updates the state in memory to what is durable now (invariant 3), whichever role asked for the operation. A
-    /// learner (`learning`) takes the `recovery` of a [`IoKind::Reload`]; otherwise that stays for [`Self::recover`].
-    pub(crate) fn advance(&mut self, done: &Completed, learning: bool, recovery: &mut Option<Box<Recovery>>) {
+    /// Updates the state in memory to what is durable now (invariant 3), whichever role asked for the operation.
+    pub(crate) fn advance(&mut self, done: &Completed) {
         let base = &mut *self.base;
         match &done.kind {
             IoKind::Append(zxid) => {
@@ -36,21 +37,17 @@ impl Ctx<'_> {
                     resync.done();
                 }
             }
-            // The disk was read again during a synchronization, after a cut below what was applied.
-            IoKind::Reload if done.current && learning => {
-                if let Some(mut recovery) = recovery.take() {
-                    base.journal.rebase(&mut recovery);
-                    base.adopt_tree(recovery.tree, self.now);
-                }
-            }
             IoKind::Members(members) => base.configured(Arc::clone(members), self.out),
             IoKind::Load
-            | IoKind::Reload
+            | IoKind::Keep
             | IoKind::Truncate
             | IoKind::RollLog
             | IoKind::SeenMembers
             | IoKind::Mark(Mark::Initialize)
             | IoKind::CleanMarker(_) => {}
+        }
+        if matches!(done.kind, IoKind::Install { .. }) {
+            base.committed_before = Zxid::ZERO;
         }
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current
@@ -80,6 +77,7 @@ impl Ctx<'_> {
         base.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
         base.resync = Resync::found(recovery.resync.take(), recovery.no_history, base.resync.take());
         base.snapshots.lacks(!recovery.tail.is_empty());
+        base.committed_before = base.committed_before.max(recovery.committed).min(recovery.last_logged);
         base.journal.reset(&mut recovery);
         base.adopt_tree(recovery.tree, self.now);
         base.recall_members(recovery.last_logged, self.out);

@@ -84,6 +84,8 @@ pub(crate) struct Base {
     /// Set if the data was set aside, now or before the last start.
     pub resync: Option<Resync>,
     needs_image: bool,
+    /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
+    committed_before: Zxid,
     last_link: u64,
     /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
     #[cfg(feature = "mutants")]
@@ -117,6 +119,7 @@ impl Base {
             room: Room::Enough,
             resync: None,
             needs_image: false,
+            committed_before: Zxid::ZERO,
             last_link: 0,
             #[cfg(feature = "mutants")]
             held: None,
@@ -155,12 +158,24 @@ impl Base {
         self.fence.as_ref()
     }
 
-    /// True if a leader asked for a cut that this log cannot make. Only a whole snapshot helps then (invariant 10).
+    /// The last transaction of the log that is known to be committed.
+    pub(crate) fn known_committed(&self) -> Zxid {
+        self.committed_before.max(self.journal.committed().min(self.journal.durable()))
+    }
+
+    /// A synchronization begins. Memory may differ from disk from now on, and may be read again.
+    pub(crate) fn begin_synchronization(&mut self) {
+        self.committed_before = self.known_committed();
+        self.journal.mark_dirty();
+    }
+
+    /// True if only a whole snapshot helps: this log cannot be cut as a leader asked (invariant 10), or the leader may
+    /// have another history (invariant 19).
     pub(crate) const fn needs_image(&self) -> bool {
         self.needs_image
     }
 
-    /// The log cannot be cut where a leader asked: the next synchronization must bring a whole snapshot.
+    /// The next synchronization must bring a whole snapshot.
     pub(crate) const fn require_image(&mut self) {
         self.needs_image = true;
     }

@@ -155,7 +155,7 @@ impl Leader {
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
             | IoKind::Load
-            | IoKind::Reload
+            | IoKind::Keep
             | IoKind::Truncate
             | IoKind::Install { .. }
             | IoKind::RollLog

@@ -22,6 +22,7 @@ use super::base::{Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
 use super::observer_master::ObserverMaster;
+use super::own_history::OwnHistory;
 use super::packets::{bare, with_data};
 use crate::config::Membership;
 use crate::effect::{Effect, Observation, PersistOp, Port};
@@ -94,8 +95,11 @@ pub(crate) struct Learner {
     /// The next leader for each committed reconfiguration that is not applied or not in force here. With a slow disk
     /// there may be several.
     designated: BTreeMap<Zxid, ServerId>,
-    /// The image of a SNAP, until NEWLEADER says that what follows it is complete.
-    image: Option<Box<DataTree>>,
+    /// The image of a SNAP, until NEWLEADER says that what follows it is complete, and the history that it
+    /// replaces.
+    image: Option<(Box<DataTree>, OwnHistory)>,
+    /// After DIFF or TRUNC, the next transaction must prove that the leader continues the history of this member.
+    awaits_proof: bool,
     /// Mutant `observer_master_skips` only.
     skip_until: Zxid,
 }
@@ -124,6 +128,7 @@ impl Learner {
             agreed: None,
             designated: BTreeMap::new(),
             image: None,
+            awaits_proof: false,
             skip_until: Zxid::ZERO,
         };
         let (to, port) = learner.target;
@@ -252,7 +257,7 @@ impl Learner {
             | IoKind::CurrentEpoch(_)
             | IoKind::Append(_)
             | IoKind::Load
-            | IoKind::Reload
+            | IoKind::Keep
             | IoKind::Truncate
             | IoKind::Install { .. }
             | IoKind::RollLog

@@ -20,11 +20,12 @@ use crate::effect::PersistOp;
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::own_history::OwnHistory;
 
 impl Learner {
     /// The first packet after ACKEPOCH: DIFF, TRUNC or SNAP.
     pub(super) fn begin_sync(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> RoleResult {
-        ctx.base.journal.mark_dirty();
+        ctx.base.begin_synchronization();
         let claimed_nothing = ctx.base.needs_image() || ctx.base.votable_zxid() == Zxid::NONE;
         match packet.kind {
             PacketType::Snap => {
@@ -39,6 +40,7 @@ impl Learner {
             PacketType::Trunc => self.truncate(ctx, packet.zxid)?,
             other => return Err(RoleEnd::because(format!("{other:?} where DIFF, TRUNC or SNAP was due"))),
         }
+        self.awaits_proof = ctx.base.config.rules.digest_enabled;
         self.stage = Stage::Syncing;
         Ok(())
     }
@@ -51,8 +53,7 @@ impl Learner {
         Ok(())
     }
 
-    /// TRUNC: removes the transactions that only this member has logged. If some of them are already in the tree,
-    /// because an upstream server wrote them into a snapshot, the tree is read again from an older snapshot.
+    /// TRUNC: removes the transactions that only this member has logged.
     fn truncate(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
         if zxid > ctx.base.journal.appended() || zxid < Zxid::ZERO {
             let end = ctx.base.journal.appended();
@@ -60,15 +61,13 @@ impl Learner {
                 "TRUNC to {zxid}, which is not within the log up to {end}"
             )));
         }
+        if let Some(keep) = OwnHistory::of(ctx.base).cut_at(zxid).map_err(|why| ask_for_image(ctx, &why))? {
+            ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
+        }
         self.sync_committed = zxid;
         ctx.base.io.submit(PersistOp::Truncate { zxid }, ctx.out);
         ctx.forget_members_after(zxid);
-        if zxid >= ctx.base.journal.applied() {
-            ctx.base.journal.truncate(zxid);
-        } else {
-            ctx.base.journal.truncate_below_applied(zxid);
-            ctx.base.io.submit(PersistOp::Reload, ctx.out);
-        }
+        ctx.base.journal.truncate(zxid);
         Ok(())
     }
 
@@ -79,23 +78,26 @@ impl Learner {
         };
         // The snapshot carries no zxid; the adapter took it from the SNAP packet.
         assert_eq!(image.last_processed(), zxid, "the image is the one that SNAP announced");
+        self.image = Some((image, OwnHistory::of(ctx.base)));
         ctx.base.journal.replace_history(zxid);
         self.sync_committed = zxid;
         self.stage = Stage::Syncing;
-        self.image = Some(image);
         Ok(())
     }
 
     /// Enters the leader's epoch on disk, together with the image and every transaction that came after it if there is one.
     fn persist_epoch(&mut self, ctx: &mut Ctx<'_>) {
         let current = self.epoch;
-        let Some(image) = self.image.take() else {
+        let Some((image, own)) = self.image.take() else {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
             return;
         };
         let after = image.last_processed();
-        let tail = ctx.base.journal.history(after, ctx.base.journal.appended());
-        let tail = tail.map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
+        let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
+        let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
+        if let Some(keep) = own.replaced_by(&image, received()) {
+            ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
+        }
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
             ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
@@ -139,12 +141,18 @@ impl Learner {
         self.require_epoch(ctx, zxid)?;
         // A Java leader chooses the zxid of the snapshot after it has begun to send new transactions, so some in the
         // snapshot may come again.
-        if self.image.as_ref().is_some_and(|image| zxid <= image.last_processed()) {
+        if self.image.as_ref().is_some_and(|(image, _)| zxid <= image.last_processed()) {
             return Ok(());
         }
         let after = ctx.base.journal.appended();
         if !ctx.base.journal.accepts(zxid) {
             return Err(self.stream_fault(ctx, format!("gap: proposal {zxid} after {after}")));
+        }
+        if std::mem::take(&mut self.awaits_proof) && OwnHistory::of(ctx.base).is_refuted_by(&txn) {
+            return Err(ask_for_image(
+                ctx,
+                &format!("the digest of {zxid} does not fit the data of this member"),
+            ));
         }
         match self.stage {
             Stage::Broadcast => ctx.append_received(txn),
@@ -230,6 +238,14 @@ impl Learner {
             Err(error) => Err(self.stream_fault(ctx, format!("REVALIDATE: {error}"))),
         }
     }
+}
+
+/// Ends the role, so that the next synchronization brings a snapshot to compare with.
+fn ask_for_image(ctx: &mut Ctx<'_>, why: &str) -> RoleEnd {
+    ctx.base.require_image();
+    RoleEnd::because(format!(
+        "{why}: the leader may have another history, so this member asks for its snapshot"
+    ))
 }
 
 /// Refuses a reconfiguration whose text cannot be read: it must not be logged, because it could not be committed.

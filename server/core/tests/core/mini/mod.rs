@@ -428,7 +428,7 @@ impl Disk {
     /// Refuses what the store refuses.
     fn carry_out(&mut self, op: PersistOp) -> Persisted {
         match op {
-            PersistOp::Load | PersistOp::Reload => return Persisted::Loaded(Box::new(self.recovery())),
+            PersistOp::Load => return Persisted::Loaded(Box::new(self.recovery())),
             PersistOp::Append { bytes, .. } => {
                 let txn = LoggedTxn::decode(bytes).expect("a transaction");
                 assert!(txn.header.zxid > self.last() && txn.header.zxid.epoch() <= self.accepted);
@@ -452,6 +452,7 @@ impl Disk {
                     tail.into_iter().map(|(_, txn)| LoggedTxn::decode(txn).expect("a transaction")).collect();
             }
             PersistOp::Mark(_)
+            | PersistOp::Keep(_)
             | PersistOp::RollLog
             | PersistOp::WriteMembers(_)
             | PersistOp::WriteSeenMembers(_)
@@ -470,6 +471,7 @@ impl Disk {
             tree: self.image.clone(),
             tail: self.log.iter().filter(|txn| txn.header.zxid > at).cloned().collect(),
             last_logged: self.last(),
+            committed: Zxid::ZERO,
             accepted: self.accepted,
             current: self.current,
             no_history: false,

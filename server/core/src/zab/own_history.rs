@@ -1,0 +1,134 @@
+//! What a learner keeps of its own history when a leader cuts or replaces it (invariant 19).
+//!
+//! The protocol compares zxids only, and so takes the history of a standalone server or of another ensemble for an old
+//! state of the leader's. The learner therefore compares trees. If the leader lacks something that was committed here,
+//! the learner keeps a copy of its files. If the leader lacks only transactions that may never have been committed, the
+//! learner keeps only those.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use zk_jute::txn::LoggedTxn;
+use zk_jute::{Epoch, OpCode, Zxid};
+
+use super::base::Base;
+use crate::effect::Keep;
+use crate::tree::{DIGEST_VERSION, DataTree};
+use crate::watch::WatchManager;
+
+/// The history of this member before a leader changes it.
+#[derive(Debug)]
+pub(crate) struct OwnHistory {
+    tree: DataTree,
+    /// Logged, and not in `tree`.
+    tail: Vec<Arc<LoggedTxn>>,
+    /// Everything up to here is proven to be committed.
+    committed: Zxid,
+    /// The last transaction, if it is in memory.
+    last: Option<Arc<LoggedTxn>>,
+}
+
+impl OwnHistory {
+    pub(crate) fn of(base: &Base) -> Self {
+        let journal = &base.journal;
+        let tail: Vec<_> = journal.history(journal.applied(), journal.appended()).cloned().collect();
+        let logged = committed_in(&tail, base.config.rules.local_sessions);
+        Self {
+            tree: base.shared.tree.read().clone(),
+            committed: base.known_committed().max(logged),
+            last: journal.history(journal.history_base(), journal.appended()).last().cloned(),
+            tail,
+        }
+    }
+
+    /// The transactions that a TRUNC to `zxid` removes.
+    ///
+    /// # Errors
+    /// Why the leader may have another history. Only its snapshot can tell.
+    pub(crate) fn cut_at(&self, zxid: Zxid) -> Result<Option<Keep>, String> {
+        if zxid < self.committed {
+            return Err(format!(
+                "TRUNC to {zxid} would remove committed transactions up to {}",
+                self.committed
+            ));
+        }
+        // All trees without data have the same digest, so the next transaction could not show a difference.
+        if !self.tree_at(zxid).has_data() && self.tree_at(self.end()).has_data() {
+            return Err(format!("TRUNC to {zxid} would remove all data of this member"));
+        }
+        Ok(self.tail_after(zxid))
+    }
+
+    /// True if the digest of `next`, the first transaction from a leader, shows that the leader has another history.
+    /// A tree that disagrees with its own log is damaged instead, and an operator decides about it (invariant 13).
+    pub(crate) fn is_refuted_by(&self, next: &LoggedTxn) -> bool {
+        let mut tree = self.tree_at(self.end());
+        let logged = self.last.as_ref().and_then(|last| last.digest);
+        let damaged = logged
+            .is_some_and(|logged| logged.version == DIGEST_VERSION && logged.tree_digest != tree.digest());
+        !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
+    }
+
+    /// What to keep before `image` and the transactions `after` it replace this history.
+    pub(crate) fn replaced_by<'a>(
+        &self,
+        image: &DataTree,
+        after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
+    ) -> Option<Keep> {
+        let committed = self.tree_at(self.committed);
+        let whole = replayed(&committed, self.tail.iter());
+        if !committed.has_data() && !whole.has_data() {
+            return None;
+        }
+        let leaders = replayed(image, after);
+        let contradiction = committed.contradiction(&leaders);
+        if contradiction.is_some() || !whole.shares_origin(&leaders) && !committed.shares_origin(&leaders) {
+            let name = format!("{:x}-{:x}", self.end().0, whole.digest());
+            return Some(Keep::History { name, differs_at: contradiction.map(Into::into) });
+        }
+        self.tail_after(self.committed).filter(|_| whole.contradiction(&leaders).is_some())
+    }
+
+    fn end(&self) -> Zxid {
+        self.tail.last().map_or(self.tree.last_processed(), |txn| txn.zxid())
+    }
+
+    fn tree_at(&self, zxid: Zxid) -> DataTree {
+        replayed(&self.tree, self.tail.iter().take_while(|txn| txn.zxid() <= zxid))
+    }
+
+    fn tail_after(&self, zxid: Zxid) -> Option<Keep> {
+        let after = self.tail.iter().filter(|txn| txn.zxid() > zxid);
+        let txns: Vec<_> = after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect();
+        (!txns.is_empty()).then_some(Keep::Tail(txns))
+    }
+}
+
+fn replayed<'a>(tree: &DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {
+    let (mut tree, mut watches) = (tree.clone(), WatchManager::default());
+    for txn in txns {
+        if txn.zxid() > tree.last_processed() {
+            tree.apply(txn, &mut watches);
+        }
+    }
+    tree
+}
+
+/// The last transaction of a log that the log itself proves to be committed.
+fn committed_in(log: &[Arc<LoggedTxn>], local_sessions: bool) -> Zxid {
+    let last_epoch = log.last().map_or(Epoch::ZERO, |txn| txn.zxid().epoch());
+    let (mut committed, mut opened) = (Zxid::ZERO, BTreeMap::new());
+    for txn in log {
+        let (zxid, session) = (txn.zxid(), txn.header.client_id);
+        // Only a standalone server writes in epoch 0. A leader commits the earlier epochs before it proposes anything.
+        if zxid.epoch() == Epoch::ZERO || zxid.epoch() < last_epoch {
+            committed = zxid;
+        } else if txn.header.op == OpCode::CreateSession as i32 {
+            opened.insert(session, zxid);
+        } else if txn.header.op != OpCode::CloseSession as i32 && !local_sessions {
+            // A client writes only after its session is committed. The upgrade of a local session does not wait.
+            committed = committed.max(opened.get(&session).copied().unwrap_or(Zxid::ZERO));
+        }
+    }
+    committed
+}

@@ -1,0 +1,130 @@
+//! Keeps what a leader never had, before a synchronization removes it.
+//!
+//! A whole history is copied to `kept-NAME` beside `version-2`. No code removes such a directory. It gets its name only
+//! when it is complete and durable, and the original does not change before that.
+//!
+//! Transactions that may never have been committed go to the file `cut.ZXID` beside the logs. It has the format of a
+//! log, and stays until a later cut replaces it.
+
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use zk_jute::Zxid;
+
+use crate::config::StoreConfig;
+use crate::disk::{Disk, DiskFile};
+use crate::error::StoreError;
+use crate::files::{self, Window};
+use crate::install::write_log;
+use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, ORIGIN};
+use crate::store::Store;
+
+impl<D: Disk> Store<D> {
+    /// Copies the history, unless a copy called `name` exists. Returns the directories of the copy.
+    ///
+    /// # Errors
+    /// As [`Store::sync`]. The history is unchanged.
+    pub fn keep_history(&mut self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
+        self.roll()?;
+        let dirs = self.layout.data_dirs();
+        let kept = dirs.iter().map(|dir| self.keep_directory(dir, name)).collect::<Result<Vec<_>, _>>();
+        // The copy has them now, and they do not belong to the history that comes next.
+        let kept = kept.and_then(|kept| self.remove_cuts(|_| true).map(|()| kept));
+        self.settle(kept)
+    }
+
+    /// Stores `txns`, the end of the log. Returns the file, if there are any.
+    ///
+    /// # Errors
+    /// As [`Store::sync`]. The history is unchanged.
+    pub fn keep_tail(&mut self, txns: &[(Zxid, Bytes)]) -> Result<Option<PathBuf>, StoreError> {
+        self.ready()?;
+        let Some((first, _)) = txns.first() else { return Ok(None) };
+        let path = self.layout.log_dir.join(format!("{CUT}{:x}", first.0));
+        let kept = self.write_cut(&path, txns).and_then(|()| self.remove_cuts(|other| other < *first));
+        self.settle(kept).map(|()| Some(path))
+    }
+
+    fn write_cut(&self, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
+        let tmp = names::tmp_of(path);
+        write_log(&self.disk, &tmp, txns)?;
+        let size = |path| Window::open(&self.disk, path).map(|file| file.size());
+        // After a crash in the middle of a cut, the second attempt has fewer transactions than the first.
+        if files::exists(&self.disk, path)? && size(path)? > size(&tmp)? {
+            files::remove(&self.disk, &tmp)?;
+        } else {
+            files::rename(&self.disk, &tmp, path)?;
+        }
+        files::sync_dir(&self.disk, &self.layout.log_dir)
+    }
+
+    fn remove_cuts(&self, goes: impl Fn(Zxid) -> bool) -> Result<(), StoreError> {
+        for name in files::list(&self.disk, &self.layout.log_dir)? {
+            if names::parse_cut(&name).is_some_and(&goes) {
+                files::remove_durably(&self.disk, &self.layout.log_dir.join(name))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn keep_directory(&self, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
+        let parent = dir.parent().unwrap_or(Path::new(""));
+        let (partial, kept) = (parent.join(KEEPING), parent.join(format!("{KEPT}{name}")));
+        if !files::exists(&self.disk, &kept)? {
+            // An earlier process may have renamed this directory without an fsync. A power cut must not undo that later.
+            files::sync_dir(&self.disk, parent)?;
+            self.disk.create_dir_all(&partial).map_err(StoreError::io(&partial, "create"))?;
+            if let Err(error) = self.empty(&partial).and_then(|()| self.copy_files(dir, &partial)) {
+                // Best effort: a full disk gets its space back, and the next attempt empties the directory too.
+                let _ = self.empty(&partial);
+                return Err(error);
+            }
+            files::rename(&self.disk, &partial, &kept)?;
+        }
+        files::sync_dir(&self.disk, parent)?;
+        Ok(kept)
+    }
+
+    fn empty(&self, dir: &Path) -> Result<(), StoreError> {
+        files::list(&self.disk, dir)?.iter().try_for_each(|name| files::remove(&self.disk, &dir.join(name)))
+    }
+
+    fn copy_files(&self, from: &Path, to: &Path) -> Result<(), StoreError> {
+        for name in files::list(&self.disk, from)? {
+            let is_history = names::parse_log(&name).is_some()
+                || names::parse_snapshot(&name).is_some()
+                || [ACCEPTED_EPOCH, CURRENT_EPOCH, ORIGIN].contains(&name.as_str());
+            let copy = match names::parse_cut(&name) {
+                // A TRUNC came before the proof that the leader has another history. The copy gets its end back.
+                Some(first) if first > self.last_durable => format!("log.{:x}", first.0),
+                None if !is_history => continue,
+                Some(_) | None => name.clone(),
+            };
+            copy_file(&self.disk, &from.join(name), &to.join(copy))?;
+        }
+        files::sync_dir(&self.disk, to)
+    }
+}
+
+/// The zeros that end a preallocated log take no space in the copy.
+fn copy_file<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<(), StoreError> {
+    let mut source = Window::open(disk, from)?;
+    let mut copy = disk.create(to).map_err(StoreError::io(to, "create"))?;
+    for offset in (0..source.size()).step_by(files::WINDOW) {
+        let chunk = source.get(offset, files::WINDOW)?;
+        if let Some(last) = chunk.iter().rposition(|byte| *byte != 0) {
+            copy.write_at(offset, &chunk[..=last]).map_err(StoreError::io(to, "write"))?;
+        }
+    }
+    copy.set_len(source.size()).map_err(StoreError::io(to, "resize"))?;
+    copy.sync().map_err(StoreError::sync(to))
+}
+
+/// The directories in `dataDir` with histories that a leader never had.
+///
+/// # Errors
+/// [`StoreError::Io`] if the directory cannot be listed.
+pub fn kept_histories<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<PathBuf>, StoreError> {
+    let names = files::list(disk, &cfg.data_dir)?;
+    Ok(names.iter().filter(|name| name.starts_with(KEPT)).map(|name| cfg.data_dir.join(name)).collect())
+}
