@@ -1,15 +1,14 @@
 //! Keeps what a leader never had, and tells the administrator where it is.
 
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 use zk_core::effect::Keep;
 use zk_store::{FileDisk, StoreError, kept_histories};
 
 use super::Storage;
 use super::store_config::store_config;
 
-const REMEDY: &str = "To serve it, stop all members, rename each of these directories to version-2 in place of the \
-    present one, and continue with \"Grow a standalone server\" in docs/server.md. If you do not need it, delete \
-    the directories";
+const REMEDY: &str = "To serve this data, follow \"Data that the leader never had\" in docs/server.md: stop all members, \
+    and give each a copy of these directories as version-2. If you do not need it, delete the directories";
 
 impl Storage {
     pub(super) fn keep(&mut self, keep: &Keep) -> Result<(), StoreError> {
@@ -17,7 +16,7 @@ impl Storage {
             Keep::Tail(txns) => {
                 let file = self.store.keep_tail(txns)?.unwrap_or_default();
                 let (file, transactions) = (file.display(), txns.len());
-                info!(%file, transactions, "the leader lacks the end of the log, which stays in a file until the next cut");
+                warn!(%file, transactions, "the leader lacks the end of the log, which stays in a file until the next cut");
             }
             Keep::History { name, differs_at } => {
                 let directories = self.store.keep_history(name).inspect_err(|_| {

@@ -11,6 +11,7 @@ mod damaged_files;
 mod ensemble;
 mod full_disk;
 mod fuzzy_snapshot;
+mod joining;
 mod lifecycle;
 mod limits;
 mod odd_clients;

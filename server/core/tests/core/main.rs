@@ -15,5 +15,6 @@ mod session_tracker;
 mod tree_fuzzy;
 mod tree_golden;
 mod tree_images;
+mod tree_lineage;
 mod tree_paths_and_acls;
 mod tree_reads;

@@ -6,6 +6,7 @@ mod damaged_logs;
 mod disk;
 mod durable_directories;
 mod golden;
+mod keep;
 mod log_piece;
 mod member_files;
 mod operations;

@@ -34,6 +34,9 @@ use crate::session::LearnerSessions;
 use crate::time::Instant;
 use crate::tree::DataTree;
 
+const NEWER_HISTORY: &str = "the data of this member is of a newer epoch than the leader's, so the member does not join. \
+    To serve its data, see \"Grow a standalone server\" in docs/server.md. To take the leader's, run `zk-server resync`";
+
 /// The steps from the connection to broadcast.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
@@ -98,7 +101,7 @@ pub(crate) struct Learner {
     /// The image of a SNAP, until NEWLEADER says that what follows it is complete, and the history that it
     /// replaces.
     image: Option<(Box<DataTree>, OwnHistory)>,
-    /// After DIFF or TRUNC, the next transaction must prove that the leader continues the history of this member.
+    /// After DIFF or TRUNC, the next digest must prove that the leader continues the history of this member.
     awaits_proof: bool,
     /// Mutant `observer_master_skips` only.
     skip_until: Zxid,
@@ -150,6 +153,10 @@ impl Learner {
         // take long while the transfer progresses.
         self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
         match event {
+            // A leader of ours closes the link, and a Java leader sends its older epoch.
+            LinkEvent::Closed { .. } | LinkEvent::Packet(_) if self.is_refused_as_newer(ctx, &event) => {
+                Err(RoleEnd::because(NEWER_HISTORY))
+            }
             LinkEvent::Connected => {
                 self.introduce(ctx);
                 Ok(())
@@ -170,6 +177,16 @@ impl Learner {
             | LinkEvent::Progress
             | LinkEvent::History(_) => Ok(()),
         }
+    }
+
+    /// True if `event` ends the attempt, and the log has an epoch that the ensemble of this leader never reached.
+    fn is_refused_as_newer(&self, ctx: &Ctx<'_>, event: &LinkEvent) -> bool {
+        let leaders = match event {
+            LinkEvent::Packet(packet) => i64::from(packet.zxid.epoch().get()),
+            _ => self.vote.peer_epoch,
+        };
+        self.stage == Stage::AwaitingLeaderInfo
+            && leaders < i64::from(ctx.base.journal.durable().epoch().get())
     }
 
     fn introduce(&mut self, ctx: &mut Ctx<'_>) {

@@ -148,7 +148,10 @@ impl Learner {
         if !ctx.base.journal.accepts(zxid) {
             return Err(self.stream_fault(ctx, format!("gap: proposal {zxid} after {after}")));
         }
-        if std::mem::take(&mut self.awaits_proof) && OwnHistory::of(ctx.base).is_refuted_by(&txn) {
+        if txn.digest.is_some()
+            && std::mem::take(&mut self.awaits_proof)
+            && OwnHistory::of(ctx.base).is_refuted_by(&txn)
+        {
             return Err(ask_for_image(
                 ctx,
                 &format!("the digest of {zxid} does not fit the data of this member"),
