@@ -47,7 +47,8 @@ start() {
     exit 1
   fi
   mkdir -p "$ZOO_LOG_DIR" "$(dirname "$ZOOPIDFILE")" && : >"$ZOOPIDFILE" || fail "FAILED TO WRITE PID"
-  nohup "${server[@]}" >"$output" 2>&1 </dev/null &
+  # The output may be the only copy of the audit log.
+  nohup "${server[@]}" >>"$output" 2>&1 </dev/null &
   printf %s $! >"$ZOOPIDFILE"
   # Longer than a server waits for a data directory that another one has locked.
   sleep 1.5

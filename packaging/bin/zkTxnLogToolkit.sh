@@ -18,4 +18,6 @@ while [[ $1 != -- ]]; do
 done
 [[ $# == 2 ]] || fail "$usage"
 [[ $mode == chop ]] || exec "$ZK_SERVER" "$mode" "$@"
-"$ZK_SERVER" recover --last "$zxid" "$@" && mv -v -- "$2.fixed" "$2.chopped$(printf %d "$zxid")"
+chopped=$2.chopped$(printf %d "$zxid")
+[[ ! -e $chopped ]] || fail "$chopped exists already"
+"$ZK_SERVER" recover --last "$zxid" "$@" && mv -v -- "$2.fixed" "$chopped"

@@ -50,7 +50,10 @@ def test_a_server_is_started_asked_restarted_and_stopped(home):
     assert f"already running as process {first}" in home.run("zkServer.sh", "start", code=1)
     assert f"Client port found: {home.port}. Client address: localhost. Client SSL: false.\nMode: standalone\n" in home.run("zkServer.sh", "status")
     home.run("zkCli.sh", "-server", home.address, "create", "/a", "kept")
+    (output,) = home.path.glob("logs/*.out")
+    before = output.read_text()
     home.start("restart")
+    assert output.read_text().startswith(before), "the output may be the only copy of the audit log"
     assert home.pid_file.read_text() != first and "kept" in home.run("zkCli.sh", "-server", home.address, "get", "/a")
     assert "STOPPED" in home.run("zkServer.sh", "stop") and not listens(home.port) and not home.pid_file.exists()
     assert "no zookeeper to stop" in home.run("zkServer.sh", "stop")
@@ -159,6 +162,7 @@ def test_the_tools_read_and_clean_a_data_directory(home):
     copy = home.path / log.name
     copy.write_bytes(log.read_bytes())
     home.run("zkTxnLogToolkit.sh", "-c", "-z", "0x2", copy)
+    assert "exists already" in home.run("zkTxnLogToolkit.sh", "-c", "-z", "0x2", copy, code=1)
     chopped = home.run("zkTxnLogToolkit.sh", f"{copy}.chopped2")
     assert nodes[0] in chopped and nodes[1] not in chopped
     home.run("zkCleanup.sh", "-n", "2", code=1)
