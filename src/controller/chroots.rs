@@ -19,7 +19,9 @@ use crate::crd::ZkNode;
 use crate::kube::{Cluster, PAGE_SIZE};
 
 /// The operator watches neither Secrets nor znodes. It notices their changes after this time.
-const SETTLED: Duration = Duration::from_secs(300);
+const SETTLED: Duration = Duration::from_secs(10);
+/// With many resources, the time is this much for each, so that the API server gets a bounded rate of requests.
+const PER_RESOURCE: Duration = Duration::from_millis(250);
 const UNSETTLED: Duration = Duration::from_secs(5);
 const PASS_LIMIT: Duration = Duration::from_secs(60);
 const WORKERS: u16 = 4;
@@ -69,5 +71,6 @@ async fn pass(object: Arc<Guarded>, context: Arc<(Cluster, Store<Guarded>)>) -> 
         warn!(namespace = object.namespace(), zknode = object.name_any(), %error, "pass failed");
         false
     });
-    Ok(Action::requeue(if settled { SETTLED } else { UNSETTLED }))
+    let shared = PER_RESOURCE.saturating_mul(u32::try_from(all.len()).unwrap_or(u32::MAX));
+    Ok(Action::requeue(if settled { SETTLED.max(shared) } else { UNSETTLED }))
 }

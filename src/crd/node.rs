@@ -4,7 +4,7 @@
 #![allow(unreachable_pub)]
 #![expect(clippy::duplicated_attributes, reason = "several columns have the same type")]
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -56,6 +56,10 @@ pub struct ZkNodeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = r"^[a-z0-9][-.a-z0-9]*$"))]
     pub secret_name: Option<String>,
+    /// How long the previous password works after a change of the Secret. The default is 86400, one day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub previous_password_seconds: Option<i32>,
     /// Entries of the ACL beside that of the application.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
@@ -66,6 +70,9 @@ pub struct ZkNodeSpec {
     /// What happens to the znodes when the resource is deleted.
     #[serde(default)]
     pub reclaim_policy: NodeReclaimPolicy,
+    /// With `reclaimPolicy: Delete`, delete the znodes even if this resource did not create the path.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete_adopted: bool,
 }
 
 /// One entry of an ACL.
@@ -110,7 +117,7 @@ pub enum NodeReclaimPolicy {
     /// They stay, with their ACL and quota.
     #[default]
     Retain,
-    /// They are deleted.
+    /// They are deleted, if this resource created the path or has `deleteAdopted`.
     Delete,
 }
 
@@ -121,7 +128,13 @@ pub struct ZkNodeStatus {
     /// The connection string. A hint: only a resource that has one owns its path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
-    /// The condition `Ready`.
+    /// The `resourceVersion` of the Secret whose password is in force.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_version: Option<String>,
+    /// When the previous password stops working. Absent if only the present one works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_password_valid_until: Option<Time>,
+    /// The conditions `Ready` and `Adopted`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -140,6 +153,12 @@ impl ZkNode {
     pub fn secret_name(&self) -> Result<String, String> {
         let name = self.spec.secret_name.clone().unwrap_or_else(|| self.config_map_name());
         if is_own(&name) { Err(format!("spec.secretName: {OWN_SECRET_MESSAGE}")) } else { Ok(name) }
+    }
+
+    /// The condition of this type.
+    #[must_use]
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        self.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == type_)
     }
 
     /// Whether the operator has ever set up its path.

@@ -3,25 +3,27 @@
 use anyhow::{Context as _, anyhow, bail, ensure};
 use hyper::StatusCode;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::{Api, Patch, PatchParams, PostParams};
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
-use tracing::info;
-use zk_member_api::{AclEntry, Chroot, ChrootRequest};
+use tracing::{info, warn};
+use zk_member_api::{AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Reclaim};
 
 use super::apply::controller;
 use super::seen::address;
 use super::{Cluster, Error, sparse, words};
-use crate::crd::{NodeReclaimPolicy, ZkEnsemble, ZkNode, ZkNodeStatus};
+use crate::crd::{NodeReclaimPolicy, ZkEnsemble, ZkNode};
+use crate::plan::chroot::Applied;
 use crate::plan::objects::{MANAGER, admin_secret, member_of_pod, token_secret_name};
 use crate::plan::{Layout, POD_ADMIN_PORT, Timestamp, chroot};
 use crate::probe::{self, AdminPort, ProbeError};
 
 /// Only a resource with `reclaimPolicy: Delete` has it.
 const FINALIZER: &str = "zkensemble.dev/delete-data";
-/// Requests of one pass for a deletion. Each deletes thousands of znodes.
-const DELETIONS_MAX: usize = 20;
+/// Requests of one pass for a deletion or a new password. Each changes thousands of znodes.
+const REQUESTS_MAX: usize = 20;
+const TOO_OLD: &str = "the servers are too old for the request: update their image";
 
 impl Cluster {
     /// Brings `node` to its wanted state, and publishes the result. `all` are all resources. Returns whether it is done.
@@ -42,14 +44,13 @@ impl Cluster {
         } else {
             return set_finalizer(&api, node, false).await.map(|()| true);
         };
-        let status = status(node, &result);
+        let result = result.map_err(|error| error.downcast_ref().map_or_else(|| format!("{error:#}"), words));
+        let status = chroot::status(node, &result, Timestamp::now());
         if node.status.as_ref() != Some(&status) {
-            api.patch_status(
-                &node.name_any(),
-                &PatchParams::default(),
-                &Patch::Merge(json!({ "status": status })),
-            )
-            .await?;
+            let mut patch = json!({ "status": status });
+            // A merge patch removes a field only if it is null.
+            patch["status"]["previousPasswordValidUntil"] = json!(status.previous_password_valid_until);
+            api.patch_status(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
         }
         Ok(result.is_ok())
     }
@@ -61,8 +62,7 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &node.namespace().unwrap_or_default())
     }
 
-    /// Returns the connection string.
-    async fn provide(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<String> {
+    async fn provide(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<Applied> {
         chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
         let (spec, name) = (&node.spec, node.config_map_name());
         let ensemble: Option<ZkEnsemble> = self.beside(node).get_opt(&spec.ensemble).await?;
@@ -78,26 +78,66 @@ impl Cluster {
             "metadata.name: another ConfigMap is called {name}: delete it, or rename the ZkNode"
         );
         let leader = self.leader(&ensemble).await?;
-        let acl = spec
-            .acl
-            .iter()
-            .cloned()
-            .map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions })
-            .collect();
-        let quota = serde_json::from_value(json!(spec.quota))?;
-        let wanted = Chroot { path: spec.path.clone(), owner: self.credentials(node).await?, acl, quota };
-        send(&leader, node, &ChrootRequest::Ensure(wanted)).await?;
+        let (owner, secret_version) = self.credentials(node).await?;
+        let state = self.ensure(&leader, node, &owner).await?;
+        if state.is_none() {
+            chroot::check_secret_for_old_server(node, secret_version.as_deref())
+                .map_err(|why| anyhow!(why))?;
+            send(&leader, node, &ChrootRequest::Ensure(wanted(node, &owner)?)).await?.context(TOO_OLD)?;
+        }
         let data = chroot::connection(node, &ensemble);
         if present.and_then(|map| map.data).as_ref() != Some(&data) {
             let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
             maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;
         }
-        Ok(data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default())
+        let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
+        Ok(Applied { connection, secret_version, state })
     }
 
-    /// `USER:PASSWORD`. The Secret has no owner, because data that stays is of no use without it.
-    async fn credentials(&self, node: &ZkNode) -> anyhow::Result<String> {
+    /// Returns `None`, and changes nothing, if the server keeps no records of chroots.
+    async fn ensure(
+        &self,
+        leader: &AdminPort,
+        node: &ZkNode,
+        owner: &str,
+    ) -> anyhow::Result<Option<ChrootState>> {
+        let request = ChrootRequest::Ensure(Chroot {
+            claimant: Some(chroot::claimant(node)),
+            previous_password_seconds: node
+                .spec
+                .previous_password_seconds
+                .map(|seconds| seconds.max(0).unsigned_abs()),
+            ..wanted(node, owner)?
+        });
+        for _ in 0..REQUESTS_MAX {
+            match send(leader, node, &request).await?.and_then(|answer| answer.state) {
+                Some(state) if state.unfinished => {}
+                Some(state) => {
+                    if let Some((reason, note)) = chroot::warning(node, &state) {
+                        self.warn(node, reason, note).await;
+                    }
+                    return Ok(Some(state));
+                }
+                None => return Ok(None),
+            }
+        }
+        bail!("spec.secretName: the operator is still changing the ACLs of the znodes for the new password")
+    }
+
+    /// Writes an event. If that fails, the operator continues without it.
+    async fn warn(&self, node: &ZkNode, reason: &str, note: String) {
+        let (action, note) = (reason.to_owned(), Some(note));
+        let event =
+            Event { type_: EventType::Warning, reason: action.clone(), note, action, secondary: None };
+        let recorder = Recorder::new(self.client.clone(), Reporter::from(MANAGER));
+        if let Err(error) = recorder.publish(&event, &node.object_ref(&())).await {
+            warn!(zknode = node.name_any(), reason, %error, "cannot write an event");
+        }
+    }
+
+    /// `USER:PASSWORD`, and the version of the Secret. The Secret has no owner, because the data may stay.
+    async fn credentials(&self, node: &ZkNode) -> anyhow::Result<(String, Option<String>)> {
         let (secrets, name): (Api<Secret>, _) =
             (self.beside(node), node.secret_name().map_err(|why| anyhow!(why))?);
         let secret = match secrets.get_opt(&name).await? {
@@ -119,7 +159,7 @@ impl Cluster {
                 format!("spec.secretName: Secret {name} needs a {key} without a line break: correct it")
             })
         };
-        Ok(format!("{}:{}", value("username")?, value("password")?))
+        Ok((format!("{}:{}", value("username")?, value("password")?), secret.resource_version()))
     }
 
     async fn delete_data(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
@@ -130,9 +170,26 @@ impl Cluster {
         };
         chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
         let leader = self.leader(&ensemble).await?;
-        for _ in 0..DELETIONS_MAX {
-            if send(&leader, node, &ChrootRequest::Delete(node.spec.path.clone())).await? == 0 {
-                return Ok(());
+        let (path, delete_adopted) = (&node.spec.path, node.spec.delete_adopted);
+        let mut request = ChrootRequest::Reclaim(Reclaim {
+            path: path.clone(),
+            claimant: chroot::claimant(node),
+            delete_adopted,
+        });
+        for _ in 0..REQUESTS_MAX {
+            match send(&leader, node, &request).await? {
+                Some(ChrootAnswer { state: Some(ChrootState { adopted: true, .. }), .. }) => {
+                    let note =
+                        format!("the znodes of {path} stay, because this ZkNode did not create the path");
+                    self.warn(node, "DataRetained", note).await;
+                    return Ok(());
+                }
+                Some(ChrootAnswer { changes: 0, .. }) => return Ok(()),
+                Some(_) => {}
+                None if delete_adopted => request = ChrootRequest::Delete(path.clone()),
+                None => bail!(
+                    "{TOO_OLD}, or set spec.deleteAdopted to delete {path} without a proof that this ZkNode created it"
+                ),
             }
         }
         bail!("more znodes are left")
@@ -162,17 +219,41 @@ impl Cluster {
     }
 }
 
-/// Returns the number of changes.
-async fn send(leader: &AdminPort, node: &ZkNode, request: &ChrootRequest) -> anyhow::Result<usize> {
-    let changes = match leader.chroot(request).await {
-        Ok(answer) => answer.changes,
+/// The fields that every server knows.
+fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
+    let entries = node.spec.acl.iter().cloned();
+    let acl =
+        entries.map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions });
+    Ok(Chroot {
+        path: node.spec.path.clone(),
+        owner: owner.to_owned(),
+        acl: acl.collect(),
+        quota: serde_json::from_value(json!(node.spec.quota))?,
+        ..Chroot::default()
+    })
+}
+
+/// Returns `None` if the server does not know the request or one of its fields.
+async fn send(
+    leader: &AdminPort,
+    node: &ZkNode,
+    request: &ChrootRequest,
+) -> anyhow::Result<Option<ChrootAnswer>> {
+    let answer = match leader.chroot(request).await {
+        Ok(answer) => answer,
+        Err(ProbeError::Status { status: StatusCode::UNPROCESSABLE_ENTITY, .. }) => return Ok(None),
         Err(ProbeError::Status { status: StatusCode::BAD_REQUEST, detail, .. }) => bail!("spec.{detail}"),
         Err(error) => bail!("{error}"),
     };
-    if changes > 0 {
-        info!(namespace = node.namespace(), zknode = node.name_any(), changes, "znodes changed");
+    if answer.changes > 0 {
+        info!(
+            namespace = node.namespace(),
+            zknode = node.name_any(),
+            changes = answer.changes,
+            "znodes changed"
+        );
     }
-    Ok(changes)
+    Ok(Some(answer))
 }
 
 async fn set_finalizer(api: &Api<ZkNode>, node: &ZkNode, wanted: bool) -> Result<(), Error> {
@@ -183,29 +264,4 @@ async fn set_finalizer(api: &Api<ZkNode>, node: &ZkNode, wanted: bool) -> Result
         api.patch(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
     }
     Ok(())
-}
-
-fn status(node: &ZkNode, result: &anyhow::Result<String>) -> ZkNodeStatus {
-    let before = node.status.clone().unwrap_or_default();
-    let (holds, reason, message) = match result {
-        Ok(_) => {
-            ("True", "AsExpected", format!("ConfigMap {} has the connection string", node.config_map_name()))
-        }
-        Err(error) => {
-            ("False", "NotApplied", error.downcast_ref().map_or_else(|| format!("{error:#}"), words))
-        }
-    };
-    let same = before.conditions.into_iter().find(|condition| condition.status == holds);
-    let ready = Condition {
-        last_transition_time: same.map_or_else(|| Time(Timestamp::now()), |same| same.last_transition_time),
-        message,
-        observed_generation: node.metadata.generation,
-        reason: reason.to_owned(),
-        status: holds.to_owned(),
-        type_: "Ready".to_owned(),
-    };
-    ZkNodeStatus {
-        connection_string: result.as_ref().ok().cloned().or(before.connection_string),
-        conditions: vec![ready],
-    }
 }

@@ -1,13 +1,29 @@
-//! The decisions about a `ZkNode`: whether its path is free, and how its application connects.
+//! The decisions about a `ZkNode`: whether its path is free, how its application connects, and what its status says.
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+use zk_member_api::{ChrootState, Claimant};
+
 use super::layout::POD_SECURE_PORT;
 use super::secrets::client_tls;
-use crate::crd::{ZkEnsemble, ZkNode};
+use crate::crd::{ZkEnsemble, ZkNode, ZkNodeStatus};
 
 /// The key of the connection string. The keys are those of Stackable's operator, and valid in `envFrom`.
 pub const CONNECTION_KEY: &str = "ZOOKEEPER";
+
+/// The condition that says whether the resource took over a path that it did not create.
+const ADOPTED: &str = "Adopted";
+
+/// What a pass has put in force.
+#[derive(Debug)]
+pub struct Applied {
+    pub connection: String,
+    pub secret_version: Option<String>,
+    /// `None` if the server is too old to tell.
+    pub state: Option<ChrootState>,
+}
 
 /// Of resources whose paths overlap, the one that is set up keeps its path, or else the oldest gets it.
 ///
@@ -53,4 +69,140 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
         ("ZOOKEEPER_CHROOT", path.clone()),
     ];
     plain.into_iter().chain(secure).map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// The resource as the ensemble knows it. A resource that is deleted and applied again stays the same claimant.
+#[must_use]
+pub fn claimant(node: &ZkNode) -> Claimant {
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    let unrecorded = node.owns_path() && node.condition(ADOPTED).is_none();
+    let created = node.metadata.creation_timestamp.as_ref().filter(|_| unrecorded);
+    Claimant {
+        name: format!("{}/{}", text(&node.metadata.namespace), text(&node.metadata.name)),
+        set_up_since_ms: created.map(|time| time.0.as_millisecond()),
+    }
+}
+
+/// A server without records changes only the ACL of the chroot. Neither password would then reach all nodes.
+///
+/// # Errors
+/// The Secret has changed since it was put in force.
+pub fn check_secret_for_old_server(node: &ZkNode, version: Option<&str>) -> Result<(), String> {
+    match node.status.as_ref().and_then(|status| status.secret_version.as_deref()) {
+        Some(in_force) if Some(in_force) != version => Err(format!(
+            "spec.secretName: version {in_force} of the Secret stays in force, because the servers of ensemble {} are \
+             too old to change a password: update their image",
+            node.spec.ensemble
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The reason and the text of the warning that the user needs after a pass, if any.
+#[must_use]
+pub fn warning(node: &ZkNode, state: &ChrootState) -> Option<(&'static str, String)> {
+    let path = &node.spec.path;
+    if state.created && node.owns_path() {
+        return Some((
+            "PathVanished",
+            format!("{path} was gone with its data, and the operator created it again"),
+        ));
+    }
+    let known = node.condition(ADOPTED).is_some_and(|condition| condition.status == "True");
+    (state.adopted && !known).then(|| ("PathAdopted", adoption(path)))
+}
+
+fn adoption(path: &str) -> String {
+    format!(
+        "this ZkNode took over {path}, which may hold data of another application: \
+         reclaimPolicy Delete leaves the data unless spec.deleteAdopted is true"
+    )
+}
+
+/// The status after a pass. What a failed pass could not see stays as it was.
+#[must_use]
+pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -> ZkNodeStatus {
+    let condition = |type_: &str, holds: bool, reason: &str, message: String| {
+        let status = if holds { "True" } else { "False" };
+        let same = node.condition(type_).filter(|before| before.status == status);
+        Condition {
+            last_transition_time: same.map_or(Time(now), |same| same.last_transition_time.clone()),
+            message,
+            observed_generation: node.metadata.generation,
+            reason: reason.to_owned(),
+            status: status.to_owned(),
+            type_: type_.to_owned(),
+        }
+    };
+    let state = result.as_ref().ok().and_then(|applied| applied.state.as_ref());
+    let vanished = state.filter(|state| state.created).and_then(|state| warning(node, state));
+    let ready = match (result, vanished) {
+        (Err(why), _) => condition("Ready", false, "NotApplied", why.clone()),
+        (Ok(_), Some((reason, message))) => condition("Ready", false, reason, message),
+        (Ok(_), None) => {
+            let message = format!("ConfigMap {} has the connection string", node.config_map_name());
+            condition("Ready", true, "AsExpected", message)
+        }
+    };
+    let path = &node.spec.path;
+    let adopted = match state {
+        Some(state) if state.adopted => Some(condition(ADOPTED, true, "PathAdopted", adoption(path))),
+        Some(_) => Some(condition(ADOPTED, false, "PathCreated", format!("this ZkNode created {path}"))),
+        None => node.condition(ADOPTED).cloned(),
+    };
+    let conditions = [ready].into_iter().chain(adopted).collect();
+    let Ok(applied) = result else {
+        return ZkNodeStatus { conditions, ..node.status.clone().unwrap_or_default() };
+    };
+    // The API server keeps whole seconds.
+    let until = state.and_then(|state| Timestamp::from_second(state.previous_until_ms? / 1000).ok());
+    ZkNodeStatus {
+        connection_string: Some(applied.connection.clone()),
+        secret_version: applied.secret_version.clone(),
+        previous_password_valid_until: until.map(Time),
+        conditions,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// As the operator without records left it, and with the version of its Secret.
+    fn node() -> ZkNode {
+        let metadata =
+            json!({ "name": "app", "namespace": "team", "creationTimestamp": "1970-01-01T00:00:07Z" });
+        let status = json!({ "connectionString": "zoo:2181/app", "secretVersion": "5" });
+        let node =
+            json!({ "metadata": metadata, "spec": { "ensemble": "zoo", "path": "/app" }, "status": status });
+        serde_json::from_value(node).expect("a resource")
+    }
+
+    fn after(node: &ZkNode, state: ChrootState) -> ZkNode {
+        let applied =
+            Applied { connection: "zoo:2181/app".to_owned(), secret_version: None, state: Some(state) };
+        ZkNode { status: Some(status(node, &Ok(applied), Timestamp::UNIX_EPOCH)), ..node.clone() }
+    }
+
+    #[test]
+    fn an_old_server_gets_no_changed_secret() {
+        assert_eq!(check_secret_for_old_server(&node(), Some("5")), Ok(()));
+        assert!(check_secret_for_old_server(&node(), Some("6")).is_err_and(|why| why.contains("version 5")));
+    }
+
+    #[test]
+    fn the_age_of_a_resource_counts_only_until_the_ensemble_has_a_record() {
+        assert_eq!(claimant(&node()).set_up_since_ms, Some(7000));
+        assert_eq!(claimant(&after(&node(), ChrootState::default())).set_up_since_ms, None);
+        assert_eq!(claimant(&ZkNode { status: None, ..node() }).set_up_since_ms, None);
+    }
+
+    #[test]
+    fn a_resource_whose_path_vanished_is_not_ready() {
+        let vanished = after(&node(), ChrootState { created: true, ..ChrootState::default() });
+        let ready = vanished.condition("Ready").expect("the condition");
+        assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "PathVanished"));
+    }
 }

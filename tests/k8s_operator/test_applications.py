@@ -40,6 +40,22 @@ def node(name, path):
     return {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkNode", "metadata": {"name": name}, "spec": spec}
 
 
+def credentials(namespace, name="clickhouse"):
+    data = namespace.get("secret", f"{name}-zookeeper")["data"]
+    return ":".join(b64decode(data[key]).decode() for key in ("username", "password"))
+
+
+def logged_in(address, login):
+    return client(address, auth_data=[("digest", login)], default_acl=CREATOR_ALL_ACL)
+
+
+def reads(zk, path):
+    try:
+        return zk.get(path) is not None
+    except NoAuthError:
+        return False
+
+
 @pytest.mark.slice
 def test_an_application_gets_a_chroot_that_outlives_the_resource(chart, namespace):
     namespace.kubectl("apply", "-f", EXAMPLE)
@@ -47,9 +63,8 @@ def test_an_application_gets_a_chroot_that_outlives_the_resource(chart, namespac
     zoo = ZkEnsemble(namespace, config={"enforceQuota": "true"}).apply().wait_rolled_out()
     expect(namespace, READY, quota={"countHardLimit": 2})
     assert namespace.get("configmap", "clickhouse-zookeeper")["data"]["ZOOKEEPER"] == f"zoo.{namespace.name}.svc.cluster.local:2181{PATH}"
-    login = ":".join(b64decode(namespace.get("secret", "clickhouse-zookeeper")["data"][key]).decode() for key in ("username", "password"))
     leader = f"{zoo.pods()[zoo.leader()]['status']['podIP']}:2181"
-    with client(leader + PATH, auth_data=[("digest", login)], default_acl=CREATOR_ALL_ACL) as own, client(leader) as other:
+    with logged_in(leader + PATH, credentials(namespace)) as own, client(leader) as other:
         own.create("/kept", b"here")
         pytest.raises(QuotaExceededError, own.create, "/more")
         pytest.raises(NoAuthError, other.get_children, PATH)
@@ -77,3 +92,41 @@ def test_an_application_gets_a_chroot_that_outlives_the_resource(chart, namespac
         assert own.exists("/kept").numChildren == 10_500
         namespace.kubectl("delete", "zknode", "clickhouse")
         assert other.get_children("/apps") == other.get_children("/zookeeper/quota/apps") == []
+
+
+def test_passwords_change_and_no_resource_or_team_deletes_the_data_of_another(chart, namespace):
+    def status(name="app"):
+        return namespace.get("zknode", name)["status"]
+
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    leader = f"{zoo.pods()[zoo.leader()]['status']['podIP']}:2181"
+    namespace.apply(node("app", "/app"))
+    expect(namespace, READY, "app", reclaimPolicy="Retain")
+    with logged_in(leader, credentials(namespace, "app")) as old, logged_in(leader, "app:second") as new, client(leader) as other:
+        pytest.raises(NoAuthError, other.delete, "/app")
+        old.delete("/app")
+        wait_until(lambda: "PathVanished" in namespace.reasons("app"), 30, "the event", pause_s=0.5)
+        old.create("/app/before")
+
+        namespace.kubectl("patch", "secret", "app-zookeeper", "-p", json.dumps({"stringData": {"password": "second"}}))
+        version = namespace.get("secret", "app-zookeeper")["metadata"]["resourceVersion"]
+        wait_until(lambda: status()["secretVersion"] == version, 30, "the new password", pause_s=0.5)
+        assert reads(old, "/app/before") and reads(new, "/app/before") and status()["previousPasswordValidUntil"]
+        old.create("/app/meanwhile")
+        expect(namespace, READY, "app", previousPasswordSeconds=0)
+        assert "previousPasswordValidUntil" not in status()
+        assert [(reads(old, path), reads(new, path)) for path in ("/app", "/app/before", "/app/meanwhile")] == [(False, True)] * 3
+
+        # As after a restore: only the tree knows the identity, and another resource created the path.
+        namespace.kubectl("delete", "zknode/app", "secret/app-zookeeper")
+        namespace.apply(node("restored", "/app"))
+        expect(namespace, "this ZkNode took over /app", "restored")
+        with logged_in(leader, credentials(namespace, "restored")) as restored:
+            assert reads(restored, "/app/before")
+        namespace.kubectl("delete", "zknode", "restored")
+        assert other.exists("/app/before") and {"PathAdopted", "DataRetained"} <= set(namespace.reasons("restored"))
+
+        namespace.apply(node("asked", "/app"))
+        expect(namespace, READY, "asked", deleteAdopted=True)
+        namespace.kubectl("delete", "zknode", "asked")
+        assert not other.exists("/app")

@@ -4,13 +4,20 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+/// How long a replaced password works, unless the request says otherwise: one day.
+pub const PREVIOUS_PASSWORD_SECONDS: u32 = 86_400;
+
 /// A request. It can be repeated. It has no `Debug`, because it may hold a password.
+///
+/// A server refuses a request or a field that it does not know with the status 422, and so never ignores a guard.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChrootRequest {
     /// Create the node and its parents if they are missing, and set its ACL and its quota.
     Ensure(Chroot),
-    /// Delete this node, all below it, and its quota.
+    /// Delete a subtree and its quota, if the claimant created it.
+    Reclaim(Reclaim),
+    /// Delete this node, all below it, and its quota. Only a server that refuses [`Self::Reclaim`] needs it.
     Delete(String),
 }
 
@@ -25,6 +32,30 @@ pub struct Chroot {
     pub acl: Vec<AclEntry>,
     /// Limits by their names in `zookeeper_limits`, such as `countHardLimit`. Empty for no quota.
     pub quota: BTreeMap<String, i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claimant: Option<Claimant>,
+    /// How long the identity before `owner` keeps its permissions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_password_seconds: Option<u32>,
+}
+
+/// The resource that a request is for.
+#[derive(Serialize, Deserialize)]
+pub struct Claimant {
+    /// `NAMESPACE/NAME`.
+    pub name: String,
+    /// When the resource was created, in milliseconds since 1970, if it got its path without a record of the creator.
+    pub set_up_since_ms: Option<i64>,
+}
+
+/// The deletion of a subtree.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reclaim {
+    pub path: String,
+    pub claimant: Claimant,
+    /// The user wants the subtree deleted even if the claimant did not create it.
+    pub delete_adopted: bool,
 }
 
 /// One entry of an ACL.
@@ -41,4 +72,18 @@ pub struct AclEntry {
 pub struct ChrootAnswer {
     /// How many changes the member made. A large deletion needs several requests, and is complete when this is zero.
     pub changes: usize,
+    pub state: Option<ChrootState>,
+}
+
+/// The subtree after a request.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct ChrootState {
+    /// This request created the node.
+    pub created: bool,
+    /// Nothing proves that the claimant created the node.
+    pub adopted: bool,
+    /// More nodes need another ACL than one request changes.
+    pub unfinished: bool,
+    /// When the previous password stops working, in milliseconds since 1970.
+    pub previous_until_ms: Option<i64>,
 }

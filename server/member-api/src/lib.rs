@@ -16,7 +16,9 @@ mod tests;
 mod zxid;
 
 pub use act::{Act, DrainReport};
-pub use chroot::{AclEntry, Chroot, ChrootAnswer, ChrootRequest};
+pub use chroot::{
+    AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant, PREVIOUS_PASSWORD_SECONDS, Reclaim,
+};
 pub use facts::{Digest, MemberFacts, ResyncFacts, SelfCheck};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};

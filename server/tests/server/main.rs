@@ -6,6 +6,7 @@ mod admin_golden;
 mod admin_http;
 mod admin_transfer;
 mod backpressure;
+mod chroots;
 mod common;
 mod damaged_files;
 mod ensemble;

@@ -53,6 +53,8 @@ pub use read::{ReadContext, ReadReply, process_read};
 pub const CONFIG_NODE: &str = "/zookeeper/config";
 /// Root of quota limits and statistics (upstream `Quotas.quotaZookeeper`).
 pub const QUOTA_NODE: &str = "/zookeeper/quota";
+/// Has a record for each chroot that an operator manages. Upstream has no such node.
+pub const CHROOTS_NODE: &str = "/zookeeper/chroots";
 const ZOOKEEPER_NODE: &str = "/zookeeper";
 const ROOT: &str = "/";
 
@@ -306,6 +308,11 @@ impl DataTree {
         let node = Node::new(&path, Some(&[]), acl, stat);
         self.insert(path, node);
     }
+}
+
+/// The path of the record of the chroot `path`.
+pub fn chroot_record(path: &str) -> String {
+    format!("{CHROOTS_NODE}/{}", path.replace('%', "%25").replace('/', "%2F"))
 }
 
 /// The root's other name is the empty path.

@@ -2,6 +2,9 @@
 //! need the token of `admin.actsTokenFile`.
 
 mod chroot;
+mod chroot_identities;
+mod chroot_record;
+mod chroot_writes;
 mod log;
 mod refusal;
 mod seed;

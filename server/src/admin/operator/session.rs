@@ -7,7 +7,7 @@ use zk_core::client::Inbox;
 use zk_core::effect::ClientMessage;
 use zk_core::input::{ClientCommand, ClientRequest, ConnId};
 use zk_core::pipeline::auth::id;
-use zk_jute::request::Request;
+use zk_jute::request::{MultiResult, Request, Response};
 use zk_jute::{OpCode, SessionId, Writer};
 
 use super::refusal::Refusal;
@@ -49,17 +49,26 @@ impl Session {
         Ok(opened)
     }
 
-    /// Sends all writes in order, also after one has failed. Returns the first error code, or 0.
-    pub(super) async fn write(&mut self, writes: &[Write]) -> Result<i32, Refusal> {
-        let mut first = None;
+    /// Sends all writes in order, also after one has failed. Returns the error codes of those that failed.
+    pub(super) async fn write(&mut self, writes: &[Write]) -> Result<Vec<i32>, Refusal> {
+        let mut codes = Vec::new();
         for window in writes.chunks(WINDOW) {
             window.iter().for_each(|write| self.send(write));
             for _ in window {
-                let ClientMessage::Reply { err, .. } = self.next().await else { return Err(interrupted()) };
-                first = first.or((err != 0).then_some(err));
+                let ClientMessage::Reply { err, response, .. } = self.next().await else {
+                    return Err(interrupted());
+                };
+                codes.extend((err != 0).then_some(err));
+                // Only the entries of a multi tell that it failed.
+                if let Response::Multi(results) = response {
+                    codes.extend(results.iter().find_map(|result| match result {
+                        MultiResult::Error(code) if *code != 0 => Some(*code),
+                        MultiResult::Error(_) | MultiResult::Ok(..) => None,
+                    }));
+                }
             }
         }
-        Ok(first.unwrap_or(0))
+        Ok(codes)
     }
 
     fn send(&mut self, (op, request): &Write) {

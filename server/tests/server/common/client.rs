@@ -178,6 +178,13 @@ impl Client {
         Response::decode(op, &mut Reader::new(reply.body)).map_err(io::Error::other)
     }
 
+    /// Adds the `digest` identity of `USER:PASSWORD`.
+    pub fn login(&mut self, credentials: &str) -> io::Result<()> {
+        let auth = Request::Auth { kind: 0, scheme: "digest".into(), auth: credentials.to_owned().into() };
+        self.send_with_xid(xid::AUTH, OpCode::Auth, &auth)?;
+        self.receive().map(|_| ())
+    }
+
     pub fn ping(&mut self) -> io::Result<()> {
         self.send_with_xid(xid::PING, OpCode::Ping, &Request::Ping)?;
         let reply = self.receive()?;
@@ -289,7 +296,7 @@ pub fn http_post(
 ) -> io::Result<(u16, serde_json::Value)> {
     let token = token.map_or(String::new(), |token| format!("Authorization: Bearer {token}\r\n"));
     let request = format!(
-        "POST {path} HTTP/1.1\r\nHost: localhost\r\n{token}Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        "POST {path} HTTP/1.1\r\nHost: localhost\r\n{token}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
     let answer = String::from_utf8(raw_exchange(port, request.as_bytes())?).map_err(io::Error::other)?;

@@ -13,7 +13,9 @@ use super::Step;
 use super::overlay::NodeRecord;
 use crate::pipeline::auth::fixup_acl;
 use crate::pipeline::path::{parent_for_create, parent_for_delete, validate};
-use crate::tree::{CONFIG_NODE, CONTAINER_OWNER, EphemeralType, check_acl, path};
+use crate::tree::{
+    CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, check_acl, chroot_record, path,
+};
 
 /// Data version of the configuration's node, which has its own version in its text.
 const UNCOUNTED: i32 = -1;
@@ -125,6 +127,7 @@ impl Step<'_> {
         let parent = self.node(parent_path)?;
         self.check_acl(&parent, perms::DELETE)?;
         let node = self.node(path)?;
+        self.check_chroot(path, &node)?;
         next_version(node.stat.version, version)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
@@ -145,6 +148,9 @@ impl Step<'_> {
             self.check_acl(&parent, perms::DELETE)?;
         }
         let node = self.node(path)?;
+        if !own {
+            self.check_chroot(path, &node)?;
+        }
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
@@ -276,6 +282,14 @@ impl Step<'_> {
         self.tree.check_quota(path, bytes, nodes).inspect_err(|_| {
             *self.over_quota = path::top(path).map(Arc::from);
         })
+    }
+
+    /// The parent of a chroot is shared, and may be `/`. So its own ACL must allow the deletion too.
+    fn check_chroot(&self, path: &str, node: &NodeRecord) -> Result<(), ErrorCode> {
+        if self.check_acl(node, perms::DELETE).is_ok() || self.node(CHROOTS_NODE).is_err() {
+            return Ok(());
+        }
+        self.node(&chroot_record(path)).map_or(Ok(()), |_| Err(ErrorCode::NoAuth))
     }
 
     fn check_acl(&self, node: &NodeRecord, perm: i32) -> Result<(), ErrorCode> {

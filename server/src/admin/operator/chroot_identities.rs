@@ -1,0 +1,84 @@
+//! The ACLs below a chroot while the password of its application changes, and afterwards. No I/O.
+
+use zk_core::pipeline::auth::id;
+use zk_core::tree::DataTree;
+use zk_jute::image::SnapshotSource as _;
+use zk_jute::records::Acl;
+
+use super::chroot_record::Record;
+
+/// The identities of one application.
+pub(super) struct Identities<'a> {
+    pub(super) record: &'a Record,
+    /// The entries that the resource lists. The user wants them as they are.
+    pub(super) listed: &'a [Acl],
+}
+
+impl Identities<'_> {
+    /// The identities that share their permissions.
+    fn valid(&self) -> impl Iterator<Item = &str> {
+        let previous = self.record.previous.iter().filter(|previous| !previous.expired && !previous.foreign);
+        [self.record.owner.as_str()].into_iter().chain(previous.map(|previous| previous.id.as_str()))
+    }
+
+    /// The first `most` nodes below `root` that need another ACL, with their ACL versions.
+    pub(super) fn changes<'t>(
+        &self,
+        tree: &'t DataTree,
+        root: &str,
+        most: usize,
+    ) -> Vec<(&'t str, Vec<Acl>, i32)> {
+        let mut found = Vec::new();
+        // The operator asks every few seconds, and a tree has far fewer ACLs than nodes.
+        if tree.head().acls.iter().all(|(_, acl)| self.rewritten(acl).is_none()) {
+            return found;
+        }
+        let mut stack = Vec::from_iter(tree.node(root).map(|node| node.child_paths()));
+        while let Some(children) = stack.last_mut().filter(|_| found.len() < most) {
+            let Some((path, node)) = children.next().and_then(|path| Some((path, tree.node(path)?))) else {
+                stack.pop();
+                continue;
+            };
+            found.extend(self.rewritten(tree.acl(node)).map(|acl| (&**path, acl, node.stat().aversion)));
+            stack.push(node.child_paths());
+        }
+        found
+    }
+
+    /// `acl` with the same permissions for each valid identity, and without the expired ones. `None` if it has that.
+    fn rewritten(&self, acl: &[Acl]) -> Option<Vec<Acl>> {
+        let granted = |to: &dyn Fn(&Acl) -> bool| {
+            let entries = acl.iter().filter(|entry| &*entry.id.scheme == "digest" && to(entry));
+            entries.map(|entry| entry.perms).reduce(|all, more| all | more)
+        };
+        let perms = granted(&|entry| self.is_of_application(entry))?;
+        let mut wanted: Vec<Acl> = acl.iter().filter(|entry| !self.is_expired(entry)).cloned().collect();
+        for valid in self.valid() {
+            if granted(&|entry| &*entry.id.id == valid) != Some(perms) {
+                let id = id("digest", valid);
+                wanted.retain(|entry| entry.id != id);
+                wanted.push(Acl { perms, id });
+            }
+        }
+        (wanted != acl).then_some(wanted)
+    }
+
+    /// An identity with the user name of the owner counts too: a server without records may have forgotten a password.
+    /// Any client can write such an entry, so it only gives permissions to the valid identities and never gets any.
+    fn is_of_application(&self, entry: &Acl) -> bool {
+        let (id, owner) = (&*entry.id.id, self.record.owner.as_str());
+        let namesake = id.split(':').next() == owner.split(':').next() && !self.is_listed(entry);
+        id == owner || namesake || self.record.previous.iter().any(|previous| previous.id == id)
+    }
+
+    fn is_expired(&self, entry: &Acl) -> bool {
+        let mut expired = self.record.previous.iter().filter(|previous| previous.expired);
+        &*entry.id.scheme == "digest"
+            && expired.any(|previous| previous.id == *entry.id.id)
+            && !self.is_listed(entry)
+    }
+
+    fn is_listed(&self, entry: &Acl) -> bool {
+        self.listed.iter().any(|listed| listed.id == entry.id)
+    }
+}

@@ -1,0 +1,231 @@
+//! The writes that bring the subtree of one application to its wanted state: only what differs. No I/O.
+
+use std::iter::successors;
+
+use bytes::Bytes;
+use zk_core::config::Rules;
+use zk_core::pipeline::auth::{fixup_acl, id};
+use zk_core::tree::path::{name, parent, top, validate_path};
+use zk_core::tree::{CHROOTS_NODE, DataTree, StatsTrack, chroot_record};
+use zk_jute::OpCode;
+use zk_jute::consts::perms;
+use zk_jute::records::Acl;
+use zk_jute::request::{CreateRequest, Request};
+use zk_member_api::{Chroot, ChrootRequest, ChrootState, PREVIOUS_PASSWORD_SECONDS, Reclaim};
+
+use super::chroot_identities::Identities;
+use super::chroot_record::{Record, records_below};
+use super::session::Write;
+
+/// Nodes that one request deletes, or gives another ACL.
+const BATCH: usize = 10_000;
+const PATH_MAX: usize = 1024;
+const QUOTAS: &str = "/zookeeper/quota";
+const LIMITS: &str = "zookeeper_limits";
+
+/// The writes of one request. Each list begins only when the one before it has succeeded.
+#[derive(Default)]
+pub(super) struct Writes {
+    /// The chroot and its record. An identity must be in the record before the ACL of the chroot loses it.
+    pub(super) record: Vec<Write>,
+    pub(super) rest: Vec<Write>,
+    /// The ACLs of the nodes below the chroot.
+    pub(super) acls: Vec<Write>,
+    pub(super) state: ChrootState,
+}
+
+pub(super) fn writes(
+    tree: &DataTree,
+    request: &ChrootRequest,
+    rules: &Rules,
+    now_ms: i64,
+) -> Result<Writes, String> {
+    let (ChrootRequest::Ensure(Chroot { path, .. })
+    | ChrootRequest::Reclaim(Reclaim { path, .. })
+    | ChrootRequest::Delete(path)) = request;
+    validate_path(path).map_err(|error| format!("path: {error}"))?;
+    if path == "/" || top(path) == Some("zookeeper") || path.len() > PATH_MAX {
+        return Err(format!(
+            "path: must be below /, outside of /zookeeper, and have at most {PATH_MAX} bytes"
+        ));
+    }
+    let adopted =
+        |claimant| tree.node(path).is_some() && Record::claimed(tree, path, claimant).is_adopted(tree, path);
+    match request {
+        ChrootRequest::Ensure(chroot) => ensure(tree, chroot, rules, now_ms),
+        ChrootRequest::Reclaim(reclaim) if !reclaim.delete_adopted && adopted(Some(&reclaim.claimant)) => {
+            Ok(Writes { state: ChrootState { adopted: true, ..ChrootState::default() }, ..Writes::default() })
+        }
+        // The operator that sends this request cannot tell its user that the data stays, except by an error.
+        ChrootRequest::Delete(_) if adopted(None) => {
+            Err("reclaimPolicy: nothing proves that this ZkNode created the path".to_owned())
+        }
+        ChrootRequest::Reclaim(_) | ChrootRequest::Delete(_) => {
+            Ok(Writes { rest: erase(tree, path), ..Writes::default() })
+        }
+    }
+}
+
+/// The records go last, because each request for a further batch needs their proof.
+fn erase(tree: &DataTree, path: &str) -> Vec<Write> {
+    if tree.node(path).is_some() {
+        return subtree(tree, path).into_iter().map(delete).collect();
+    }
+    let roots = [format!("{QUOTAS}{path}"), chroot_record(path)];
+    let left = roots.iter().flat_map(|root| subtree(tree, root)).chain(records_below(tree, path));
+    left.take(BATCH).map(delete).collect()
+}
+
+fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Result<Writes, String> {
+    let path = chroot.path.as_str();
+    let mut acl = acl(chroot, rules)?;
+    let period_ms = i64::from(chroot.previous_password_seconds.unwrap_or(PREVIOUS_PASSWORD_SECONDS)) * 1000;
+    let mut record = Record::claimed(tree, path, chroot.claimant.as_ref());
+    record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
+    let identities = Identities { record: &record, listed: &acl[1..] };
+    let below = identities.changes(tree, path, BATCH);
+    let previous = record.previous.iter().filter(|previous| !previous.expired);
+    let previous = previous.map(|previous| Acl { perms: perms::ALL, id: id("digest", &previous.id) });
+    let previous: Vec<Acl> = previous.filter(|entry| !acl.contains(entry)).collect();
+    acl.extend(previous);
+    let mut rest = Vec::from_iter(set_acl_if_other(tree, path, &acl));
+    rest.extend(quota(tree, chroot, rules)?);
+    let created = tree.node(path).is_none();
+    let state = ChrootState {
+        created,
+        adopted: !created && record.is_adopted(tree, path),
+        unfinished: below.len() == BATCH,
+        previous_until_ms: record.previous_until_ms(period_ms),
+    };
+    let acls = below.into_iter().map(|(path, acl, version)| set_acl(path, acl, version)).collect();
+    Ok(Writes { record: write_record(tree, path, &record, acl)?, rest, acls, state })
+}
+
+/// One transaction creates the chroot and writes its record, so a record never names a creator that lost a race.
+fn write_record(tree: &DataTree, path: &str, record: &Record, acl: Vec<Acl>) -> Result<Vec<Write>, String> {
+    // A record has the hashes of passwords.
+    let closed = vec![Acl { perms: 0, ..Acl::open() }];
+    let mut writes = create_with_parents(tree, CHROOTS_NODE, closed.clone());
+    writes.extend(set_acl_if_other(tree, CHROOTS_NODE, &closed));
+    if Record::stored(tree, path).as_ref() == Some(record) {
+        return Ok(writes);
+    }
+    let (place, data) = (chroot_record(path), serde_json::to_vec(record).map_err(|error| error.to_string())?);
+    let mut together: Vec<Request> =
+        create_with_parents(tree, path, acl).into_iter().map(|write| write.1).collect();
+    together.push(match tree.node(&place) {
+        Some(node) => {
+            Request::SetData { path: place.into(), data: Some(data.into()), version: node.stat().version }
+        }
+        None => create(&place, Some(data.into()), closed).1,
+    });
+    writes.push((OpCode::Multi, Request::Multi(together)));
+    Ok(writes)
+}
+
+fn set_acl_if_other(tree: &DataTree, path: &str, acl: &[Acl]) -> Option<Write> {
+    tree.node(path).filter(|node| tree.acl(node)[..] != *acl).map(|_| set_acl(path, acl.to_vec(), -1))
+}
+
+fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> Write {
+    (OpCode::SetAcl, Request::SetAcl { path: path.into(), acl: Some(acl), version })
+}
+
+/// The owner comes first.
+fn acl(chroot: &Chroot, rules: &Rules) -> Result<Vec<Acl>, String> {
+    const LETTERS: [(char, i32); 5] = [
+        ('c', perms::CREATE),
+        ('d', perms::DELETE),
+        ('r', perms::READ),
+        ('w', perms::WRITE),
+        ('a', perms::ADMIN),
+    ];
+    let digest = rules.digest_algorithm.ok_or(
+        "secretName: the ensemble has DigestAuthenticationProvider.enabled=false: remove that setting",
+    )?;
+    let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &digest.id(&chroot.owner)) }];
+    for (index, entry) in chroot.acl.iter().enumerate() {
+        let granted = LETTERS.iter().filter(|(letter, _)| entry.permissions.contains(*letter));
+        all.push(Acl { perms: granted.map(|(_, bit)| bit).sum(), id: id(&entry.scheme, &entry.id) });
+        all = fixup_acl(&[], Some(&all), rules).map_err(|_| {
+            format!("acl[{index}]: the id is not valid for the scheme {}, or the ensemble lacks the scheme: correct the id, or enable the scheme", entry.scheme)
+        })?;
+    }
+    Ok(all)
+}
+
+/// The nodes of a quota are read-only, so that the application cannot raise its limits.
+fn quota(tree: &DataTree, chroot: &Chroot, rules: &Rules) -> Result<Vec<Write>, String> {
+    let folder = format!("{QUOTAS}{}", chroot.path);
+    let (limits, stats) = (format!("{folder}/{LIMITS}"), format!("{folder}/zookeeper_stats"));
+    let present = tree.node(&limits).map(|node| node.data().cloned());
+    if chroot.quota.is_empty() {
+        return Ok(present.iter().flat_map(|_| subtree(tree, &folder)).map(delete).collect());
+    }
+    if !rules.enforce_quota && chroot.quota.keys().any(|key| key.ends_with("HardLimit")) {
+        return Err(
+            "quota: the ensemble enforces no hard limit: set enforceQuota to \"true\" in its configuration"
+                .to_owned(),
+        );
+    }
+    let above = tree.quota_root(&chroot.path).map(|root| &**root).filter(|root| *root != chroot.path);
+    let below = subtree(tree, &folder).into_iter().find(|path| name(path) == LIMITS && *path != limits);
+    if let Some(other) = above.or_else(|| parent(below?)?.strip_prefix(QUOTAS)) {
+        return Err(format!("quota: {other} has a quota, and quotas cannot be nested: remove one of them"));
+    }
+    let unlimited = StatsTrack::default().with_counts(-1, -1);
+    let wanted = chroot.quota.iter().fold(unlimited, |all, (name, value)| all.with(name, *value));
+    let data = Some(Bytes::from(wanted.to_string()));
+    let readable = || vec![Acl { perms: perms::READ, ..Acl::open() }];
+    let mut writes = create_with_parents(tree, &folder, readable());
+    match present {
+        None => writes.push(create(&limits, data, readable())),
+        Some(present) if present == data => {}
+        Some(_) => {
+            writes.push((OpCode::SetData, Request::SetData { path: limits.into(), data, version: -1 }))
+        }
+    }
+    if tree.node(&stats).is_none() {
+        writes.push(create(
+            &stats,
+            Some(StatsTrack::default().with_counts(0, 0).to_string().into()),
+            readable(),
+        ));
+    }
+    Ok(writes)
+}
+
+/// Parents get the open ACL, because other applications may share them. The record of a chroot protects it from a
+/// deletion, whatever the ACL of its parent is.
+fn create_with_parents(tree: &DataTree, path: &str, acl: Vec<Acl>) -> Vec<Write> {
+    let missing = successors(Some(path), |path| parent(path)).take_while(|path| tree.node(path).is_none());
+    let acl = |node| if node == path { acl.clone() } else { vec![Acl::open()] };
+    let mut writes: Vec<Write> = missing.map(|node| create(node, Some(Bytes::new()), acl(node))).collect();
+    writes.reverse();
+    writes
+}
+
+fn create(path: &str, data: Option<Bytes>, acl: Vec<Acl>) -> Write {
+    let op = OpCode::Create;
+    (op, Request::Create(CreateRequest { op, path: path.into(), data, acl: Some(acl), flags: 0, ttl: 0 }))
+}
+
+fn delete(path: &str) -> Write {
+    (OpCode::Delete, Request::Delete { path: path.into(), version: -1 })
+}
+
+/// The first [`BATCH`] nodes from `root` down, children before their parents.
+fn subtree<'a>(tree: &'a DataTree, root: &'a str) -> Vec<&'a str> {
+    let open = |path: &'a str| tree.node(path).map(|node| (path, node.child_paths()));
+    let (mut stack, mut found) = (Vec::from_iter(open(root)), Vec::new());
+    while let Some((path, children)) = stack.last_mut().filter(|_| found.len() < BATCH) {
+        match children.next() {
+            Some(child) => stack.extend(open(child)),
+            None => {
+                found.push(*path);
+                stack.pop();
+            }
+        }
+    }
+    found
+}

@@ -1,0 +1,203 @@
+//! `/operator/chroot`: changes of the password, and who may delete a chroot.
+
+use serde_json::{Value, json};
+use zk_core::pipeline::auth::id;
+use zk_jute::OpCode;
+use zk_jute::consts::perms;
+use zk_jute::records::Acl;
+use zk_jute::request::{CreateRequest, Request};
+
+use crate::common::client::{Client, http_post};
+use crate::common::process::Member;
+
+const TOKEN: &str = "correct horse";
+
+struct Server {
+    member: Member,
+    _dir: tempfile::TempDir,
+}
+
+impl Server {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().expect("directory");
+        let token = dir.path().join("token");
+        std::fs::write(&token, TOKEN).expect("token");
+        let mut member = Member::new(dir.path(), &format!("admin.actsTokenFile={}", token.display()));
+        member.start();
+        Self { member, _dir: dir }
+    }
+
+    fn post(&self, request: &Value) -> (u16, Value) {
+        http_post(self.member.admin_port, "/operator/chroot", Some(TOKEN), &request.to_string())
+            .expect("answer")
+    }
+
+    /// Without `more`, this is the request of an operator that names no resource. Returns the state.
+    fn ensure(&self, path: &str, owner: &str, mut more: Value) -> Value {
+        for (key, value) in
+            [("path", json!(path)), ("owner", json!(owner)), ("acl", json!([])), ("quota", json!({}))]
+        {
+            more[key] = value;
+        }
+        let (status, answer) = self.post(&json!({ "ensure": more }));
+        assert_eq!(status, 200, "{answer}");
+        answer["state"].clone()
+    }
+
+    /// Returns whether the path is gone.
+    fn reclaim(&self, path: &str, claimant: &Value, delete_adopted: bool) -> bool {
+        let request =
+            json!({ "reclaim": { "path": path, "claimant": claimant, "delete_adopted": delete_adopted } });
+        assert!((0..5).any(|_| self.post(&request).1["changes"] == 0), "the deletion ends");
+        self.member.client().get(path).is_err_and(|error| error.to_string() == "error -101")
+    }
+
+    fn client(&self, credentials: &str) -> Client {
+        let mut client = self.member.client();
+        client.login(credentials).expect("login");
+        client
+    }
+
+    fn reads(&self, credentials: &str, path: &str) -> bool {
+        self.client(credentials).get(path).is_ok()
+    }
+}
+
+/// A creation with the creator's ACL.
+fn private(path: &str) -> Request {
+    let acl = Some(vec![Acl { perms: perms::ALL, id: id("auth", "") }]);
+    Request::Create(CreateRequest {
+        op: OpCode::Create,
+        path: path.into(),
+        data: None,
+        acl,
+        flags: 0,
+        ttl: 0,
+    })
+}
+
+fn create(client: &mut Client, path: &str) {
+    client.call(OpCode::Create, &private(path)).expect("create");
+}
+
+fn claimed_by(name: &str) -> Value {
+    json!({ "claimant": { "name": name } })
+}
+
+/// Fault: only the ACL of the chroot changed, so neither password reached all nodes.
+#[test]
+fn both_passwords_work_until_the_previous_one_expires() {
+    let server = Server::new();
+    server.ensure("/app", "app:old", json!({}));
+    let (mut old, mut new) = (server.client("app:old"), server.client("renamed:new"));
+    create(&mut old, "/app/before");
+    create(&mut old, "/app/before/deep");
+    server.ensure("/app", "renamed:new", json!({}));
+    create(&mut old, "/app/by-old");
+    create(&mut new, "/app/by-new");
+    old.create("/app/open", b"").expect("create");
+    create(&mut server.client("app:guess"), "/app/open/by-namesake");
+    create(&mut server.client("other:own"), "/app/open/by-other");
+    assert!(server.ensure("/app", "renamed:new", json!({}))["previous_until_ms"].is_i64());
+    let paths = ["/app", "/app/before", "/app/before/deep", "/app/by-old", "/app/by-new"];
+    for path in paths {
+        assert!(old.get(path).is_ok() && new.get(path).is_ok() && !server.reads("app:guess", path), "{path}");
+    }
+    assert!(
+        server.ensure("/app", "renamed:new", json!({ "previous_password_seconds": 0 }))["previous_until_ms"]
+            .is_null()
+    );
+    create(&mut old, "/app/open/late");
+    // A longer period does not bring the password back.
+    server.ensure("/app", "renamed:new", json!({}));
+    for path in paths.into_iter().chain(["/app/open/late"]) {
+        assert!(old.get(path).is_err() && new.get(path).is_ok(), "{path}");
+    }
+    assert!(server.reads("other:own", "/app/open/by-other") && new.get("/app/open/by-other").is_err());
+}
+
+#[test]
+fn a_new_password_reaches_a_large_subtree_in_batches() {
+    let server = Server::new();
+    server.ensure("/app", "app:old", json!({}));
+    let mut old = server.client("app:old");
+    for batch in 0..21 {
+        let creations = (0..500).map(|number| private(&format!("/app/{batch}-{number}"))).collect();
+        old.call(OpCode::Multi, &Request::Multi(creations)).expect("multi");
+    }
+    let unfinished = || server.ensure("/app", "app:new", json!({}))["unfinished"].clone();
+    assert_eq!([unfinished(), unfinished()], [true, false]);
+    assert!(server.reads("app:new", "/app/9-99"));
+}
+
+/// A server without records left such a tree after a change of the password, and a restore brings it back.
+#[test]
+fn the_tree_alone_tells_the_earlier_identities() {
+    let server = Server::new();
+    create(&mut server.client("user:second"), "/app");
+    server.client("user:second").create("/app/open", b"").expect("create");
+    create(&mut server.client("user:second"), "/app/second");
+    create(&mut server.client("app:first"), "/app/open/first");
+    server.ensure("/app", "app:third", json!({}));
+    assert!(server.reads("app:third", "/app/second") && server.reads("app:third", "/app/open/first"));
+    // A client that creates the path first gets no access to the nodes of the application.
+    create(&mut server.client("app:third"), "/app/third");
+    server.ensure("/app", "app:third", json!({}));
+    assert!(server.reads("user:second", "/app/second") && !server.reads("user:second", "/app/third"));
+}
+
+/// Fault: the deletion of a mistaken resource erased the data of another application.
+#[test]
+fn a_resource_deletes_only_a_path_that_it_created() {
+    let server = Server::new();
+    let (own, other) = (json!({ "name": "a/own" }), json!({ "name": "b/own" }));
+    server.member.client().create("/theirs", b"data").expect("create");
+    server.ensure("/theirs", "app:x", json!({}));
+    assert_eq!(server.post(&json!({ "delete": "/theirs" })).0, 400);
+    assert_eq!(server.ensure("/theirs", "app:x", claimed_by("a/own"))["adopted"], true);
+    assert!(!server.reclaim("/theirs", &own, false) && server.reclaim("/theirs", &own, true));
+
+    assert_eq!(server.ensure("/own", "app:x", claimed_by("a/own"))["created"], true);
+    assert!(!server.reclaim("/own", &other, false) && server.reclaim("/own", &own, false));
+
+    server.ensure("/again", "app:x", claimed_by("a/own"));
+    let mut client = server.client("app:x");
+    client.call(OpCode::Delete, &Request::Delete { path: "/again".into(), version: -1 }).expect("delete");
+    create(&mut client, "/again");
+    assert!(!server.reclaim("/again", &own, false), "a client created this node");
+
+    server.ensure("/outer", "app:x", claimed_by("a/own"));
+    server.ensure("/outer/inner", "app:y", claimed_by("a/inner"));
+    assert!(!server.reclaim("/outer", &own, false), "another resource has data in it");
+}
+
+#[test]
+fn a_path_without_a_record_counts_as_created_only_if_it_is_younger_than_its_resource() {
+    let server = Server::new();
+    create(&mut server.client("app:x"), "/app");
+    let since = |ms: i64| json!({ "name": "a/own", "set_up_since_ms": ms });
+    assert!(!server.reclaim("/app", &json!({ "name": "a/own" }), false));
+    assert!(!server.reclaim("/app", &since(i64::MAX), false));
+    assert!(server.reclaim("/app", &since(0), false));
+}
+
+/// Fault: the open ACL of the parent let every client delete an empty chroot.
+#[test]
+fn no_client_deletes_the_chroot_of_another() {
+    let server = Server::new();
+    let mut other = server.client("other:y");
+    other.create("/old", b"").expect("create");
+    for path in ["/apps/new", "/old/below", "/top"] {
+        server.ensure(path, "app:x", json!({}));
+        let delete = Request::Delete { path: path.into(), version: -1 };
+        assert_eq!(other.call(OpCode::Delete, &delete).expect_err(path).to_string(), "error -102");
+        other.call(OpCode::Multi, &Request::Multi(vec![delete])).expect("an answer");
+        assert!(server.reads("app:x", path), "{path}");
+    }
+    let record = "/zookeeper/chroots/%2Ftop";
+    assert_eq!(other.get(record).expect_err("closed").to_string(), "error -102");
+    other.call(OpCode::Delete, &Request::Delete { path: record.into(), version: -1 }).expect_err("closed");
+    create(&mut other, "/apps/unmanaged");
+    let delete = Request::Delete { path: "/apps/unmanaged".into(), version: -1 };
+    server.member.client().call(OpCode::Delete, &delete).expect("the parent decides, as upstream");
+}
