@@ -57,10 +57,11 @@ def kill_and_return(ensemble, member, label):
     read_everywhere(ensemble, label)
 
 
-def finish(ensemble):
+def finish(ensemble, copies=(0, 0, 0)):
     ensemble.wait_ready()
     assert_equal_trees(ensemble.members)
     assert_no_digest_mismatch(ensemble.members)
+    assert [len(list(member.data.glob("kept-*"))) for member in ensemble.members] == list(copies)
 
 
 def lead_with(ensemble, sid):
@@ -127,6 +128,30 @@ def test_a_wiped_member_gets_everything_again(make_ensemble, impls):
     follower.start()
     read_everywhere(ensemble, "kept")
     finish(ensemble)
+
+
+@pytest.mark.skipif(OURS == JAVA, reason="the Java server serves a mixture of both histories")
+@pytest.mark.parametrize("count", (2, 80), ids=("shorter", "longer"))
+def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, count):
+    ensemble = make_ensemble([OURS, JAVA, JAVA])
+    ensemble.start()
+    with client(ensemble[1].address) as zk:
+        write_some(zk, "only-copy")
+    for member in ensemble.members:
+        member.kill()
+    for member in ensemble.members[1:]:
+        for file in (member.data / "version-2").iterdir():
+            file.unlink()
+        member.launch()
+    ensemble[2].wait_ready()
+    with client(ensemble[2].address) as zk:
+        write_some(zk, "anew", count)
+    ensemble[1].start()
+    # After a TRUNC, only the digest of the next transaction shows the difference.
+    with client(ensemble[2].address) as zk:
+        zk.create("/later")
+    wait_until(lambda: any(b"/only-copy/s-" in log.read_bytes() for log in ensemble[1].data.glob("kept-*/log.*")), 60, "the copy")
+    finish(ensemble, copies=(1, 0, 0))
 
 
 def test_sessions_and_ephemeral_nodes_move_between_implementations(make_ensemble):

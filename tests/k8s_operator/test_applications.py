@@ -124,7 +124,7 @@ def test_passwords_change_and_no_resource_or_team_deletes_the_data_of_another(ch
         with logged_in(leader, credentials(namespace, "restored")) as restored:
             assert reads(restored, "/app/before")
         namespace.kubectl("delete", "zknode", "restored")
-        assert other.exists("/app/before") and {"PathAdopted", "DataRetained"} <= set(namespace.reasons("restored"))
+        assert reads(new, "/app/before") and {"PathAdopted", "DataRetained"} <= set(namespace.reasons("restored"))
 
         namespace.apply(node("asked", "/app"))
         expect(namespace, READY, "asked", deleteAdopted=True)

@@ -27,6 +27,10 @@ impl World {
             }
             Some(Running::One(..)) | None => Vec::new(),
         };
+        // The cut or installation that follows takes the time of both, so the seeds that catch rare mutants do not depend on it.
+        if matches!(process.storage.running, Some(Running::One(_, PersistOp::Keep(_)))) {
+            return self.storage_done(id);
+        }
         for entry in appended {
             self.oracles.appended(id, entry);
         }
