@@ -41,7 +41,7 @@ impl OwnHistory {
         }
     }
 
-    /// The transactions that a TRUNC to `zxid` removes.
+    /// What to keep before a TRUNC to `zxid`.
     ///
     /// # Errors
     /// Why the leader may have another history. Only its snapshot can tell.
@@ -52,9 +52,13 @@ impl OwnHistory {
                 self.committed
             ));
         }
-        // All trees without data have the same digest, so the next transaction could not show a difference.
-        if !self.tree_at(zxid).has_data() && self.tree_at(self.end()).has_data() {
-            return Err(format!("TRUNC to {zxid} would remove all data of this member"));
+        // All trees without data have the same digest, so the next transaction could not show a difference. The first
+        // write of an ensemble may be cut like this too, and a member that asks for a snapshot is missing in the quorum.
+        if !self.tree_at(zxid).has_data() {
+            let whole = self.tree_at(self.end());
+            if whole.has_data() {
+                return Ok(Some(all_of(&whole, None)));
+            }
         }
         Ok(self.tail_after(zxid))
     }
@@ -83,8 +87,7 @@ impl OwnHistory {
         let leaders = replayed(image, after);
         let contradiction = committed.contradiction(&leaders);
         if contradiction.is_some() || !whole.shares_origin(&leaders) && !committed.shares_origin(&leaders) {
-            let name = format!("{:x}-{:x}", self.end().0, whole.digest());
-            return Some(Keep::History { name, differs_at: contradiction.map(Into::into) });
+            return Some(all_of(&whole, contradiction));
         }
         self.tail_after(self.committed).filter(|_| whole.contradiction(&leaders).is_some())
     }
@@ -102,6 +105,11 @@ impl OwnHistory {
         let txns: Vec<_> = after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect();
         (!txns.is_empty()).then_some(Keep::Tail(txns))
     }
+}
+
+fn all_of(whole: &DataTree, differs_at: Option<&str>) -> Keep {
+    let name = format!("{:x}-{:x}", whole.last_processed().0, whole.digest());
+    Keep::History { name, differs_at: differs_at.map(Into::into) }
 }
 
 fn replayed<'a>(tree: &DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {

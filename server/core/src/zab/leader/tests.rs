@@ -107,7 +107,7 @@ impl Harness {
     fn durable(&mut self, kind: &IoKind) -> RoleResult {
         let done = Completed { kind: kind.clone(), current: true };
         let mut ctx = Ctx { base: &mut self.base, now: now(), out: &mut self.out };
-        ctx.advance(&done, false, &mut None);
+        ctx.advance(&done);
         self.completed(kind)
     }
 
