@@ -59,7 +59,9 @@ pub fn read<D: Disk>(disk: &D, cfg: &StoreConfig, wanted: Wanted<'_>) -> Result<
     let (mut last, mut proven, mut damaged) = (after, false, false);
     'logs: for log in needed_after(&logs, after) {
         let Opened::Log(mut reader) = LogReader::open(disk, &log.path, cfg.max_record)? else { continue };
-        let start = wanted.bookmark.filter(|mark| mark.zxid == after && mark.file == log.path);
+        // A backup asks for its last transaction again, to compare it with its own copy.
+        let near = |mark: &Bookmark| matches!(mark.zxid.0.checked_sub(after.0), Some(0 | 1));
+        let start = wanted.bookmark.filter(|mark| near(mark) && mark.file == log.path);
         let mut next = reader.read_at(start.map_or(reader.offset(), |mark| mark.offset))?;
         while let Next::Txn { offset, txn } = next {
             let zxid = txn.zxid();
@@ -99,12 +101,21 @@ fn snapshot_proves<D: Disk>(disk: &D, layout: &Layout, after: Zxid) -> Result<bo
 /// # Errors
 /// What is wrong with the bytes.
 pub fn decode(bytes: &[u8]) -> Result<Vec<LoggedTxn>, String> {
-    let (disk, path, mut all) = (MemDisk::new(), Path::new("/piece/log"), Vec::new());
+    let mut all = Vec::new();
+    decode_into(bytes, &mut all).map(|()| all)
+}
+
+/// As [`decode`]. After an error, `all` has the transactions before the damage.
+///
+/// # Errors
+/// What is wrong with the bytes.
+pub fn decode_into(bytes: &[u8], all: &mut Vec<LoggedTxn>) -> Result<(), String> {
+    let (disk, path) = (MemDisk::new(), Path::new("/piece/log"));
     disk.create_dir_all(Path::new("/piece")).map_err(|error| error.to_string())?;
     let end = files::write_whole(&disk, path, bytes)
         .and_then(|()| dump_log(&disk, path, &mut |_, txn| all.push(txn.clone())));
     match end {
-        Ok(LogFileEnd::Clean { .. }) => Ok(all),
+        Ok(LogFileEnd::Clean { .. }) => Ok(()),
         Ok(LogFileEnd::Headless) => Err("it has no header".to_owned()),
         Ok(LogFileEnd::Damaged { offset, what, .. }) | Err(StoreError::Corrupt { offset, what, .. }) => {
             Err(format!("byte {offset}: {what}"))

@@ -1,11 +1,19 @@
 //! `GET /operator/log?after=ZXID`: the next committed transactions, as a log file. The member keeps no file for a
 //! backup. If it no longer has the transactions, it answers 410, and the backup goes on from a snapshot.
+//!
+//! `GET /operator/position`: the clock of the member and its last transaction. With `beyond=ZXID&wait_ms=N`, the answer
+//! waits for a later transaction.
 
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use axum::Json;
 use axum::extract::Query;
 use axum::http::StatusCode;
 use serde::Deserialize;
+use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 use zk_jute::Zxid;
 use zk_store::FileDisk;
 use zk_store::log_piece::{self, Bookmark, Wanted};
@@ -14,6 +22,8 @@ use super::refusal::{Authorized, Refusal, require_serving};
 use crate::disk::store_config::store_config;
 
 const PIECE_BYTES: usize = 8 << 20;
+const WAIT_MAX: Duration = Duration::from_secs(10);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The end of the last piece. The lock also limits the reads to one at a time.
 static BOOKMARK: Mutex<Option<Bookmark>> = Mutex::const_new(None);
@@ -41,4 +51,22 @@ pub(super) async fn piece(
         Ok(piece.bytes)
     });
     read.await.map_err(Refusal::unavailable)?
+}
+
+#[derive(Deserialize)]
+pub(super) struct Wait {
+    #[serde(default)]
+    beyond: zk_member_api::Zxid,
+    #[serde(default)]
+    wait_ms: u64,
+}
+
+pub(super) async fn position(Authorized(admin): Authorized, Query(wait): Query<Wait>) -> Json<Value> {
+    let end = Instant::now() + Duration::from_millis(wait.wait_ms).min(WAIT_MAX);
+    let last = || admin.shared.tree.read().last_processed();
+    while last().0 <= wait.beyond.0 && Instant::now() < end {
+        sleep(LOOK_EVERY).await;
+    }
+    let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    Json(json!({ "clock_ms": i64::try_from(clock).unwrap_or(i64::MAX), "zxid": last().to_string() }))
 }
