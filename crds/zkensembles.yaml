@@ -156,6 +156,25 @@ spec:
                         - name
                         type: object
                     type: object
+                  data:
+                    description: How S3 encrypts snapshots. Without `wal`, it applies to the log too.
+                    nullable: true
+                    properties:
+                      additionalCommandArgs:
+                        description: "`--sse-kms-key-id=KEY` names the key for `aws:kms`."
+                        items:
+                          maxLength: 2100
+                          pattern: ^--sse-kms-key-id=[!-~]+$
+                          type: string
+                        maxItems: 1
+                        type: array
+                      encryption:
+                        description: "`AES256` or `aws:kms`."
+                        pattern: ^(AES256|aws:kms)$
+                        type: string
+                    required:
+                    - encryption
+                    type: object
                   destinationPath:
                     description: "`s3://BUCKET/PATH`, `gs://BUCKET/PATH`, `https://ACCOUNT.blob.core.windows.net/CONTAINER/PATH`, or `/PATH` on `volume`."
                     maxLength: 512
@@ -222,6 +241,27 @@ spec:
                           service.
                         type: boolean
                     type: object
+                  maxLogSize:
+                    default: 512Mi
+                    description: >-
+                      A snapshot is due when the log of the newest backup is larger than this, and
+                      larger than the last snapshot.
+                    maxLength: 32
+                    pattern: ^[0-9]{1,15}(\.[0-9]{1,3})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
+                    type: string
+                  minimumBackups:
+                    default: 2
+                    description: Verified backups that `retentionPolicy` keeps, however old they are.
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    type: integer
+                  pruneEarlierEnsembles:
+                    default: false
+                    description: >-
+                      Whether `retentionPolicy` also deletes the backups of earlier ensembles of this
+                      name at this path.
+                    type: boolean
                   retentionPolicy:
                     description: "How far back a restore can go, in days, weeks or months: `30d`, `4w`, `6m`. Without it, nothing is deleted."
                     nullable: true
@@ -328,7 +368,9 @@ spec:
                     type: object
                   schedule:
                     default: "@daily"
-                    description: "When to take a snapshot, in UTC: five cron fields, six with the seconds first, or a word such as `@hourly`."
+                    description: |-
+                      When to take a snapshot, in UTC: five cron fields, six with the seconds first, a word such as `@hourly`, or
+                      `@every 6h`.
                     maxLength: 128
                     minLength: 1
                     type: string
@@ -344,17 +386,497 @@ spec:
                     required:
                     - claimName
                     type: object
+                  wal:
+                    description: How S3 encrypts the log. Without `data`, it applies to snapshots too.
+                    nullable: true
+                    properties:
+                      archiveAdditionalCommandArgs:
+                        description: "`--sse-kms-key-id=KEY` names the key for `aws:kms`."
+                        items:
+                          maxLength: 2100
+                          pattern: ^--sse-kms-key-id=[!-~]+$
+                          type: string
+                        maxItems: 1
+                        type: array
+                      encryption:
+                        description: "`AES256` or `aws:kms`."
+                        pattern: ^(AES256|aws:kms)$
+                        type: string
+                    required:
+                    - encryption
+                    type: object
                 required:
                 - destinationPath
                 type: object
               backupAgent:
                 description: The pods that write, verify and restore backups.
                 properties:
+                  affinity:
+                    description: >-
+                      Where the pods run. They also have the `nodeSelector` and the `tolerations` of
+                      `spec.podTemplate`.
+                    properties:
+                      nodeAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                preference:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                  type: object
+                                weight:
+                                  format: int32
+                                  type: integer
+                              required:
+                              - preference
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            properties:
+                              nodeSelectorTerms:
+                                items:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                  type: object
+                                type: array
+                            required:
+                            - nodeSelectorTerms
+                            type: object
+                        type: object
+                      podAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                matchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaceSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                namespaces:
+                                  items:
+                                    type: string
+                                  type: array
+                                topologyKey:
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            type: array
+                        type: object
+                      podAntiAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                matchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaceSelector:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                namespaces:
+                                  items:
+                                    type: string
+                                  type: array
+                                topologyKey:
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            type: array
+                        type: object
+                    type: object
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Further annotations of the pods.
+                    type: object
+                  env:
+                    description: Further environment variables, such as `HTTPS_PROXY`.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  nullable: true
+                                  pattern: >-
+                                    ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    type: array
                   labels:
                     additionalProperties:
                       type: string
                     description: Further labels of the pods.
                     type: object
+                  priorityClassName:
+                    description: Priority of the pods.
+                    maxLength: 253
+                    nullable: true
+                    type: string
                   resources:
                     description: >-
                       CPU and memory. An agent builds the whole tree, so by default it requests the
@@ -3564,9 +4086,10 @@ spec:
                 type: object
               replaceLostMembersAfter:
                 description: |-
-                  How long a member may stay without a node before it gets a new volume, for example `30m` or `1h30m`. It applies
-                  to members whose volume is on a node that was deleted, while a quorum of the others has all data. Without this
-                  field, the member waits until you run `kubectl zk replace`.
+                  How long a member's volume may be lost before the member gets a new one, for example `30m` or `1h30m`. A volume is
+                  lost while no node matches the node affinity of its PersistentVolume. The operator needs the rights to read both, and
+                  a quorum of the other members must have all data. Without this field, the member waits until you run
+                  `kubectl zk replace`.
                 maxLength: 32
                 minLength: 2
                 nullable: true
@@ -4092,6 +4615,23 @@ spec:
                 description: What the backups hold.
                 nullable: true
                 properties:
+                  clockError:
+                    description: How the clocks of the agent and the leader differ.
+                    nullable: true
+                    type: string
+                  damage:
+                    description: What is wrong with the newest five of them.
+                    items:
+                      type: string
+                    type: array
+                  damagedBackups:
+                    description: Kept backups that are damaged, or that were deleted other than by retention.
+                    format: int32
+                    type: integer
+                  drill:
+                    description: The last request of `kubectl zk drill` that was carried out.
+                    nullable: true
+                    type: string
                   firstRecoverabilityPoint:
                     description: Every time from this one to `lastRecoverabilityPoint` can be restored.
                     format: date-time
@@ -4101,13 +4641,18 @@ spec:
                     description: What interrupted the history right before `firstRecoverabilityPoint`.
                     nullable: true
                     type: string
+                  gapTime:
+                    description: When the operator learned of that gap.
+                    format: date-time
+                    nullable: true
+                    type: string
                   lastArchivedTime:
                     description: When the copy last had all transactions.
                     format: date-time
                     nullable: true
                     type: string
                   lastRecoverabilityPoint:
-                    description: The time of the last transaction or snapshot that was copied.
+                    description: The last time that can be restored, by the clock of the leader.
                     format: date-time
                     nullable: true
                     type: string
@@ -4122,6 +4667,10 @@ spec:
                     properties:
                       digest:
                         description: Its digest.
+                        type: string
+                      lastWriteTime:
+                        description: The time of its last write, in RFC 3339 with milliseconds.
+                        nullable: true
                         type: string
                       nodes:
                         description: Its znodes.
@@ -4157,6 +4706,16 @@ spec:
                     description: The last request of `kubectl zk backup` that was carried out.
                     nullable: true
                     type: string
+                  retentionError:
+                    description: Why expired backups are not deleted.
+                    nullable: true
+                    type: string
+                  unverifiedBackups:
+                    description: >-
+                      Backups of an earlier operator that the agent has yet to verify. Until then,
+                      the range leaves them out.
+                    format: int32
+                    type: integer
                 type: object
               begunEmpty:
                 description: |-
@@ -4460,6 +5019,10 @@ spec:
                     properties:
                       digest:
                         description: Its digest.
+                        type: string
+                      lastWriteTime:
+                        description: The time of its last write, in RFC 3339 with milliseconds.
+                        nullable: true
                         type: string
                       nodes:
                         description: Its znodes.

@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use zk_plain::{LogFields, OneLine};
 
-use crate::args::{AgentArgs, LocalArgs, LogFormat, RunArgs};
+use crate::args::{AgentArgs, BackupsArgs, DrillArgs, LocalArgs, LogFormat, RunArgs};
 use crate::{agent, controller, crd, local};
 
 /// Runs ensembles of zk-server through the ZkEnsemble resource.
@@ -28,6 +28,12 @@ enum Command {
     /// Write or restore the backups of one ensemble. The operator runs this in a pod.
     #[command(hide = true)]
     Agent(AgentArgs),
+    /// List the backups of a destination, as `kubectl zk backups` does. A pod can run this on a volume.
+    #[command(mut_arg("from", |from| from.required(true)))]
+    Backups(BackupsArgs),
+    /// Restore the backups of a destination in memory, as `kubectl zk drill` does.
+    #[command(mut_arg("from", |from| from.required(true)))]
+    Drill(DrillArgs),
     /// Run ensembles on a Kubernetes cluster until a signal stops the operator.
     Run(RunArgs),
     /// Run the ensemble that a file describes as child processes on this machine, and apply edits of the file.
@@ -54,6 +60,8 @@ impl Cli {
                 runtime.shutdown_background();
                 ended
             }
+            Command::Backups(args) => one_thread()?.block_on(agent::destination::backups(&args, false)),
+            Command::Drill(args) => one_thread()?.block_on(agent::destination::drills(&args, false)),
             Command::Run(args) => {
                 log(args.log_format);
                 tokio::runtime::Builder::new_multi_thread()
@@ -61,11 +69,13 @@ impl Cli {
                     .build()?
                     .block_on(controller::run(args))
             }
-            Command::Local(args) => {
-                tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(local::run(args))
-            }
+            Command::Local(args) => one_thread()?.block_on(local::run(args)),
         }
     }
+}
+
+fn one_thread() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
 /// Writes log lines to standard error.

@@ -2,7 +2,7 @@
 //!
 //! Dependencies point in one direction. `crd` uses no other module. `plan` is pure and uses only `crd`. `probe` asks
 //! one server for the facts that `plan` needs. `kube` carries out plans on a cluster, and `local` does so with child
-//! processes on this machine. `agent` runs in pods of its own, for backups.
+//! processes on this machine. `agent` runs in pods of its own, and connects the crate `zk-backup` to a store.
 
 pub mod admin;
 mod agent;

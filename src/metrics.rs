@@ -296,10 +296,23 @@ const SHOWN: &[Shown] = &[
     },
     Shown {
         name: "zk_ensemble_backup_gap_timestamp_seconds",
-        help: "End of the last gap in the backups",
-        samples: |known| {
-            known.backup_time(|backup| backup.gap.as_ref().and(backup.first_recoverability_point.as_ref()))
-        },
+        help: "When the operator learned of the last gap in the backups",
+        samples: |known| known.backup_time(|backup| backup.gap_time.as_ref()),
+    },
+    Shown {
+        name: "zk_ensemble_backup_damaged",
+        help: "Kept backups that are damaged or deleted",
+        samples: |known| known.backup(|backup| backup.damaged_backups.into()),
+    },
+    Shown {
+        name: "zk_ensemble_backup_retention_failing",
+        help: "1 if expired backups cannot be deleted",
+        samples: |known| known.backup(|backup| backup.retention_error.is_some().into()),
+    },
+    Shown {
+        name: "zk_ensemble_backup_clock_wrong",
+        help: "1 if the clocks of the agent and the leader differ",
+        samples: |known| known.backup(|backup| backup.clock_error.is_some().into()),
     },
     Shown {
         name: "zk_ensemble_backup_last_archived_timestamp_seconds",
@@ -324,13 +337,14 @@ const SHOWN: &[Shown] = &[
 ];
 
 impl Known {
-    /// No sample without `spec.backup`, and 0 for what has never happened.
+    /// No sample without `spec.backup`.
+    fn backup(&self, value: impl Fn(&BackupStatus) -> i64) -> Samples {
+        self.status.backup.iter().flat_map(|backup| one(value(backup))).collect()
+    }
+
+    /// 0 for what has never happened.
     fn backup_time(&self, time: fn(&BackupStatus) -> Option<&Time>) -> Samples {
-        self.status
-            .backup
-            .iter()
-            .flat_map(|backup| one(time(backup).map_or(0, |time| time.0.as_second())))
-            .collect()
+        self.backup(|backup| time(backup).map_or(0, |time| time.0.as_second()))
     }
 
     /// The number of voters that members report. While no member answers, the number in the resource.

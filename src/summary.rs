@@ -71,12 +71,20 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
         let range = backup.first_recoverability_point.as_ref().zip(backup.last_recoverability_point.as_ref());
         all.extend(range.map(|(first, last)| ("Restorable", format!("{:.0} to {:.0}", first.0, last.0))));
         all.extend(backup.gap.clone().map(|gap| ("Gap before that", gap)));
+        all.extend(backup.damage.iter().map(|damage| ("Damaged backup", damage.clone())));
         all.extend(
             backup
                 .last_verification
                 .as_ref()
                 .map(|tree| ("Backup verified", format!("{:.0} at {}", tree.time.0, tree.zxid))),
         );
+    }
+    if let Some(tree) = status.restore.as_ref().and_then(|restore| restore.tree.as_ref()) {
+        let written = tree.last_write_time.as_ref().map(|time| format!(", last write at {time}"));
+        all.push((
+            "Restored",
+            format!("{} znodes at {}{}", tree.nodes, tree.zxid, written.unwrap_or_default()),
+        ));
     }
     all
 }

@@ -1,34 +1,96 @@
-//! Finds the members that an agent may read from or write to.
+//! The voters of an ensemble, through their admin ports.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
 use futures::future::join_all;
+use hyper::StatusCode;
+use parking_lot::Mutex;
+use zk_backup::ports::{Member, Members, Parts};
+use zk_backup::{Fault, Time, Zxid};
 
-use super::fault::Fault;
 use crate::plan::agent::{SECRETS, Task};
 use crate::plan::objects::TOKEN_KEY;
 use crate::plan::{AUTHORITY, CERTIFICATE, MemberFacts};
-use crate::probe::{self, AdminPort, MemberTls};
+use crate::probe::{self, AdminPort, MemberTls, ProbeError};
 
-/// The voters that answer, in the order of their ids. Reads the token and the certificates anew.
-pub(super) async fn answering(task: &Task) -> Result<Vec<(AdminPort, MemberFacts)>, Fault> {
-    let file = |name: &str| zk_text::read(task.root.join(SECRETS).join(name)).unwrap_or_default();
-    let answers = join_all(task.members.iter().map(|(host, port)| probe::member(host, *port))).await;
-    let mut all = Vec::new();
-    for ((host, port), facts) in task.members.iter().cloned().zip(answers) {
-        let Some(facts) = facts.ok().filter(|facts| facts.error.is_none()) else { continue };
-        let tls =
-            task.tls.then(|| MemberTls::new(file(CERTIFICATE).as_bytes(), file(AUTHORITY).as_bytes(), &host));
-        let tls =
-            tls.transpose().map_err(|why| Fault::other(format!("spec.tls.quorum.secretName: {why}")))?;
-        all.push((AdminPort { host, port, tls, token: file(TOKEN_KEY).trim().to_owned() }, facts));
-    }
-    Ok(all)
+pub(super) struct Voters {
+    task: Task,
+    /// As of the last look at the members.
+    ports: Mutex<Vec<Arc<AdminPort>>>,
 }
 
-/// The voters that serve: followers, the leader, then those that have seen a wrong digest. Never empty.
-pub(super) async fn serving(task: &Task) -> Result<Vec<(AdminPort, MemberFacts)>, Fault> {
-    let mut all = answering(task).await?;
-    all.retain(|(_, facts)| facts.synced && facts.leader_id.is_some());
-    // The count stays after a resync, so it only lowers the rank.
-    all.sort_by_key(|(_, facts)| (facts.digest_mismatches > 0, facts.leads()));
-    if all.is_empty() { Err(Fault::other("no member serves")) } else { Ok(all) }
+fn failed(why: impl ToString) -> Fault {
+    Fault::Failed(why.to_string())
+}
+
+impl Voters {
+    pub(super) fn new(task: Task) -> Self {
+        Self { task, ports: Mutex::default() }
+    }
+
+    /// The voters that answer, by their places. Reads the token and the certificates anew.
+    pub(super) async fn answering(&self) -> Result<Vec<(usize, MemberFacts)>, Fault> {
+        let task = &self.task;
+        let file = |name: &str| zk_text::read(task.root.join(SECRETS).join(name)).unwrap_or_default();
+        let (certificate, authority, token) = (file(CERTIFICATE), file(AUTHORITY), file(TOKEN_KEY));
+        let ports = task.members.iter().cloned().map(|(host, port)| {
+            let tls = task.tls.then(|| MemberTls::new(certificate.as_bytes(), authority.as_bytes(), &host));
+            let tls = tls.transpose().map_err(|why| failed(format!("spec.tls.quorum.secretName: {why}")))?;
+            Ok(Arc::new(AdminPort { host, port, tls, token: token.trim().to_owned() }))
+        });
+        *self.ports.lock() = ports.collect::<Result<_, Fault>>()?;
+        let answers = join_all(task.members.iter().map(|(host, port)| probe::member(host, *port))).await;
+        let answers = answers.into_iter().enumerate().filter_map(|(index, facts)| Some((index, facts.ok()?)));
+        Ok(answers.filter(|(_, facts)| facts.error.is_none()).collect())
+    }
+
+    pub(super) fn port(&self, member: usize) -> Result<Arc<AdminPort>, Fault> {
+        self.ports.lock().get(member).cloned().ok_or_else(|| failed("no member serves"))
+    }
+}
+
+impl Members for Voters {
+    fn voters(&self) -> usize {
+        self.task.members.len()
+    }
+
+    /// Followers, the leader, then those that have seen a wrong digest.
+    async fn serving(&self) -> Result<Vec<Member>, Fault> {
+        let mut all = self.answering().await?;
+        all.retain(|(_, facts)| facts.synced && facts.leader_id.is_some());
+        // The count stays after a resync, so it only lowers the rank.
+        all.sort_by_key(|(_, facts)| (facts.digest_mismatches > 0, facts.leads()));
+        let member = |(index, facts): (usize, MemberFacts)| {
+            let last = facts.digests.last()?;
+            let digest = u64::from_str_radix(last.digest.strip_prefix("0x")?, 16).ok()?.cast_signed();
+            Some(Member { index, leads: facts.leads(), epoch: facts.current_epoch, zxid: last.zxid, digest })
+        };
+        Ok(all.into_iter().filter_map(member).collect())
+    }
+
+    async fn clock(&self, member: usize) -> Result<Time, Fault> {
+        Ok(self.port(member)?.position(Zxid(0), Duration::ZERO).await.map_err(failed)?.0.into())
+    }
+
+    async fn wait(&self, member: usize, zxid: Zxid, limit: Duration) -> Result<Zxid, Fault> {
+        let (_, reached) = self.port(member)?.position(zxid, limit).await.map_err(failed)?;
+        // An older server cannot wait. The next copy takes its transactions.
+        if reached.is_none() {
+            tokio::time::sleep(limit).await;
+        }
+        Ok(reached.unwrap_or(zxid))
+    }
+
+    async fn log(&self, member: usize, zxid: Zxid) -> Result<Option<Bytes>, Fault> {
+        match self.port(member)?.log(zxid).await {
+            Err(ProbeError::Status { status: StatusCode::GONE, .. }) => Ok(None),
+            piece => piece.map(Some).map_err(failed),
+        }
+    }
+
+    async fn snapshot(&self, member: usize) -> Result<(Zxid, Parts), Fault> {
+        self.port(member)?.snapshot().await.map_err(failed)
+    }
 }

@@ -1,20 +1,18 @@
 //! `zk-operator agent`: writes, verifies and restores the backups of one ensemble, as a [`Task`] says.
 //!
-//! An agent keeps no state. It may be stopped at any moment, and two may run at the same time. It does not connect to the
-//! API server: the operator reads its `/report`.
+//! The crate `zk-backup` makes the decisions. This folder connects it to a store, the members and the clocks. An agent keeps
+//! no state, and does not connect to the API server: the operator reads its `/report`.
 //!
-//! Only `cli` imports this folder.
+//! Only `cli` and `kubectl` import this folder.
 
-mod archive;
 mod backup;
-mod fault;
+mod bucket;
+mod clock;
+pub(crate) mod destination;
 mod members;
-mod replay;
+mod messages;
 mod restore;
 mod store;
-#[cfg(test)]
-mod tests;
-mod verify;
 mod volume;
 
 use std::sync::Arc;
@@ -24,10 +22,12 @@ use anyhow::Context as _;
 use axum::routing::get;
 use axum::{Json, Router};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::{JoinHandle, spawn_blocking};
 use zk_http::Limits;
 
-use self::backup::Writer;
+use self::backup::Backups;
 use crate::admin::listen;
 use crate::args::AgentArgs;
 use crate::plan::agent::{Job, Report, Task};
@@ -43,29 +43,39 @@ pub(crate) async fn run(args: AgentArgs) -> anyhow::Result<()> {
     let task: Task = serde_json::from_str(&args.task)
         .context("the task cannot be read: --agent-image must be the operator's image")?;
     let listener = listen(&args.address).await.with_context(|| format!("{} cannot be used", args.address))?;
+    let serve = |router| {
+        zk_http::serve("agent port", listener, router, LIMITS, |socket, _, _| async { Ok((socket, ())) })
+    };
+    let mut stop = signal(SignalKind::terminate())?;
+    if let Job::Backup { spec, request, drill } = &task.job {
+        let backups = Arc::new(Backups::new(&task, spec, request.clone(), drill.clone()));
+        let [reported, listed, copies, upkeep, last] = std::array::from_fn(|_| backups.clone());
+        let router = Router::new()
+            .route("/report", get(async move || Json(reported.report())))
+            .route("/backups", get(async move || Json(listed.writer.listing())));
+        tokio::spawn(serve(router));
+        tokio::select! {
+            ended = on_thread(async move || copies.writer.run_copies().await) => ended?,
+            ended = on_thread(async move || upkeep.writer.run_upkeep().await) => ended?,
+            _ = stop.recv() => last.finish().await,
+        }
+        return Ok(());
+    }
     let report = Arc::<Mutex<Report>>::default();
     let shown = report.clone();
-    let router = Router::new().route("/report", get(async move || Json(shown.lock().clone())));
-    tokio::spawn(zk_http::serve("agent port", listener, router, LIMITS, |socket, _, _| async {
-        Ok((socket, ()))
-    }));
-    let mut stop = signal(SignalKind::terminate())?;
-    let work = tokio::spawn(async move {
-        match task.job.clone() {
-            Job::Backup { spec, request } => Writer::new(task, spec, request, report).run().await?,
-            Job::Restore(spec) => {
-                restore::repeat(&task, &report, || restore::from_backup(&task, &spec, &report)).await
-            }
-            Job::Adopt { volume, install } => {
-                restore::repeat(&task, &report, || restore::from_volume(&task, &volume, install, &report))
-                    .await
-            }
-        }
+    tokio::spawn(serve(Router::new().route("/report", get(async move || Json(shown.lock().clone())))));
+    let work = on_thread(async move || {
+        restore::run(&task, &report).await;
         // The operator reads the result, and then deletes the pod.
         std::future::pending().await
     });
     tokio::select! {
-        ended = work => ended?,
+        ended = work => Ok(ended?),
         _ = stop.recv() => Ok(()),
     }
+}
+
+/// Gives a duty a thread of its own, so that its replays delay nothing else.
+fn on_thread(duty: impl AsyncFnOnce() + Send + 'static) -> JoinHandle<()> {
+    spawn_blocking(|| Handle::current().block_on(duty()))
 }

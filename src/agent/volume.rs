@@ -3,25 +3,24 @@
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use zk_backup::apply;
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
 use zk_store::check::{Severity, check_dir};
 use zk_store::dump::for_each_txn;
 use zk_store::{FileDisk, StoreConfig, load_snapshot};
 
-use super::fault::Fault;
-use super::replay::apply;
 use crate::plan::agent::OldVolume;
 
 /// `currentEpoch`, and the tree with the whole log. That is the tree that this member would have as the next leader.
-pub(super) fn read(root: &Path, volume: &OldVolume) -> Result<(u32, DataTree), Fault> {
+pub(super) fn read(root: &Path, volume: &OldVolume) -> anyhow::Result<(u32, DataTree)> {
     let config =
         StoreConfig { log_dir: root.join(&volume.log_dir), ..StoreConfig::new(root.join(&volume.data_dir)) };
     load(&config).map_err(|error| {
         let OldVolume { claim, number, .. } = volume;
-        Fault::other(format!(
+        anyhow!(
             "spec.bootstrap.volumes: claim {claim}: {error:#}: correct preset, dataDir, logClaim or logDir, or add {number} to skip"
-        ))
+        )
     })
 }
 

@@ -1,13 +1,19 @@
 //! `ZkEnsemble.spec.backup`, and the places that hold backups. The fields have the names that CloudNativePG uses.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ResourceRequirements;
+use k8s_openapi::api::core::v1::{Affinity, EnvVar, ResourceRequirements};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::pod_template::described;
+use super::pod_template::{described, terse};
 use super::protection::secret_name;
+use super::quantity::{PATTERN, Quantity};
+
+const KEY_ARGUMENT: &str = "--sse-kms-key-id=";
+const KEY_PATTERN: &str = r"^--sse-kms-key-id=[!-~]+$";
+const ALGORITHM_PATTERN: &str = r"^(AES256|aws:kms)$";
 
 /// Scheduled snapshots, and a continuous copy of the transaction log.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -15,7 +21,8 @@ use super::protection::secret_name;
 pub struct BackupSpec {
     #[serde(flatten)]
     pub store: StoreSpec,
-    /// When to take a snapshot, in UTC: five cron fields, six with the seconds first, or a word such as `@hourly`.
+    /// When to take a snapshot, in UTC: five cron fields, six with the seconds first, a word such as `@hourly`, or
+    /// `@every 6h`.
     #[serde(default = "daily")]
     #[schemars(length(min = 1, max = 128))]
     pub schedule: String,
@@ -27,6 +34,58 @@ pub struct BackupSpec {
     #[serde(default = "thirty")]
     #[schemars(range(min = 1, max = 50))]
     pub archive_seconds: i32,
+    /// Verified backups that `retentionPolicy` keeps, however old they are.
+    #[serde(default = "two")]
+    #[schemars(range(min = 1, max = 1000))]
+    pub minimum_backups: i32,
+    /// Whether `retentionPolicy` also deletes the backups of earlier ensembles of this name at this path.
+    #[serde(default)]
+    pub prune_earlier_ensembles: bool,
+    /// A snapshot is due when the log of the newest backup is larger than this, and larger than the last snapshot.
+    #[serde(default = "half_gi")]
+    #[schemars(length(max = 32), regex(pattern = PATTERN))]
+    pub max_log_size: String,
+    /// How S3 encrypts snapshots. Without `wal`, it applies to the log too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<DataEncryption>,
+    /// How S3 encrypts the log. Without `data`, it applies to snapshots too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wal: Option<WalEncryption>,
+}
+
+/// The encryption of snapshots.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct DataEncryption {
+    /// `AES256` or `aws:kms`.
+    #[schemars(regex(pattern = ALGORITHM_PATTERN))]
+    pub encryption: String,
+    /// `--sse-kms-key-id=KEY` names the key for `aws:kms`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1), inner(length(max = 2100), regex(pattern = KEY_PATTERN)))]
+    pub additional_command_args: Vec<String>,
+}
+
+/// The encryption of the log.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct WalEncryption {
+    /// `AES256` or `aws:kms`.
+    #[schemars(regex(pattern = ALGORITHM_PATTERN))]
+    pub encryption: String,
+    /// `--sse-kms-key-id=KEY` names the key for `aws:kms`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1), inner(length(max = 2100), regex(pattern = KEY_PATTERN)))]
+    pub archive_additional_command_args: Vec<String>,
+}
+
+/// What the agent asks of the store for one kind of object. The default is that of the bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Encryption {
+    /// The field of `spec.backup` that has `algorithm`.
+    pub field: &'static str,
+    pub algorithm: Option<String>,
+    pub key: Option<String>,
 }
 
 /// A place for backups.
@@ -140,6 +199,21 @@ pub struct AgentSpec {
     /// Further labels of the pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// Further annotations of the pods.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+    /// Further environment variables, such as `HTTPS_PROXY`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "terse::<Vec<EnvVar>>")]
+    pub env: Vec<EnvVar>,
+    /// Where the pods run. They also have the `nodeSelector` and the `tolerations` of `spec.podTemplate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "terse::<Affinity>")]
+    pub affinity: Option<Affinity>,
+    /// Priority of the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub priority_class_name: Option<String>,
 }
 
 fn daily() -> String {
@@ -150,18 +224,65 @@ fn thirty() -> i32 {
     30
 }
 
+fn two() -> i32 {
+    2
+}
+
+fn half_gi() -> String {
+    "512Mi".to_owned()
+}
+
 impl BackupSpec {
-    /// `retentionPolicy` in days. A month has 31, so that no backup is deleted early.
+    /// `retentionPolicy`. A month has 31 days, so that no backup is deleted early.
     #[must_use]
-    pub fn retention_days(&self) -> Option<i64> {
+    pub fn retention(&self) -> Option<Duration> {
         let text = self.retention_policy.as_deref()?;
         let read =
-            |(unit, days): (char, i64)| Some(i64::from(text.strip_suffix(unit)?.parse::<u16>().ok()?) * days);
-        [('d', 1), ('w', 7), ('m', 31)].into_iter().find_map(read)
+            |(unit, days): (char, u64)| Some(u64::from(text.strip_suffix(unit)?.parse::<u16>().ok()?) * days);
+        [('d', 1), ('w', 7), ('m', 31)].into_iter().find_map(read).map(|days| Duration::from_hours(days * 24))
+    }
+
+    /// `maxLogSize` in bytes.
+    #[must_use]
+    pub fn max_log_bytes(&self) -> u64 {
+        self.max_log_size
+            .parse()
+            .ok()
+            .and_then(|size: Quantity| size.bytes().try_into().ok())
+            .unwrap_or(u64::MAX)
+    }
+
+    /// The encryption of snapshots, and that of the log.
+    #[must_use]
+    pub fn encryption(&self) -> [Encryption; 2] {
+        let of = |field, algorithm: &String, arguments: &[String]| Encryption {
+            field,
+            algorithm: Some(algorithm.clone()),
+            key: arguments.iter().find_map(|argument| argument.strip_prefix(KEY_ARGUMENT)).map(str::to_owned),
+        };
+        let data = self
+            .data
+            .as_ref()
+            .map(|own| of("data.encryption", &own.encryption, &own.additional_command_args));
+        let wal = self
+            .wal
+            .as_ref()
+            .map(|own| of("wal.encryption", &own.encryption, &own.archive_additional_command_args));
+        [data.clone().or(wal.clone()), wal.or(data)].map(Option::unwrap_or_default)
     }
 }
 
 impl StoreSpec {
+    /// The field with the credentials that `destinationPath` needs.
+    #[must_use]
+    pub fn credentials_field(&self) -> &'static str {
+        match self.destination_path.trim().split_once(':') {
+            Some(("s3", _)) => "s3Credentials",
+            Some(("gs", _)) => "googleCredentials",
+            _ => "azureCredentials",
+        }
+    }
+
     /// The values that come from Secrets, by their fields.
     #[must_use]
     pub fn secrets(&self) -> BTreeMap<&'static str, SecretKey> {

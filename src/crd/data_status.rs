@@ -13,7 +13,7 @@ pub struct BackupStatus {
     /// Every time from this one to `lastRecoverabilityPoint` can be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_recoverability_point: Option<Time>,
-    /// The time of the last transaction or snapshot that was copied.
+    /// The last time that can be restored, by the clock of the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_recoverability_point: Option<Time>,
     /// The last transaction that was copied.
@@ -22,6 +22,9 @@ pub struct BackupStatus {
     /// What interrupted the history right before `firstRecoverabilityPoint`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<String>,
+    /// When the operator learned of that gap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap_time: Option<Time>,
     /// When the copy last had all transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_archived_time: Option<Time>,
@@ -37,6 +40,28 @@ pub struct BackupStatus {
     /// The last replay whose digest was that of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verification: Option<TreeStatus>,
+    /// The last request of `kubectl zk drill` that was carried out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill: Option<String>,
+    /// Kept backups that are damaged, or that were deleted other than by retention.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub damaged_backups: i32,
+    /// What is wrong with the newest five of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damage: Vec<String>,
+    /// Backups of an earlier operator that the agent has yet to verify. Until then, the range leaves them out.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unverified_backups: i32,
+    /// Why expired backups are not deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_error: Option<String>,
+    /// How the clocks of the agent and the leader differ.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_error: Option<String>,
+}
+
+const fn is_zero(count: &i32) -> bool {
+    *count == 0
 }
 
 /// A tree that was built from files.
@@ -51,6 +76,9 @@ pub struct TreeStatus {
     pub digest: String,
     /// Its znodes.
     pub nodes: i64,
+    /// The time of its last write, in RFC 3339 with milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_write_time: Option<String>,
 }
 
 /// The first data of an ensemble. It appears when the members are ready for that data.

@@ -26,7 +26,7 @@ mod surroundings;
 pub mod validate;
 mod violation;
 
-pub use backup::{AgentSpec, BackupSpec, SecretKey, StoreSpec};
+pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
 pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};
 pub use config_keys::{CONFIG_KEYS, ConfigKey};
 pub use config_values::ValueKind;
@@ -75,6 +75,8 @@ pub const REPLACE: &str = "zkensemble.dev/replace";
 pub const RECOVER: &str = "zkensemble.dev/recover";
 /// Annotation that asks for a snapshot in `spec.backup` when its value changes.
 pub const BACKUP: &str = "zkensemble.dev/backup";
+/// Annotation that asks for a replay of every backup when its value changes.
+pub const DRILL: &str = "zkensemble.dev/drill";
 /// Annotation with the same effect as `spec.bootstrap.promote` while its value is `"true"`.
 pub const PROMOTE: &str = "zkensemble.dev/promote";
 /// Prefix of a `spec.image` that names a zk-server binary on this machine. Only for local mode.

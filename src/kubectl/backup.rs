@@ -1,46 +1,48 @@
-//! `kubectl zk backup`: asks for a snapshot, and waits for it.
+//! `kubectl zk backup`, `backups` and `drill` for an ensemble that exists: requests to its agent, and their results.
 
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
+use zk_backup::Listing;
 use zk_plain::Plain;
 
-use super::cli::Output;
+use super::cli::{Output, Scope};
 use super::cluster::Cluster;
 use super::edits::Edit;
-use crate::crd::{BACKUP, ConditionType, ZkEnsemble};
+use super::transfer::forward;
+use crate::crd::{BACKUP, BackupStatus, ConditionType, DRILL, ZkEnsemble};
 use crate::plan::Timestamp;
+use crate::plan::agent::{PORT, backup_deployment, request};
+use crate::probe;
 
-pub(super) fn edit(ensemble: &ZkEnsemble, now: Timestamp) -> anyhow::Result<Edit> {
+const FROM_ADVICE: &str = "to read the store directly, add --from DESTINATION";
+
+/// A request by the annotation [`BACKUP`] or [`DRILL`].
+pub(super) fn edit(ensemble: &ZkEnsemble, annotation: &'static str, now: Timestamp) -> anyhow::Result<Edit> {
     ensure!(ensemble.spec.backup.is_some(), "it has no spec.backup: add that, or use `kubectl zk export`");
     ensure!(!ensemble.reconciliation_paused(), "it is paused: run `kubectl zk resume`");
-    Ok(Edit { annotation: BACKUP, value: Some(now.to_string()), told: "a backup is requested".to_owned() })
+    let told = if annotation == DRILL { "a drill is requested" } else { "a backup is requested" };
+    Ok(Edit { annotation, value: Some(now.to_string()), told: told.to_owned() })
 }
 
+/// Waits until the agent has carried out the request of `annotation`. None with 0 seconds.
 pub(super) async fn wait(
     cluster: &Cluster,
     name: &str,
+    annotation: &str,
     seconds: u32,
-    output: Option<Output>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Option<BackupStatus>> {
     let mut told = String::new();
     for left in (0..seconds).rev() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let ensemble = cluster.get(name).await?;
         let status = ensemble.status.clone().unwrap_or_default();
-        let done =
-            status.backup.as_ref().filter(|backup| backup.request.as_deref() == ensemble.annotation(BACKUP));
-        if let Some((backup, Some(tree))) = done.map(|backup| (backup, &backup.last_verification)) {
-            if output.is_none() {
-                println!(
-                    "{}",
-                    Plain(&format!(
-                        "the backup in {} is verified: {} znodes at {}",
-                        backup.path, tree.nodes, tree.zxid
-                    ))
-                );
-            }
-            break;
+        let done = |backup: &&BackupStatus| {
+            *(if annotation == DRILL { &backup.drill } else { &backup.request })
+                == request(&ensemble, annotation)
+        };
+        if let Some(backup) = status.backup.as_ref().filter(done) {
+            return Ok(Some(backup.clone()));
         }
         let health = status.condition(ConditionType::BackupHealthy);
         if let Some(failure) = health.filter(|health| health.status == "False" && health.message != told) {
@@ -48,10 +50,61 @@ pub(super) async fn wait(
             eprintln!("{}", Plain(&told));
         }
         if left == 0 {
-            bail!(
-                "there is no verified backup after {seconds} s, and the request stays: see `kubectl zk status {name}`"
-            );
+            let lacking =
+                if annotation == DRILL { "the drill has not ended" } else { "there is no verified backup" };
+            bail!("{lacking} after {seconds} s, and the request stays: see `kubectl zk status {name}`");
         }
     }
+    Ok(None)
+}
+
+pub(super) async fn take(
+    cluster: &Cluster,
+    name: &str,
+    seconds: u32,
+    output: Option<Output>,
+) -> anyhow::Result<()> {
+    let backup = wait(cluster, name, BACKUP, seconds).await?.filter(|_| output.is_none());
+    if let Some(BackupStatus { path, last_verification: Some(tree), .. }) = backup {
+        println!(
+            "{}",
+            Plain(&format!("the backup in {path} is verified: {} znodes at {}", tree.nodes, tree.zxid))
+        );
+    }
     Ok(())
+}
+
+/// Asks the agents of the ensemble `name`, or those of all ensembles in the namespace. That needs no access to the store.
+pub(super) async fn listings(
+    cluster: &Cluster,
+    scope: &Scope,
+    name: Option<&str>,
+) -> anyhow::Result<Vec<Listing>> {
+    let mut ensembles = match name {
+        Some(name) => vec![cluster.get(name).await.context(FROM_ADVICE)?],
+        None => cluster.list(false).await?,
+    };
+    ensembles.retain(|ensemble| ensemble.spec.backup.is_some());
+    ensure!(
+        !ensembles.is_empty(),
+        "{} has spec.backup: {FROM_ADVICE}",
+        name.map_or("no ensemble".to_owned(), |name| format!("no ensemble {name}"))
+    );
+    let mut all = Vec::new();
+    for ensemble in ensembles {
+        let silent = || {
+            format!(
+                "the agent of {} does not answer: see `kubectl zk status`; {FROM_ADVICE}",
+                ensemble.name()
+            )
+        };
+        let agent = format!("deployment/{}", backup_deployment(ensemble.name()));
+        let (_forward, port) = forward(cluster, scope, &agent, PORT).await.with_context(silent)?;
+        let listing: Option<Listing> =
+            probe::download("127.0.0.1", port, "/backups").await.with_context(silent)?;
+        all.push(listing.with_context(|| {
+            format!("the agent has not read the store: see `kubectl zk status {}`", ensemble.name())
+        })?);
+    }
+    Ok(all)
 }

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::args::{BackupsArgs, DrillArgs};
+
 /// Manages ZooKeeper ensembles on Kubernetes.
 ///
 /// Commands that change an ensemble are requests to the operator. It carries them out when that is safe, and the status
@@ -123,6 +125,18 @@ pub(super) enum Command {
         name: String,
         /// Seconds to wait. With 0, only make the request.
         #[arg(long, default_value_t = 600, value_name = "N")]
+        timeout: u32,
+    },
+    /// List the backups that can be restored.
+    Backups(BackupsArgs),
+    /// Restore every kept backup in memory, and list the results. It creates no ensemble.
+    ///
+    /// The agent of the ensemble does the work. With --from, this machine does. The exit code is 1 if a backup is damaged.
+    Drill {
+        #[command(flatten)]
+        args: DrillArgs,
+        /// Seconds to wait for the agent. With 0, only make the request.
+        #[arg(long, default_value_t = 3600, value_name = "N", conflicts_with = "from")]
         timeout: u32,
     },
     /// Write all data to a new file, as a ZooKeeper snapshot.

@@ -24,10 +24,11 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{CommandFactory as _, Parser as _};
 
-use self::cli::{Cli, Command, Output};
+use self::cli::{Cli, Command, Output, Scope};
 use self::cluster::Cluster;
 use self::edits::Edit;
-use crate::crd::ZkEnsemble;
+use crate::agent::destination;
+use crate::crd::{BACKUP, DRILL, ZkEnsemble};
 use crate::plan::Timestamp;
 use zk_plain::Plain;
 
@@ -52,10 +53,22 @@ pub fn run(words: Vec<OsString>) -> anyhow::Result<ExitCode> {
 
 async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
     let Cli { scope, command } = cli;
-    if let Command::Completion { shell } = command {
-        clap_complete::generate(shell, &mut Cli::command(), "kubectl-zk", &mut std::io::stdout());
-        return Ok(ExitCode::SUCCESS);
+    let as_json = scope.output.is_some();
+    // These need no cluster.
+    match &command {
+        Command::Completion { shell } => {
+            clap_complete::generate(*shell, &mut Cli::command(), "kubectl-zk", &mut std::io::stdout());
+        }
+        Command::Backups(args) if args.from.is_some() => destination::backups(args, as_json).await?,
+        Command::Drill { args, .. } if args.backups.from.is_some() => {
+            destination::drills(args, as_json).await?
+        }
+        _ => return on_cluster(scope, command).await,
     }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::connect(&scope).await?;
     let now = Timestamp::now();
     match command {
@@ -98,14 +111,35 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
             ask(&cluster, &name, scope.output, |ensemble| edits::promote(ensemble, cancel)).await?
         }
         Command::Backup { name, timeout } => {
-            ask(&cluster, &name, scope.output, |ensemble| backup::edit(ensemble, now)).await?;
-            backup::wait(&cluster, &name, timeout, scope.output).await?;
+            ask(&cluster, &name, scope.output, |ensemble| backup::edit(ensemble, BACKUP, now)).await?;
+            backup::take(&cluster, &name, timeout, scope.output).await?;
         }
+        Command::Backups(args) => {
+            destination::print(
+                backup::listings(&cluster, &scope, args.name.as_deref()).await?,
+                scope.output.is_some(),
+            );
+        }
+        Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
         Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,
         Command::Restore { name, file } => transfer::restore(&cluster, &scope, &name, &file).await?,
         Command::Report { name, file } => report::run(&cluster, &name, file, now).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Has the agent replay each backup, and prints the results.
+async fn drill(cluster: &Cluster, scope: &Scope, name: Option<String>, seconds: u32) -> anyhow::Result<()> {
+    let name = name.context("name an ensemble, or add --from DESTINATION")?;
+    let (_, told) =
+        change(cluster, &name, |ensemble| backup::edit(ensemble, DRILL, Timestamp::now())).await?;
+    eprintln!("{told}");
+    match backup::wait(cluster, &name, DRILL, seconds).await? {
+        Some(_) => {
+            destination::verdict(backup::listings(cluster, scope, Some(&name)).await?, scope.output.is_some())
+        }
+        None => Ok(()),
+    }
 }
 
 /// Makes the change that `edit` computes, and tells the user about its effect.
@@ -115,16 +149,27 @@ async fn ask(
     output: Option<Output>,
     edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
 ) -> anyhow::Result<()> {
+    let (changed, told) = change(cluster, name, edit).await?;
+    match output {
+        Some(Output::Json) => println!("{}", serde_json::to_string_pretty(&changed)?),
+        None => println!("{}", Plain(&told)),
+    }
+    Ok(())
+}
+
+/// Returns the changed resource, and the effect in words.
+async fn change(
+    cluster: &Cluster,
+    name: &str,
+    edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
+) -> anyhow::Result<(ZkEnsemble, String)> {
     // Another client may write at the same time. Each attempt starts from the present resource.
     for _ in 0..5 {
         let ensemble = cluster.get(name).await?;
         let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
-        let Some(changed) = cluster.annotate(&ensemble, &edit).await? else { continue };
-        match output {
-            Some(Output::Json) => println!("{}", serde_json::to_string_pretty(&changed)?),
-            None => println!("{}", Plain(&edit.told)),
+        if let Some(changed) = cluster.annotate(&ensemble, &edit).await? {
+            return Ok((changed, edit.told));
         }
-        return Ok(());
     }
     bail!("{name} is being changed by others all the time")
 }

@@ -18,7 +18,7 @@ use super::cli::Scope;
 use super::cluster::Cluster;
 use crate::plan::POD_ADMIN_PORT;
 use crate::plan::objects::{TOKEN_KEY, token_secret_name};
-use crate::probe::AdminPort;
+use crate::probe::{AdminPort, Seed};
 
 const FORWARD_LIMIT: Duration = Duration::from_secs(30);
 /// Seconds that `restore` waits for the empty members.
@@ -63,7 +63,8 @@ pub(super) async fn restore(cluster: &Cluster, scope: &Scope, name: &str, file: 
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let (_forward, port) = connect(cluster, scope, name, &format!("{name}-0")).await?;
-    port.seed(ReaderStream::with_capacity(tokio::fs::File::from_std(open()?), 256 << 10), false).await?;
+    port.seed(ReaderStream::with_capacity(tokio::fs::File::from_std(open()?), 256 << 10), Seed::default())
+        .await?;
     println!(
         "{0} has the data; to wait for all members, run: kubectl wait --for=condition=Ready zke/{0}",
         Plain(name)
@@ -87,9 +88,20 @@ async fn connect(
     let token = String::from_utf8(found.data.unwrap_or_default().remove(TOKEN_KEY).unwrap_or_default().0)?
         .trim()
         .to_owned();
+    let (forward, port) = forward(cluster, scope, &format!("pod/{pod}"), POD_ADMIN_PORT).await?;
+    Ok((forward, AdminPort { host: "127.0.0.1".to_owned(), port, tls: None, token }))
+}
+
+/// A local port that leads to `port` of `object`, for as long as the returned process is kept.
+pub(super) async fn forward(
+    cluster: &Cluster,
+    scope: &Scope,
+    object: &str,
+    port: u16,
+) -> anyhow::Result<(Child, u16)> {
     let mut forward = Command::new("kubectl")
         .args(scope.flags(cluster.namespace()))
-        .args(["port-forward", "--address=127.0.0.1", &format!("pod/{pod}"), &format!(":{POD_ADMIN_PORT}")])
+        .args(["port-forward", "--address=127.0.0.1", object, &format!(":{port}")])
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
@@ -100,13 +112,5 @@ async fn connect(
         .await
         .context("kubectl port-forward does not start")??;
     let port = line.split_whitespace().find_map(|word| word.strip_prefix("127.0.0.1:")?.parse().ok());
-    Ok((
-        forward,
-        AdminPort {
-            host: "127.0.0.1".to_owned(),
-            port: port.context("kubectl port-forward failed")?,
-            tls: None,
-            token,
-        },
-    ))
+    Ok((forward, port.context("kubectl port-forward failed")?))
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::crd::{BackupSpec, BackupStatus, RecoverySpec, TreeStatus};
+use crate::crd::{BackupSpec, BackupStatus, RecoverySpec, TreeStatus, ZkEnsemble};
 
 /// The environment variable with the [`Task`] in JSON.
 pub const TASK_VARIABLE: &str = "ZK_AGENT_TASK";
@@ -36,8 +36,8 @@ pub struct Task {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Job {
-    /// Write and verify backups. A new `request` causes a snapshot.
-    Backup { spec: BackupSpec, request: Option<String> },
+    /// Write and verify backups. A new `request` causes a snapshot, and a new `drill` a replay of each backup.
+    Backup { spec: BackupSpec, request: Option<String>, drill: Option<String> },
     /// Give the first voter the data of a backup.
     Restore(RecoverySpec),
     /// Read the data of an old member. With `install`, give it to the first voter.
@@ -62,12 +62,28 @@ pub struct OldVolume {
 pub struct Report {
     /// Why the last attempt failed, with the field and the remedy.
     pub problem: Option<String>,
-    /// None until the agent has read the store.
     pub backup: Option<BackupStatus>,
+    /// Whether the agent knows what can be restored. Until then, `backup` is incomplete.
+    #[serde(default)]
+    pub settled: bool,
+    /// Since the copy last had all transactions. An age, because the clocks of two machines differ.
+    pub copy_age_seconds: Option<u64>,
     /// The tree to restore.
     pub tree: Option<TreeStatus>,
     /// `currentEpoch` of an old member.
     pub epoch: u32,
+}
+
+/// The name of the Deployment that writes the backups of an ensemble.
+#[must_use]
+pub fn backup_deployment(ensemble: &str) -> String {
+    format!("{ensemble}-backup")
+}
+
+/// The request that an annotation makes of the agent.
+#[must_use]
+pub fn request(ensemble: &ZkEnsemble, annotation: &str) -> Option<String> {
+    ensemble.annotation(annotation).map(|value| value.chars().take(64).collect())
 }
 
 impl Job {
@@ -75,7 +91,7 @@ impl Job {
     #[must_use]
     pub fn name(&self, ensemble: &str) -> String {
         match self {
-            Self::Backup { .. } => format!("{ensemble}-backup"),
+            Self::Backup { .. } => backup_deployment(ensemble),
             Self::Restore(_) => format!("{ensemble}-restore"),
             Self::Adopt { volume, .. } => format!("{ensemble}-restore-{}", volume.number),
         }

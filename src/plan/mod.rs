@@ -15,6 +15,7 @@
 pub mod affinity;
 mod agenda;
 pub mod agent;
+pub mod backup_health;
 mod bootstrap;
 pub mod chroot;
 mod claim_owners;

@@ -21,7 +21,7 @@ pub use self::http::ProbeError;
 use self::http::Question;
 pub use self::tls::MemberTls;
 pub(crate) use self::tls::provider;
-pub use self::transfer::AdminPort;
+pub use self::transfer::{AdminPort, Seed, download};
 use crate::plan::MemberFacts;
 
 /// Longest time for a member to send its facts. It is short compared to the two samples that a rollout waits for, and

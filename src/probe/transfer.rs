@@ -8,7 +8,12 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper::{Method, Response};
+use hyper::header::DATE;
+use hyper::{Method, Response, StatusCode};
+use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::fmt::rfc2822::DateTimeParser;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -33,7 +38,67 @@ pub struct AdminPort {
     pub token: String,
 }
 
+/// How a new ensemble begins with a snapshot.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Seed {
+    pub keep_sessions: bool,
+    /// Restores from the same backups. The new ensemble begins at a later epoch than they did.
+    pub earlier_restores: u16,
+}
+
+/// The longest wait that a member grants.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Reads JSON of any size from a path that needs no token.
+///
+/// # Errors
+/// There is no such answer.
+pub async fn download<T: DeserializeOwned>(host: &str, port: u16, path: &str) -> Result<T, ProbeError> {
+    let port = AdminPort { host: host.to_owned(), port, tls: None, token: String::new() };
+    port.json(port.send(Method::GET, path, stream::empty(), SHORT).await?).await
+}
+
 impl AdminPort {
+    /// The clock of the member and its last zxid, as soon as that is beyond `zxid` or `wait` has passed. An older server
+    /// answers at once, with whole seconds and without a zxid.
+    ///
+    /// # Errors
+    /// The member refused, or did not answer.
+    pub async fn position(
+        &self,
+        zxid: Zxid,
+        wait: Duration,
+    ) -> Result<(Timestamp, Option<Zxid>), ProbeError> {
+        #[derive(Deserialize)]
+        struct Position {
+            clock_ms: i64,
+            zxid: Zxid,
+        }
+        let wait = wait.min(WAIT_MAX);
+        let path = format!("/operator/position?beyond={zxid}&wait_ms={}", wait.as_millis());
+        let answer = self.exchange(Method::GET, &path, stream::empty(), wait + super::TIMEOUT * 2).await?;
+        let date =
+            answer.headers().get(DATE).and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
+        match (answer.status(), date) {
+            (StatusCode::NOT_FOUND, Some(date)) => Ok((date, None)),
+            (StatusCode::OK, _) => {
+                let Position { clock_ms, zxid } = self.json(answer).await?;
+                Ok((Timestamp::from_millisecond(clock_ms).unwrap_or(Timestamp::MAX), Some(zxid)))
+            }
+            _ => Err(self.refusal(answer).await),
+        }
+    }
+
+    async fn json<T: DeserializeOwned>(&self, answer: Response<Incoming>) -> Result<T, ProbeError> {
+        let address = self.host.clone();
+        match collect(answer, PIECE_MAX).await {
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|source| ProbeError::Json { address, source })
+            }
+            Err(source) => Err(ProbeError::Exchange { address, source }),
+        }
+    }
+
     /// The zxid and the bytes of a snapshot. The stream fails if the snapshot is cut short.
     ///
     /// # Errors
@@ -72,11 +137,11 @@ impl AdminPort {
     pub async fn seed(
         &self,
         snapshot: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
-        keep_sessions: bool,
+        Seed { keep_sessions, earlier_restores }: Seed,
     ) -> Result<(), ProbeError> {
-        self.send(Method::POST, &format!("/operator/seed?keep_sessions={keep_sessions}"), snapshot, UPLOAD)
-            .await
-            .map(drop)
+        let path =
+            format!("/operator/seed?keep_sessions={keep_sessions}&earlier_restores={earlier_restores}");
+        self.send(Method::POST, &path, snapshot, UPLOAD).await.map(drop)
     }
 
     /// Changes the subtree of an application.
@@ -108,6 +173,17 @@ impl AdminPort {
         body: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
         limit: Duration,
     ) -> Result<Response<Incoming>, ProbeError> {
+        let answer = self.exchange(method, path, body, limit).await?;
+        if answer.status().is_success() { Ok(answer) } else { Err(self.refusal(answer).await) }
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+        limit: Duration,
+    ) -> Result<Response<Incoming>, ProbeError> {
         let question = self.question(method, path);
         let address = question.address();
         let body = StreamBody::new(body.map_ok(Frame::data).boxed());
@@ -120,8 +196,7 @@ impl AdminPort {
             }
         });
         match sent.await {
-            Ok(Ok(answer)) if answer.status().is_success() => Ok(answer),
-            Ok(Ok(answer)) => Err(self.refusal(answer).await),
+            Ok(Ok(answer)) => Ok(answer),
             Ok(Err(source)) => Err(ProbeError::Exchange { address, source }),
             Err(_) => Err(ProbeError::Timeout { address, limit }),
         }

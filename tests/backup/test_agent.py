@@ -3,61 +3,19 @@
 import re
 import shutil
 import signal
-import subprocess
-import uuid
+from datetime import datetime
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
-from zkharness.agents import VOLUME, Operated
+from backups import empty, folders, moment, purge, refusal, restored, write
+from zkharness.agents import VOLUME
 from zkharness.azure import Azure, signature
 from zkharness.certificates import Authority
 from zkharness.clients import client, tree_at
 from zkharness.s3 import S3
-from zkharness.servers import JAVA, REPO, Member, server_binary, wait_until
+from zkharness.servers import JAVA, REPO, Member, wait_until
 from zkharness.writers import assert_nothing_lost, writing
-
-
-@pytest.fixture
-def zoo(tmp_path):
-    with Operated(tmp_path, "zoo", 3, {"snapCount": 100}) as group:
-        group.wait_ready()
-        yield group
-
-
-def write(group, count=5, size=1):
-    """Returns the last zxid and its digest."""
-    with client(group.leader().address) as zk:
-        for _ in range(count):
-            zk.create("/n-", b"x" * size, sequence=True)
-    return group.digest()
-
-
-def purge(group):
-    for member in group.members:
-        subprocess.run([server_binary(), "purge", member.config], check=True, capture_output=True)
-
-
-def empty(root):
-    return Operated(root, uuid.uuid4().hex[:8], 1, {"db.autocreate": "false"})
-
-
-def restored(root, store=VOLUME, **target):
-    """The digest of a new ensemble that began with the backup."""
-    with empty(root) as new, new.agent(restore={"source": {"serverName": "zoo"} | store, **target}) as agent:
-        agent.wait("tree")
-        return new.digest()[1]
-
-
-def refusal(root, source, **target):
-    with empty(root) as new, new.agent(restore={"source": {"serverName": "zoo"} | source, **target}) as agent:
-        problem = agent.wait("problem")
-        assert not list(new[1].data.glob("version-2/snapshot.*"))
-        return problem
-
-
-def folders(root):
-    return sorted(path.parent for path in root.glob("volume/zk/zoo/*/*/backup.json"))
 
 
 def test_two_agents_lose_nothing_while_each_member_is_killed(zoo, tmp_path):
@@ -116,15 +74,16 @@ def test_a_restore_has_the_digest_of_its_zxid_and_no_old_session(zoo, tmp_path):
         assert zk.last_zxid > int(write(zoo)[0], 16), "clients of the old ensemble can connect"
 
 
-def test_a_new_backup_counts_only_when_it_has_what_the_last_one_has(zoo, tmp_path):
+def test_a_backup_without_pieces_is_restored_with_those_of_the_last_one(zoo, tmp_path):
     """Fault: between its manifest and its first log, a restore lacked transactions that the status had shown."""
     with writing(zoo.hosts, 4), zoo.backups(VOLUME | {"schedule": "* * * * * *"}):
-        wait_until(lambda: len(folders(tmp_path)) > 4, 60, "five backups", pause_s=0.2)
-
-    def has_early_log(folder):
-        return any(log.stat().st_mtime_ns <= (folder / "backup.json").stat().st_mtime_ns for log in folder.glob("log.*"))
-
-    assert any(map(has_early_log, folders(tmp_path)))
+        wait_until(lambda: len(folders(tmp_path)) > 2, 60, "three backups", pause_s=0.2)
+    *_, last, newest = folders(tmp_path)
+    for file in [*newest.glob("log.*"), *newest.glob("end.*")]:
+        file.unlink()
+    copied = max(int(mark.name.split(".")[1], 16) for mark in last.glob("end.*"))
+    with empty(tmp_path) as new, new.agent(restore={"source": VOLUME | {"serverName": "zoo"}}) as agent:
+        assert int(agent.wait("tree")["zxid"], 16) >= copied > int(newest.name.partition("-")[2], 16)
 
 
 @pytest.mark.parametrize("damage", ["snapshot", "log", "missing", "purged"])
@@ -164,17 +123,36 @@ def test_a_wrong_source_is_refused_with_its_field(zoo, tmp_path):
     shutil.copytree(folder.parent, folder.parent.with_name("uid-2"))
     assert "uid-1 (last snapshot" in refusal(tmp_path, VOLUME)
     assert "belongs to another ensemble" in refusal(tmp_path, VOLUME | {"uid": "uid-2"})
-    (folder / "backup.json").write_text('{"format": 2}')
-    assert "it has format 2, and this operator reads 1: upgrade" in refusal(tmp_path, VOLUME | {"uid": "uid-1"})
+    (folder / "backup.json").write_text('{"format": 3}')
+    assert "it has format 3, and this operator reads 2: upgrade" in refusal(tmp_path, VOLUME | {"uid": "uid-1"})
 
 
-def test_a_backup_of_format_1_stays_readable(tmp_path):
-    shutil.copytree(REPO / "tests/backup/format-1", tmp_path / "volume/zk")
-    assert restored(tmp_path) == "0x25c9abb0a"
+@pytest.mark.parametrize(("sample", "digest"), [("format-1", "0x25c9abb0a"), ("format-2", "0x6ea7935a0")])
+def test_a_backup_of_each_format_stays_readable(tmp_path, sample, digest):
+    shutil.copytree(REPO / "tests/backup" / sample, tmp_path / "volume/zk")
+    assert restored(tmp_path) == digest
+
+
+def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):
+    with single.backups() as agent:
+        agent.wait("lastSuccessfulBackup")
+        early = write(single)
+        agent.wait_copied(early[0])
+    (folder,) = folders(tmp_path)
+    since = datetime.fromisoformat(folder.name.partition("-")[0]).strftime("%Y-%m-%dT%H:%M:%SZ")
+    (folder / "backup.json").write_text(f'{{"format":1,"gap":null,"request":null,"since":"{since}","uid":"uid-1"}}')
+    for file in [*folder.glob("end.*"), *folder.glob("check.*"), *folder.glob("link.*"), *folder.parent.glob("index.*")]:
+        file.unlink()
+    between, at = write(single), moment()
+    with single.backups(request="now") as agent:
+        agent.wait("request")
+        assert agent.wait("firstRecoverabilityPoint", since.__eq__) and not agent.report().get("gap")
+    assert [restored(tmp_path, zxid=early[0]), restored(tmp_path, time=at)] == [early[1], between[1]]
 
 
 def test_members_need_the_token_and_keep_their_data(zoo):
-    for path, body, token, code in [("log?after=0x0", None, "x", 401), ("chroot", b"", "x", 401), ("seed", b"", "x", 401), ("seed", b"", "token", 409)]:
+    refused = [(path, body, "x", 401) for path, body in [("log?after=0x0", None), ("position", None), ("chroot", b""), ("seed", b"")]]
+    for path, body, token, code in [*refused, ("seed", b"", "token", 409)]:
         with pytest.raises(HTTPError, match=str(code)):
             urlopen(Request(f"http://127.0.0.1:{zoo.admin_ports[0]}/operator/{path}", body, {"Authorization": f"Bearer {token}"}), timeout=10)
 
@@ -226,16 +204,13 @@ def test_azure_with_wrong_input_retention_a_key_and_a_signature(zoo, tmp_path):
         for wrong, cause in [({"container": "missing"}, "destinationPath: the bucket does not exist"), ({"value": "d3Jvbmc="}, "azureCredentials: the store refuses")]:
             with zoo.backups(azure.store(**wrong)) as agent:
                 assert f"spec.backup.{cause}" in agent.wait("problem")
-        expired, needed = (f"zk/zoo/uid-1/2020010{day}T000000Z-1" for day in (1, 2))
-        azure.put(f"{expired}/snapshot.1", b"old")
-        for folder in (expired, needed):
-            azure.put(f"{folder}/backup.json", b'{"format": 1, "uid": "uid-1", "since": "2020-01-01T00:00:00Z"}')
+        azure.put("zk/zoo/uid-0/20200101T000000Z-1/backup.json", b'{"format": 1, "uid": "uid-0", "since": "2020-01-01T00:00:00Z"}')
         # The snapshot needs several parts.
         write(zoo, 20, 1_000_000)
-        with zoo.backups(azure.store() | {"retentionPolicy": "30d"}) as agent:
+        with zoo.backups(azure.store() | {"retentionPolicy": "30d", "minimumBackups": 1, "pruneEarlierEnsembles": True}) as agent:
             agent.wait("lastSuccessfulBackup")
             zxid, digest = write(zoo)
             agent.wait_copied(zxid)
-        assert [name for name in azure.names() if "/2020" in name] == [f"{needed}/backup.json"]
+            wait_until(lambda: not [name for name in azure.names() if "/uid-0/" in name], 30, "the earlier ensemble is deleted", pause_s=0.5)
         # The portal shows a signature with the question mark.
         assert restored(tmp_path, azure.store(field="storageSasToken", value=f"?{signature()}")) == digest

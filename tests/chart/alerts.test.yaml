@@ -436,5 +436,56 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: The backups of ZooKeeper ensemble prod/zoo have a gap.
-              description: A new backup has begun. Some earlier times cannot be restored.
+              description: Some earlier times cannot be restored. The field status.backup.gap names the cause.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backuphasgap
+
+  - name: BackupDamaged
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_backup_damaged{namespace="prod", ensemble="zoo"}'
+        values: '0x4 1x70'
+    alert_rule_test:
+      - alertname: BackupDamaged
+        eval_time: 9m
+      - alertname: BackupDamaged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: A backup of ZooKeeper ensemble prod/zoo is damaged or was deleted.
+              description: The field status.backup.damage names the objects.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupdamaged
+
+  - name: BackupRetentionFailing
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_backup_retention_failing{namespace="prod", ensemble="zoo"}'
+        values: '0x4 1x70'
+    alert_rule_test:
+      - alertname: BackupRetentionFailing
+        eval_time: 64m
+      - alertname: BackupRetentionFailing
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The expired backups of ZooKeeper ensemble prod/zoo are not deleted.
+              description: The store fills. The field status.backup.retentionError names the cause.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupretentionfailing
+
+  - name: BackupClockWrong
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_backup_clock_wrong{namespace="prod", ensemble="zoo"}'
+        values: '0x4 1x70'
+    alert_rule_test:
+      - alertname: BackupClockWrong
+        eval_time: 14m
+      - alertname: BackupClockWrong
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The backup agent and the leader of ZooKeeper ensemble prod/zoo have different clocks.
+              description: If the clock of the leader is wrong, a restore by time gives other data than you expect.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong

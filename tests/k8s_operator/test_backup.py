@@ -16,6 +16,13 @@ from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 HISTORY_S = int(os.environ.get("BACKUP_HISTORY_SECONDS", "15"))
+LINUX = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}]}
+AGENT = {
+    "annotations": {"example.com/team": "data"},
+    "env": [{"name": "NO_PROXY", "value": "example.com"}],
+    "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [LINUX]}}},
+    "priorityClassName": "system-cluster-critical",
+}
 
 
 def write_for(zoo, seconds, name, victim):
@@ -47,9 +54,15 @@ def test_a_history_in_s3_is_restored_at_three_times(operator, namespace, tmp_pat
         assert f"restorable: {first} to " in namespace.zk("status", "zoo")
         assert "zk_ensemble_backup_last_verified_timestamp_seconds{" in operator.get("/metrics")
         print(namespace.zk("status", "zoo"))
+        with client(zoo.address()) as zk:
+            zk.create("/last")
+        # Only the last copy has this write.
+        points.append(("d", zoo.digest()[1], None, histories))
         zoo.delete()
-        for (name, digest, moment, histories), replicas in zip(points, (5, 3, 1), strict=True):
-            copy = ZkEnsemble(namespace, name, replicas=replicas, bootstrap={"backup": {"source": s3.store(serverName="zoo"), "time": moment}})
+        wait_until(lambda: not namespace.list("pods"), 60, "the agent is gone", pause_s=0.5)
+        for (name, digest, moment, histories), replicas in zip(points, (5, 3, 1, 1), strict=True):
+            target = {"time": moment} if moment else {}
+            copy = ZkEnsemble(namespace, name, replicas=replicas, bootstrap={"backup": {"source": s3.store(serverName="zoo"), **target}})
             tree = copy.apply().wait_rolled_out().status()["restore"]["tree"]
             print(moment, tree)
             assert tree["digest"] == copy.digest()[1] == digest
@@ -69,11 +82,16 @@ def test_the_chart_backs_up_to_a_volume_and_a_file_is_restored(namespace, tmp_pa
             {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim},
             secret("tls", authority.secret(authority.issue("zoo"))),
         )
-        zoo = ZkEnsemble(namespace, replicas=1, backup=VOLUME, tls={"quorum": {"secretName": "tls"}}).apply()
+        zoo = ZkEnsemble(namespace, replicas=1, backup=VOLUME, tls={"quorum": {"secretName": "tls"}}, backupAgent=AGENT).apply()
         from_file = ZkEnsemble(namespace, "from-file", bootstrap={"file": True}).apply()
         with client(zoo.wait_rolled_out().address()) as zk:
             zk.create("/kept", b"here")
         assert "is verified" in namespace.zk("backup", "zoo")
+        (pod,) = namespace.list("pods", "-l", "zkensemble.dev/agent=zoo-backup").values()
+        assert AGENT["annotations"].items() <= pod["metadata"]["annotations"].items() and AGENT["env"][0] in pod["spec"]["containers"][0]["env"]
+        assert all(pod["spec"][field] == AGENT[field] for field in ("affinity", "priorityClassName"))
+        assert "ensemble zoo, uid " in namespace.zk("backups")
+        assert "ensemble zoo, uid " in namespace.kubectl("exec", pod["metadata"]["name"], "--", "zk-operator", "drill", "--from", "/var/lib/zk-agent/volume/zk")
         from_volume = ZkEnsemble(namespace, "from-volume", replicas=1, bootstrap={"backup": {"source": VOLUME | {"serverName": "zoo"}}}).apply()
         file, half = tmp_path / "my export", tmp_path / "half"
         namespace.zk("export", "zoo", file)

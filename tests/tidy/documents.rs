@@ -52,7 +52,7 @@ fn unmapped_crates(document: &str, folder: &str) -> Vec<String> {
 
 #[test]
 fn every_path_of_the_maps_exists() {
-    for document in ["docs/development.md", "server/ARCHITECTURE.md"] {
+    for document in ["docs/development.md", "server/ARCHITECTURE.md", "backup/ARCHITECTURE.md"] {
         let missing = missing_paths(document);
         assert!(missing.is_empty(), "{document}: its map names what is not there: {}", missing.join(", "));
     }
@@ -134,4 +134,26 @@ fn a_map_is_read_from_the_fenced_block_under_its_heading() {
     let text = "# x\n```\nno/\n```\n## Map\ntext\n```text\nsrc/  the operator\n  server/core/  pure\n```\n## Next\n```\nalso-not\n```\n";
     assert_eq!(map_paths(text).expect("a map"), ["src/", "server/core/"]);
     assert!(map_paths("# x\n## Map\nnothing\n## Other\n```\nsrc\n```\n").is_none());
+}
+
+#[test]
+fn the_list_of_deletions_names_files_and_tests_that_exist() {
+    let page = std::fs::read_to_string(root().join("server/ARCHITECTURE.md")).expect("the page");
+    let section =
+        page.split("\n## ").find(|section| section.starts_with("What deletes data")).expect("the list");
+    let code: Vec<Source> =
+        source::all().into_iter().filter(|file| file.has_extension(&["rs", "py"])).collect();
+    let quoted = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
+    for row in section.lines().filter(|line| line.starts_with("| ")) {
+        let cells: Vec<&str> = row.split(" | ").collect();
+        for path in quoted(cells[1]) {
+            assert!(root().join(&path).exists(), "{path} does not exist");
+        }
+        for test in quoted(cells[3]) {
+            assert!(
+                code.iter().any(|file| file.text.contains(&format!(" {test}("))),
+                "there is no test {test}"
+            );
+        }
+    }
 }

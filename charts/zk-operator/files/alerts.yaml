@@ -187,8 +187,38 @@ groups:
           severity: warning
         annotations:
           summary: The backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} have a gap.
-          description: A new backup has begun. Some earlier times cannot be restored.
+          description: Some earlier times cannot be restored. The field status.backup.gap names the cause.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backuphasgap
+
+      - alert: BackupDamaged
+        expr: max by (namespace, ensemble) (zk_ensemble_backup_damaged) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A backup of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is damaged or was deleted.
+          description: The field status.backup.damage names the objects.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupdamaged
+
+      - alert: BackupRetentionFailing
+        expr: max by (namespace, ensemble) (zk_ensemble_backup_retention_failing) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The expired backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are not deleted.
+          description: The store fills. The field status.backup.retentionError names the cause.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupretentionfailing
+
+      - alert: BackupClockWrong
+        expr: max by (namespace, ensemble) (zk_ensemble_backup_clock_wrong) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup agent and the leader of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} have different clocks.
+          description: If the clock of the leader is wrong, a restore by time gives other data than you expect.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong
 
       # --- The operator ---
       - alert: RolloutStalled

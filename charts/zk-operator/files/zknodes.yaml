@@ -72,6 +72,9 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              deleteAdopted:
+                description: "With `reclaimPolicy: Delete`, delete the znodes even if this resource did not create the path."
+                type: boolean
               ensemble:
                 description: A ZkEnsemble in this namespace. It is immutable.
                 maxLength: 40
@@ -93,6 +96,14 @@ spec:
                   rule: self.matches('^(/[^/, ]+)+$') && !(self + '/').startsWith('/zookeeper/')
                 - message: "is immutable: create another ZkNode"
                   rule: self == oldSelf
+              previousPasswordSeconds:
+                description: >-
+                  How long the previous password works after a change of the Secret. The default
+                  is 86400, one day.
+                format: int32
+                minimum: 0.0
+                nullable: true
+                type: integer
               quota:
                 default: {}
                 description: Limits for the subtree.
@@ -147,7 +158,7 @@ spec:
             properties:
               conditions:
                 default: []
-                description: The condition `Ready`.
+                description: The conditions `Ready` and `Adopted`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -199,6 +210,15 @@ spec:
                 x-kubernetes-list-type: map
               connectionString:
                 description: "The connection string. A hint: only a resource that has one owns its path."
+                nullable: true
+                type: string
+              previousPasswordValidUntil:
+                description: When the previous password stops working. Absent if only the present one works.
+                format: date-time
+                nullable: true
+                type: string
+              secretVersion:
+                description: The `resourceVersion` of the Secret whose password is in force.
                 nullable: true
                 type: string
             type: object

@@ -1,7 +1,7 @@
 //! The Deployment of an agent.
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{EnvVar, Pod};
 use serde_json::{Value, json};
 
 use super::pod::{REVISION, container_security_context, merge, revision_of_pod, security_context};
@@ -27,13 +27,15 @@ pub fn agent(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Manifest {
     labels[labels::NAME] = "zkensemble-agent".into();
     labels[AGENT] = name.as_str().into();
     let (spec, mut revision) = (pod(blueprint, image, job), Fnv::default());
-    revision.value(&spec);
+    let mut annotations = json!(blueprint.ensemble.spec.backup_agent.annotations);
+    revision.value(&json!([spec, annotations]));
+    annotations[REVISION] = revision.text().into();
     let body = json!({ "spec": {
         "replicas": 1,
         "revisionHistoryLimit": 0,
         "strategy": { "type": "Recreate" },
         "selector": { "matchLabels": { AGENT: name } },
-        "template": { "metadata": { "labels": labels, "annotations": { REVISION: revision.text() } }, "spec": spec },
+        "template": { "metadata": { "labels": labels, "annotations": annotations }, "spec": spec },
     }});
     blueprint.manifest::<Deployment>(&name, body)
 }
@@ -79,6 +81,8 @@ fn pod(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Value {
         mounts.push(json!({ "name": name, "mountPath": format!("{ROOT}/{name}"), "readOnly": read_only }));
     }
     json!({
+        "affinity": own.affinity,
+        "priorityClassName": own.priority_class_name,
         "serviceAccountName": own.service_account_name.as_deref().or(members.service_account_name.as_deref()).unwrap_or(ensemble.name()),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
@@ -92,18 +96,28 @@ fn pod(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Value {
             "image": image,
             "imagePullPolicy": "IfNotPresent",
             "command": ["zk-operator", "agent"],
-            "env": [
-                // Kubernetes would expand `$(NAME)`.
-                { "name": TASK_VARIABLE, "value": json!(task).to_string().replace('$', "$$") },
-                // Otherwise glibc keeps the memory of one tree for each thread that has built one.
-                { "name": "MALLOC_ARENA_MAX", "value": "1" },
-            ],
+            "env": environment(&task, &own.env),
             "ports": [{ "name": "report", "containerPort": PORT, "protocol": "TCP" }],
             "resources": resources(&ensemble.spec),
             "securityContext": container_security_context(),
             "volumeMounts": mounts,
         }],
     })
+}
+
+fn environment(task: &Task, added: &[EnvVar]) -> Vec<Value> {
+    let mut all = vec![
+        // Kubernetes would expand `$(NAME)`.
+        json!({ "name": TASK_VARIABLE, "value": json!(task).to_string().replace('$', "$$") }),
+        // Otherwise glibc keeps the memory of one tree for each thread that has built one.
+        json!({ "name": "MALLOC_ARENA_MAX", "value": "1" }),
+    ];
+    // The API server takes each name once.
+    for variable in added.iter().filter(|variable| variable.name != TASK_VARIABLE) {
+        all.retain(|earlier| earlier["name"] != variable.name);
+        all.push(json!(variable));
+    }
+    all
 }
 
 /// The security context of the members. Old volumes are read as their owner, unless the cluster or the resource sets a user.

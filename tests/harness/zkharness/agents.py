@@ -44,9 +44,9 @@ class Operated(Ensemble):
         return last["zxid"], last["digest"]
 
     @contextlib.contextmanager
-    def agent(self, uid="uid-1", **job):
+    def agent(self, uid="uid-1", environment=None, **job):
         members = [["127.0.0.1", port] for port in self.admin_ports]
-        agent = Agent({"ensemble": self.name, "uid": uid, "members": members, "tls": False, "root": str(self.root), "job": job})
+        agent = Agent({"ensemble": self.name, "uid": uid, "members": members, "tls": False, "root": str(self.root), "job": job}, environment or {})
         try:
             yield agent
         finally:
@@ -59,13 +59,13 @@ class Operated(Ensemble):
 
 
 class Agent:
-    def __init__(self, task):
+    def __init__(self, task, environment):
         self.port = free_port()
         self.log = Path(task["root"]) / f"agent-{self.port}.log"
         logs.append(self.log)
         command = [Path(server_binary()).with_name("zk-operator"), "agent", "--task", json.dumps(task), "--address", f"127.0.0.1:{self.port}"]
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | {"MALLOC_ARENA_MAX": "1"})
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | {"MALLOC_ARENA_MAX": "1"} | environment)
 
     def report(self):
         """Its report, with the fields of `backup` beside the others."""

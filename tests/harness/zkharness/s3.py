@@ -3,6 +3,9 @@
 import base64
 import hashlib
 import subprocess
+import threading
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from . import tools
 from .ports import free_port
@@ -55,5 +58,47 @@ class S3:
         return {"destinationPath": f"s3://{BUCKET}/zk", "endpointURL": self.url, "s3Credentials": credentials} | changes
 
     def overwritten(self):
-        """The earlier versions of objects."""
-        return [path for path in (self.folder / "versions").rglob("*") if path.is_file()]
+        """The earlier versions of objects. The agent deletes its old marks, which are empty, and its old checks."""
+        files = (path for path in (self.folder / "versions").rglob("*") if path.is_file() and path.stat().st_size)
+        return [path for path in files if b'"joins"' not in path.read_bytes()]
+
+
+class Gate:
+    """Stands before an S3 server. If `refuse(method, path)` returns a status and an error code, they are the answer."""
+
+    def __init__(self, s3):
+        self.s3, self.refuse, self.requests = s3, None, []
+        gate = self
+
+        class Handler(BaseHTTPRequestHandler):
+            def forward(self):
+                status, headers, body = gate.answer(self.command, self.path, self.headers, self.rfile.read(int(self.headers.get("Content-Length", 0))))
+                self.send_response_only(status)
+                for name, value in {**headers, "Content-Length": len(body), "Connection": "close"}.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(body)
+
+            do_GET = do_PUT = do_POST = do_DELETE = forward
+
+        self.server = ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
+
+    def answer(self, method, path, headers, body):
+        self.requests.append((method, path, headers))
+        if refusal := self.refuse and self.refuse(method, path):
+            return refusal[0], {}, f"<Error><Code>{refusal[1]}</Code></Error>".encode()
+        connection = HTTPConnection(self.s3.address, timeout=30)
+        connection.request(method, path, body, dict(headers))
+        with connection.getresponse() as answer:
+            return answer.status, {name: answer.headers[name] for name in ("ETag", "Last-Modified") if name in answer.headers}, answer.read()
+
+    def __enter__(self):
+        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        return self
+
+    def __exit__(self, *_):
+        self.server.shutdown()
+        self.server.server_close()
+
+    def store(self, **changes):
+        return self.s3.store(endpointURL=f"http://127.0.0.1:{self.server.server_port}", **changes)

@@ -1,0 +1,335 @@
+//! Reads and writes the objects of one ensemble, and remembers what it has read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use zk_core::tree::DataTree;
+use zk_jute::txn::LoggedTxn;
+use zk_member_api::Zxid;
+use zk_store::log_piece;
+
+use crate::catalog::{Backup, Catalog, Folder};
+use crate::format::{Check, Description, File, MANIFEST, Manifest, Mark, Name, Rank, Stamp, seal, unseal};
+use crate::ports::{Clock, Fault, Parts, Store};
+
+/// Folders that are read at a time.
+const FOLDERS_AT_ONCE: usize = 8;
+/// An object counts as unreadable when so many reads of it have failed in a row, over so much time.
+const PATIENCE: (u32, Duration) = (3, Duration::from_secs(20));
+/// Objects whose failed reads are counted.
+const FAILING_MAX: usize = 65_536;
+
+/// Which folders a survey reads again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// Those that agents write to.
+    Newest,
+    All,
+}
+
+#[derive(Default)]
+struct Known {
+    folders: BTreeMap<Name, Arc<Folder>>,
+    index: BTreeMap<Name, Rank>,
+    restores: u16,
+}
+
+/// The transactions of a piece, up to the first damage.
+pub(crate) struct Piece {
+    pub(crate) txns: Vec<LoggedTxn>,
+    pub(crate) damage: Option<Fault>,
+}
+
+/// The backups of one ensemble.
+pub struct Archive<S, C> {
+    pub(crate) store: Arc<S>,
+    pub(crate) clock: Arc<C>,
+    pub(crate) ensemble: String,
+    pub(crate) uid: String,
+    known: Mutex<Known>,
+    /// How often the read of an object has failed in a row, and since when.
+    failing: Mutex<BTreeMap<String, (u32, Duration)>>,
+}
+
+impl<S: Store, C: Clock> Archive<S, C> {
+    pub fn new(store: Arc<S>, clock: Arc<C>, ensemble: &str, uid: &str) -> Self {
+        let (ensemble, uid) = (ensemble.to_owned(), uid.to_owned());
+        Self { store, clock, ensemble, uid, known: Mutex::default(), failing: Mutex::default() }
+    }
+
+    pub(crate) fn root(&self) -> String {
+        format!("{}/{}", self.ensemble, self.uid)
+    }
+
+    /// The path of an entry right below the root.
+    fn top(&self, entry: impl std::fmt::Display) -> String {
+        format!("{}/{}/{entry}", self.ensemble, self.uid)
+    }
+
+    pub(crate) fn path(&self, name: Name, file: impl std::fmt::Display) -> String {
+        format!("{}/{}/{name}/{file}", self.ensemble, self.uid)
+    }
+
+    /// What the last survey has found, with this agent's own changes since then.
+    pub(crate) fn catalog(&self) -> Catalog {
+        let known = self.known.lock();
+        Catalog::new(&known.folders, &known.index)
+    }
+
+    pub(crate) async fn survey(&self, depth: Depth) -> Result<Catalog, Fault> {
+        let (entries, before) = (self.store.list(&self.root()).await?, self.catalog());
+        let listed: BTreeSet<Name> = entries.folders.iter().filter_map(|name| Name::read(name)).collect();
+        let (mut index, mut restores) = (BTreeMap::new(), 0);
+        for object in &entries.objects {
+            match File::read(&object.name) {
+                Some(File::Index(rank, name)) => drop(index.insert(name, rank)),
+                Some(File::Restore(count)) => restores = restores.max(count),
+                _ => {}
+            }
+        }
+        let unchanged =
+            before.backups.iter().rev().skip(1).filter(|old| depth == Depth::Newest && !old.is_deleted());
+        let unchanged: BTreeSet<Name> = unchanged.map(|backup| backup.name).collect();
+        // Folders that appeared since the listing began are read too, so that none is forgotten by mistake.
+        let mut wanted: BTreeSet<Name> = self.known.lock().folders.keys().copied().collect();
+        wanted.extend(&listed);
+        wanted.retain(|name| !unchanged.contains(name) || !listed.contains(name));
+        let read = stream::iter(wanted).map(async |name| Ok((name, self.read_folder(name, depth).await?)));
+        // All are tried before the first error is returned, so that each counts towards its patience.
+        let read: Vec<Result<_, Fault>> = read.buffered(FOLDERS_AT_ONCE).collect().await;
+        let mut known = self.known.lock();
+        for (name, folder) in read.into_iter().collect::<Result<Vec<_>, _>>()? {
+            known.put(name, folder, listed.contains(&name));
+        }
+        (known.index, known.restores) = (index, restores);
+        Ok(Catalog::new(&known.folders, &known.index))
+    }
+
+    /// Reads one folder again.
+    pub(crate) async fn refresh(&self, name: Name) -> Result<Catalog, Fault> {
+        let folder = self.read_folder(name, Depth::All).await?;
+        self.known.lock().put(name, folder, false);
+        Ok(self.catalog())
+    }
+
+    async fn read_folder(&self, name: Name, depth: Depth) -> Result<Folder, Fault> {
+        let objects = self.store.list(&self.top(name)).await?.objects;
+        let has_manifest = objects.iter().any(|object| object.name == MANIFEST);
+        let before = self.known.lock().folders.get(&name).cloned().unwrap_or_default();
+        let mut folder = Folder::of(name, objects);
+        folder.description = match &before.description {
+            _ if !has_manifest => Description::Absent,
+            Description::Current(_) | Description::Old(_) if depth == Depth::Newest => {
+                before.description.clone()
+            }
+            _ => self.read_manifest(name).await?,
+        };
+        if let Some(number) =
+            folder.check_numbers.last().filter(|number| Some(*number) > before.check_numbers.last())
+        {
+            let bytes = lenient(self.read(&self.path(name, File::Check(*number))).await)?;
+            folder.check = bytes.flatten().and_then(|bytes| unseal(&bytes)).map(Arc::new);
+        }
+        if let (None, Some((first, _)), Some(last)) =
+            (folder.manifest(), folder.pieces.first(), folder.last_piece())
+        {
+            (folder.first_write, folder.last_write) = (before.first_write, before.last_write);
+            if folder.first_write.is_none() {
+                folder.first_write =
+                    self.piece(name, *first).await?.txns.first().map(|txn| Stamp::of(txn).time);
+            }
+            if folder.marks.is_empty() && folder.last_write.is_none_or(|known| known.zxid < last) {
+                let stamp = self.piece(name, last).await?.txns.last().map(Stamp::of);
+                folder.last_write = stamp.map(|stamp| Mark { zxid: stamp.zxid, until: stamp.time });
+            }
+        }
+        Ok(folder)
+    }
+
+    async fn read_manifest(&self, name: Name) -> Result<Description, Fault> {
+        let path = self.path(name, MANIFEST);
+        match self.read(&path).await {
+            Ok(bytes) => {
+                Ok(bytes.map_or(Description::Absent, |bytes| Description::read(&path, &bytes, &self.uid)))
+            }
+            Err(Fault::Broken(why)) => Ok(Description::Damaged(why)),
+            Err(Fault::Unreadable(why)) => Ok(Description::Unreadable(why)),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Turns a failure that lasts into [`Fault::Unreadable`], so that one object never stops all work.
+    fn patiently<T>(&self, path: &str, result: Result<T, Fault>) -> Result<T, Fault> {
+        let (mut failing, now) = (self.failing.lock(), self.clock.elapsed());
+        let Err(Fault::Failed(why)) = result else {
+            failing.remove(path);
+            return result;
+        };
+        if failing.len() >= FAILING_MAX {
+            failing.clear();
+        }
+        let (count, since) = failing.entry(path.to_owned()).or_insert((0, now));
+        *count = count.saturating_add(1);
+        let lasts = *count >= PATIENCE.0 && now.saturating_sub(*since) >= PATIENCE.1;
+        Err(if lasts { Fault::Unreadable(why) } else { Fault::Failed(why) })
+    }
+
+    async fn read(&self, path: &str) -> Result<Option<Bytes>, Fault> {
+        self.patiently(path, self.store.read(path).await)
+    }
+
+    pub(crate) async fn snapshot(&self, name: Name) -> Result<DataTree, Fault> {
+        let path = self.path(name, File::Snapshot(name.zxid));
+        let tree = self.patiently(&path, self.store.read_snapshot(&path, name.zxid).await)?;
+        tree.ok_or_else(|| Fault::Broken(format!("{path} is missing")))
+    }
+
+    /// # Errors
+    /// Only [`Fault::Failed`].
+    pub(crate) async fn piece(&self, name: Name, first: Zxid) -> Result<Piece, Fault> {
+        let (path, mut txns) = (self.path(name, File::Piece(first)), Vec::new());
+        let mut damage = match self.read(&path).await {
+            Err(fault @ Fault::Failed(_)) => return Err(fault),
+            Err(fault) => Some(fault),
+            Ok(None) => Some(Fault::Broken(format!("{path} is missing"))),
+            Ok(Some(bytes)) => log_piece::decode_into(&bytes, &mut txns)
+                .err()
+                .map(|why| Fault::Broken(format!("{path}: {why}"))),
+        };
+        if txns.first().is_none_or(|txn| txn.zxid().0 != first.0) {
+            txns.clear();
+            damage.get_or_insert_with(|| Fault::Broken(format!("{path} does not start with {first}")));
+        }
+        Ok(Piece { txns, damage })
+    }
+
+    fn change(&self, name: Name, change: impl FnOnce(&mut Folder)) {
+        if let Some(folder) = self.known.lock().folders.get_mut(&name) {
+            change(Arc::make_mut(folder));
+        }
+    }
+
+    pub(crate) async fn write_snapshot(&self, name: Name, parts: Parts) -> Result<(), Fault> {
+        self.store.upload(&self.path(name, File::Snapshot(name.zxid)), parts).await
+    }
+
+    /// False if the manifest may be that of another agent, or may not exist.
+    pub(crate) async fn write_manifest(&self, name: Name, manifest: &Manifest) -> Result<bool, Fault> {
+        self.store.create(&self.path(name, MANIFEST), seal(manifest)).await
+    }
+
+    pub(crate) async fn write_index(&self, backup: &Backup) -> Result<(), Fault> {
+        self.store.create(&self.top(File::Index(backup.rank, backup.name)), Bytes::new()).await.map(drop)
+    }
+
+    /// Stores transactions that follow `before`. False if a piece with the same first zxid may exist.
+    pub(crate) async fn write_piece(
+        &self,
+        name: Name,
+        before: Zxid,
+        txns: &[LoggedTxn],
+    ) -> Result<bool, Fault> {
+        let Some(first) = txns.first().map(|txn| Zxid(txn.zxid().0)) else { return Ok(true) };
+        if first.epoch() != before.epoch()
+            && !self.store.create(&self.path(name, File::Link(before, first)), Bytes::new()).await?
+        {
+            let links = self.refresh(name).await?.get(name).map(|backup| backup.links.clone());
+            if !links.is_some_and(|links| links.contains(&(before, first))) {
+                return Ok(false);
+            }
+        }
+        self.store.create(&self.path(name, File::Piece(first)), log_piece::encode(txns).into()).await
+    }
+
+    /// Stores a mark, and deletes those that it includes. If a deletion fails, the marks stay until retention deletes the folder.
+    pub(crate) async fn write_mark(&self, backup: &Backup, mark: Mark) -> Result<(), Fault> {
+        if backup.marks.contains(&mark)
+            || !self.store.create(&self.path(backup.name, File::End(mark)), Bytes::new()).await?
+        {
+            return Ok(());
+        }
+        self.change(backup.name, |folder| folder.marks.push(mark));
+        for old in backup.marks.iter().filter(|old| old.zxid <= mark.zxid && old.until <= mark.until) {
+            if self.store.delete(&self.path(backup.name, File::End(*old))).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remember(&self, name: Name, check: Check, stored_as: Option<u64>) {
+        self.change(name, |folder| {
+            folder.check = Some(Arc::new(check));
+            folder.check_numbers.extend(stored_as);
+        });
+    }
+
+    /// The check counts for this agent even if the store does not take it: retention needs checks while the store is full.
+    pub(crate) async fn write_check(&self, backup: &Backup, check: Check) {
+        let number = backup.check_numbers.last().map_or(1, |last| last.saturating_add(1));
+        let stored =
+            self.store.create(&self.path(backup.name, File::Check(number)), seal(&check)).await == Ok(true);
+        self.remember(backup.name, check, stored.then_some(number));
+        for old in backup.check_numbers.iter().filter(|_| stored) {
+            if self.store.delete(&self.path(backup.name, File::Check(*old))).await.is_err() {
+                break;
+            }
+        }
+    }
+
+    /// Deletes a snapshot that has not become a backup. Another agent may complete it at this very moment. So the rest of the
+    /// folder stays, and an older snapshot can stand in.
+    pub(crate) async fn delete_draft(&self, name: Name) -> Result<(), Fault> {
+        let catalog = self.refresh(name).await?;
+        if catalog.get(name).is_some() || catalog.foreign.contains_key(&name) {
+            return Ok(());
+        }
+        self.store.delete_upload(&self.path(name, File::Snapshot(name.zxid))).await
+    }
+
+    /// The index object goes last, so that a folder keeps its place if the deletion is interrupted.
+    pub(crate) async fn delete(&self, name: Name, indexed: Option<Rank>) -> Result<(), Fault> {
+        self.store.delete_folder(&self.top(name)).await?;
+        if let Some(rank) = indexed {
+            self.store.delete(&self.top(File::Index(rank, name))).await?;
+        }
+        let mut known = self.known.lock();
+        known.index.remove(&name);
+        known.folders.remove(&name);
+        Ok(())
+    }
+
+    /// Counts a restore in the store, if the credentials allow that. Returns the number of earlier restores.
+    pub async fn count_restore(&self) -> u16 {
+        let earlier = self.known.lock().restores;
+        let _ = self.store.create(&self.top(File::Restore(earlier.saturating_add(1))), Bytes::new()).await;
+        earlier
+    }
+}
+
+impl Known {
+    /// A check of this agent stays unless the store has a later one.
+    fn put(&mut self, name: Name, mut folder: Folder, listed: bool) {
+        let empty = folder.extent().objects + folder.marks.len() == 0
+            && matches!(folder.description, Description::Absent);
+        let before = self.folders.remove(&name).unwrap_or_default();
+        if folder.check.is_none() || folder.check_numbers.last() <= before.check_numbers.last() {
+            folder.check.clone_from(&before.check);
+        }
+        if listed || !empty {
+            self.folders.insert(name, Arc::new(folder));
+        }
+    }
+}
+
+/// None for a fault that lasts.
+fn lenient<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    match result {
+        Err(fault @ Fault::Failed(_)) => Err(fault),
+        other => Ok(other.ok()),
+    }
+}

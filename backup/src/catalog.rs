@@ -1,0 +1,286 @@
+//! The backups of one ensemble in their order, as far as listings and manifests tell.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use zk_member_api::Zxid;
+
+use crate::format::{Check, Description, Extent, File, Manifest, Mark, Name, Rank};
+use crate::mutants::Mutant;
+use crate::ports::Object;
+use crate::time::{STEP_BACK_MAX, Time};
+
+/// How far the name of a backup in format 1 may be ahead of the store's clock.
+const NAME_AHEAD_MAX: Duration = Duration::from_secs(5);
+
+/// What one folder contains.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Folder {
+    pub(crate) description: Description,
+    pub(crate) snapshot: Option<Object>,
+    /// The first zxid and the size of each piece, in order.
+    pub(crate) pieces: Vec<(Zxid, u64)>,
+    pub(crate) links: Vec<(Zxid, Zxid)>,
+    pub(crate) marks: Vec<Mark>,
+    pub(crate) check_numbers: Vec<u64>,
+    pub(crate) check: Option<Arc<Check>>,
+    /// The first and the last transaction. They are read only if no manifest of the present format describes the folder.
+    pub(crate) first_write: Option<Time>,
+    pub(crate) last_write: Option<Mark>,
+}
+
+impl Folder {
+    pub(crate) fn of(name: Name, objects: Vec<Object>) -> Self {
+        let mut folder = Self::default();
+        for object in objects {
+            match File::read(&object.name) {
+                Some(File::Snapshot(zxid)) if zxid == name.zxid => folder.snapshot = Some(object),
+                Some(File::Piece(first)) => folder.pieces.push((first, object.bytes)),
+                Some(File::Link(before, first)) => folder.links.push((before, first)),
+                Some(File::End(mark)) => folder.marks.push(mark),
+                Some(File::Check(number)) => folder.check_numbers.push(number),
+                _ => {}
+            }
+        }
+        folder.pieces.sort_unstable();
+        folder.check_numbers.sort_unstable();
+        folder
+    }
+
+    pub(crate) const fn manifest(&self) -> Option<&Manifest> {
+        if let Description::Current(manifest) = &self.description { Some(manifest) } else { None }
+    }
+
+    pub(crate) fn last_piece(&self) -> Option<Zxid> {
+        self.pieces.last().map(|(first, _)| *first)
+    }
+
+    pub(crate) fn extent(&self) -> Extent {
+        self.extent_to(self.last_piece().unwrap_or_default())
+    }
+
+    fn extent_to(&self, last_piece: Zxid) -> Extent {
+        let pieces = self.pieces.iter().filter(|(first, _)| *first <= last_piece).map(|(_, bytes)| *bytes);
+        let sizes = self.snapshot.iter().map(|snapshot| snapshot.bytes).chain(pieces);
+        let (objects, bytes) =
+            sizes.fold((0, 0_u64), |(count, sum), size| (count + 1, sum.saturating_add(size)));
+        let described = matches!(self.description, Description::Current(_) | Description::Old(_));
+        Extent { last_piece, objects: objects + usize::from(described), bytes }
+    }
+
+    /// Whether the objects that `extent` counted are as they were.
+    pub(crate) fn still_has(&self, extent: Extent) -> bool {
+        self.extent_to(extent.last_piece) == extent
+    }
+}
+
+/// A folder that is a backup, or was one.
+#[derive(Clone, Debug)]
+pub(crate) struct Backup {
+    pub(crate) name: Name,
+    pub(crate) rank: Rank,
+    /// The rank in the name of its index object, if it has one.
+    pub(crate) indexed: Option<Rank>,
+    pub(crate) folder: Arc<Folder>,
+}
+
+impl std::ops::Deref for Backup {
+    type Target = Folder;
+
+    fn deref(&self) -> &Folder {
+        &self.folder
+    }
+}
+
+/// Sorts backups from the oldest to the newest.
+pub(crate) type Order = (Rank, Zxid, Name);
+
+impl Backup {
+    pub(crate) const fn order(&self) -> Order {
+        (self.rank, self.name.zxid, self.name)
+    }
+
+    /// Only its index object is left, or a piece that an agent wrote while the folder was deleted.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.snapshot.is_none() && matches!(self.description, Description::Absent)
+    }
+
+    /// What is wrong with it, as far as it is known.
+    pub(crate) fn damage(&self) -> Option<String> {
+        match &self.description {
+            _ if self.is_deleted() => Some(format!("backup {} was deleted", self.name)),
+            Description::Absent => Some(format!("{}/backup.json is missing", self.name)),
+            Description::Damaged(why) | Description::Unreadable(why) | Description::Foreign(why) => {
+                Some(why.clone())
+            }
+            Description::Current(_) | Description::Old(_) => self.check.as_ref()?.damage.clone(),
+        }
+    }
+
+    /// The digest of its snapshot.
+    pub(crate) fn digest(&self) -> Option<i64> {
+        self.manifest().map(|manifest| manifest.digest).or_else(|| Some(self.check.as_ref()?.start?.0.digest))
+    }
+
+    /// A time after which the snapshot has no write. The name is no proof of that.
+    pub(crate) fn proven_from(&self) -> Option<Time> {
+        match self.manifest() {
+            Some(manifest) if Mutant::AgentClockDatesSnapshots.is_on() => Some(manifest.agent_time),
+            Some(manifest) => Some(manifest.from),
+            None => self.first_write,
+        }
+    }
+
+    /// The first time that a restore may take from this snapshot.
+    pub(crate) fn from(&self) -> Time {
+        match (self.proven_from(), self.manifest()) {
+            (Some(from), Some(_)) => from,
+            (from, _) => from.map_or(self.name.time, |from| from.min(self.name.time)),
+        }
+    }
+
+    pub(crate) fn taken(&self) -> Time {
+        self.manifest().map_or(self.name.time, |manifest| manifest.taken)
+    }
+
+    /// The last zxid that it is known to have had.
+    pub(crate) fn end(&self) -> Zxid {
+        let marked = self.marks.iter().chain(&self.last_write).map(|mark| mark.zxid);
+        marked.chain(self.last_piece()).fold(self.name.zxid, Zxid::max)
+    }
+
+    /// Times up to which its transactions are known to be all. Format 1 has no marks: without a piece, the name of the backup
+    /// counts if the clock of the store agrees.
+    pub(crate) fn claims(&self) -> impl Iterator<Item = Mark> {
+        let by_name = matches!(self.description, Description::Old(_))
+            && self.pieces.is_empty()
+            && self.marks.is_empty();
+        let agreed = self
+            .snapshot
+            .as_ref()
+            .is_some_and(|snapshot| self.name.time <= snapshot.modified + NAME_AHEAD_MAX);
+        let named = (by_name && agreed).then_some(Mark { zxid: self.name.zxid, until: self.name.time });
+        self.marks.iter().copied().chain(self.last_write).chain(named)
+    }
+
+    /// Whether an older history may have later times than this backup.
+    pub(crate) fn may_be_set_back(&self) -> bool {
+        self.manifest().map_or(!matches!(self.description, Description::Old(_)), |manifest| manifest.set_back)
+    }
+
+    pub(crate) fn gap(&self) -> Option<&str> {
+        match &self.description {
+            Description::Current(manifest) => manifest.gap.as_deref(),
+            Description::Old(manifest) => manifest.gap.as_deref(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn request(&self) -> Option<&str> {
+        match &self.description {
+            Description::Current(manifest) => manifest.request.as_deref(),
+            Description::Old(manifest) => manifest.request.as_deref(),
+            _ => None,
+        }
+    }
+}
+
+/// All folders of an ensemble.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Catalog {
+    /// The oldest first.
+    pub(crate) backups: Vec<Backup>,
+    /// Folders of snapshots that have not become backups.
+    pub(crate) drafts: Vec<Name>,
+    /// Folders of another ensemble or of a later format, each with the reason. Nothing uses or deletes them.
+    pub(crate) foreign: BTreeMap<Name, String>,
+}
+
+impl Catalog {
+    pub(crate) fn new(folders: &BTreeMap<Name, Arc<Folder>>, index: &BTreeMap<Name, Rank>) -> Self {
+        let previous = |manifest: &Manifest| {
+            let history = manifest.rank.history.saturating_sub(manifest.gap.is_some().into());
+            Some((manifest.previous?, Rank { history, number: manifest.rank.number.saturating_sub(1) }))
+        };
+        let named: BTreeMap<Name, Rank> =
+            folders.values().filter_map(|folder| previous(folder.manifest()?)).collect();
+        let names: BTreeSet<Name> = folders.keys().chain(index.keys()).copied().collect();
+        let (mut catalog, mut before, mut old, mut since) =
+            (Self::default(), Rank::default(), Rank::default(), None);
+        for name in names {
+            let (folder, indexed) =
+                (folders.get(&name).cloned().unwrap_or_default(), index.get(&name).copied());
+            let used = indexed.is_some()
+                || named.contains_key(&name)
+                || !folder.pieces.is_empty()
+                || !folder.marks.is_empty();
+            if matches!(folder.description, Description::Absent)
+                && (!used || Mutant::LostManifestHidesBackup.is_on())
+            {
+                catalog.drafts.push(name);
+                continue;
+            }
+            let rank = match &folder.description {
+                Description::Foreign(why) => {
+                    catalog.foreign.insert(name, why.clone());
+                    continue;
+                }
+                Description::Current(manifest) => manifest.rank,
+                // Names of format 1 only grow, so they give the order.
+                Description::Old(manifest) if since.replace(manifest.since) != Some(manifest.since) => {
+                    let second = u64::try_from(manifest.since.min(name.time).0 / 1000).unwrap_or_default();
+                    old.history = second.max(old.history.saturating_add(1));
+                    old
+                }
+                Description::Old(_) => old,
+                // An agent that was paused may write a piece into a folder that retention has deleted.
+                _ if indexed.is_none() && folder.snapshot.is_none() && !index.is_empty() => Rank::default(),
+                _ => indexed.or(named.get(&name).copied()).unwrap_or(before),
+            };
+            before = rank;
+            catalog.backups.push(Backup { name, rank, indexed, folder });
+        }
+        catalog.backups.sort_by_key(Backup::order);
+        catalog
+    }
+
+    pub(crate) fn head(&self) -> Option<&Backup> {
+        self.backups.last()
+    }
+
+    pub(crate) fn get(&self, name: Name) -> Option<&Backup> {
+        self.backups.iter().rfind(|backup| backup.name == name)
+    }
+
+    /// Runs of backups that continue each other, the oldest first. None is empty.
+    pub(crate) fn histories(&self) -> impl DoubleEndedIterator<Item = &[Backup]> {
+        self.backups.chunk_by(|one, next| one.rank.history == next.rank.history)
+    }
+
+    /// The history of a backup, and its place there.
+    pub(crate) fn locate(&self, name: Name) -> Option<(&[Backup], usize)> {
+        self.histories()
+            .rev()
+            .find_map(|history| Some((history, history.iter().position(|one| one.name == name)?)))
+    }
+
+    /// Why the newest folder cannot be used, if it is foreign.
+    pub(crate) fn hidden_end(&self) -> Option<&String> {
+        let (name, why) = self.foreign.last_key_value()?;
+        self.head().is_none_or(|head| head.name < *name).then_some(why)
+    }
+
+    /// If the leader's clock was set back before `history` began: the last time that older histories have too.
+    pub(crate) fn shared_until(&self, history: &[Backup]) -> Option<Time> {
+        let first = history.first().filter(|first| first.may_be_set_back())?;
+        let older = self.backups.iter().take_while(|backup| backup.rank.history < first.rank.history);
+        older.filter_map(latest_time).max().filter(|until| *until > first.from() + STEP_BACK_MAX)
+    }
+}
+
+/// The latest time that the leader's clock showed during a backup.
+pub(crate) fn latest_time(backup: &Backup) -> Option<Time> {
+    let marked = backup.marks.iter().chain(&backup.last_write).map(|mark| mark.until);
+    marked.chain(backup.manifest().map(|manifest| manifest.from)).max()
+}

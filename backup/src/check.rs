@@ -1,0 +1,109 @@
+//! Replays one backup to its end, as a restore would, and says what it gives.
+
+use zk_member_api::Zxid;
+
+use crate::archive::Archive;
+use crate::catalog::Backup;
+use crate::format::Check;
+use crate::ports::{Clock, Fault, Member, Store};
+use crate::replay::{Replay, Target};
+use crate::restore::within;
+use crate::time::Time;
+
+/// Later backups that may have been begun while this one was the newest. There are several only with several agents.
+const SUCCESSORS_MAX: usize = 4;
+
+/// Whether the backup at `place` has a check that still describes it. The newest backup of all may have grown since.
+pub(crate) fn is_checked(history: &[Backup], place: usize, grows: bool) -> bool {
+    let backup = &history[place];
+    let mut later = history[place + 1..].iter().take(SUCCESSORS_MAX).enumerate();
+    backup.is_deleted()
+        || backup.check.as_ref().is_some_and(|check| {
+            let knows = |(distance, later): (usize, &Backup)| {
+                let succeeds =
+                    distance == 0 || later.manifest().is_some_and(|own| own.previous == Some(backup.name));
+                !succeeds || check.joins.iter().any(|(zxid, _)| *zxid == later.name.zxid)
+            };
+            let same = if grows { backup.still_has(check.extent) } else { backup.extent() == check.extent };
+            same && later.all(knows)
+        })
+}
+
+/// Checks the backup at `place` of `history`. With `members`, the backup must have their trees.
+///
+/// # Errors
+/// Only [`Fault::Failed`].
+pub(crate) async fn check<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    (history, place): (&[Backup], usize),
+    members: &[Member],
+    time: Time,
+) -> Result<Check, Fault> {
+    let (backup, later) = (&history[place], &history[place + 1..]);
+    let mut faults = Vec::new();
+    let loaded = noted(Replay::load(archive, backup).await, &mut faults)?;
+    let mut start = loaded.as_ref().map(|replay| {
+        let from = replay.written.map_or(backup.from(), |written| written.max(backup.from()));
+        (replay.summary(), backup.proven_from().map_or(from, |proven| proven.min(from)))
+    });
+    // An older snapshot may stand in for this one.
+    let replay = match loaded {
+        None if !backup.is_deleted() => {
+            within(archive, &history[..=place], Target::Zxid(backup.name.zxid)).await?.ok()
+        }
+        loaded => loaded,
+    };
+    let (mut end, mut joined) = (None, Vec::new());
+    if let Some(mut replay) = replay {
+        replay.ask(later.iter().map(|next| next.name.zxid).chain(members.iter().map(|member| member.zxid)));
+        let read = noted(replay.read(archive, backup, Target::End, &[]).await, &mut faults)?;
+        if read.is_some() && replay.reach < backup.end() {
+            faults.push(Fault::Broken(format!(
+                "backup {}: the transactions after {} are missing",
+                backup.name,
+                replay.zxid()
+            )));
+        } else if read.is_some()
+            && !members.is_empty()
+            && noted(replay.compare(backup.name, members), &mut faults)?.is_none()
+        {
+            start = None;
+        } else if read.is_some() {
+            end = Some(replay.summary());
+        }
+        let gives = |next: &&Backup| {
+            let found = replay
+                .digest_at(next.name.zxid)
+                .filter(|_| next.name.zxid <= replay.reach || replay.reach >= backup.end());
+            next.digest()
+                .map_or(found.is_some() && next.name.zxid.counter() != 0, |digest| found == Some(digest))
+        };
+        joined = later.iter().filter(gives).map(|next| next.name.zxid).collect();
+    }
+    let mut joins: Vec<(Zxid, bool)> = joined.iter().map(|zxid| (*zxid, true)).collect();
+    joins.extend(
+        later.iter().take(SUCCESSORS_MAX).map(|next| (next.name.zxid, joined.contains(&next.name.zxid))),
+    );
+    joins.sort_unstable();
+    joins.dedup();
+    let earlier = backup.check.as_ref().map_or(0, |check| check.unreadable);
+    let unreadable = faults.iter().any(|fault| matches!(fault, Fault::Unreadable(_)));
+    Ok(Check {
+        time,
+        request: None,
+        extent: backup.extent(),
+        start,
+        end,
+        joins,
+        damage: faults.first().map(ToString::to_string),
+        unreadable: if unreadable { earlier.saturating_add(1) } else { 0 },
+    })
+}
+
+/// Moves a fault that lasts to `faults`.
+fn noted<T>(result: Result<T, Fault>, faults: &mut Vec<Fault>) -> Result<Option<T>, Fault> {
+    match result {
+        Err(fault @ Fault::Failed(_)) => Err(fault),
+        other => Ok(other.map_err(|fault| faults.push(fault)).ok()),
+    }
+}

@@ -1,0 +1,316 @@
+//! The names and contents of the objects. No object is ever changed.
+//!
+//! ```text
+//! NAME/UID/index.HISTORY.NUMBER.FOLDER   empty: this backup exists until retention deletes it
+//!          restore.N                     empty: the backups were restored N times
+//!          FOLDER/snapshot.ZXID
+//!                 backup.json            written when the snapshot is verified
+//!                 log.ZXID               the transactions from ZXID on, up to the next piece
+//!                 link.ZXID.ZXID         empty: the second zxid begins an epoch and a piece, and follows the first
+//!                 end.ZXID.MILLISECONDS  empty: the folder reaches ZXID, which has every write up to that time
+//!                 check.N.json           the result of a replay
+//! ```
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use zk_jute::txn::LoggedTxn;
+use zk_member_api::Zxid;
+
+use crate::time::Time;
+
+pub(crate) const FORMAT: u64 = 2;
+pub(crate) const MANIFEST: &str = "backup.json";
+
+/// The name of a folder. The time makes names unique and readable. Only in format 1 does it tell something about the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(crate) struct Name {
+    pub(crate) time: Time,
+    /// The zxid of the snapshot.
+    pub(crate) zxid: Zxid,
+}
+
+impl Name {
+    pub(crate) fn read(text: &str) -> Option<Self> {
+        let (time, zxid) = text.split_once('-')?;
+        Some(Self { time: time.parse().ok()?, zxid: read_zxid(zxid)? })
+            .filter(|name| name.to_string() == text)
+    }
+}
+
+impl std::fmt::Display for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{:x}", self.time.timestamp().strftime("%Y%m%dT%H%M%SZ"), self.zxid.0)
+    }
+}
+
+impl From<Name> for String {
+    fn from(name: Name) -> Self {
+        name.to_string()
+    }
+}
+
+impl TryFrom<String> for Name {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Self::read(&text).ok_or("no name of a backup")
+    }
+}
+
+/// The place of a backup among all of its ensemble.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Rank {
+    /// It grows when a backup does not continue the one before it.
+    pub(crate) history: u64,
+    /// It grows with each backup. Two agents may give one number to two backups.
+    pub(crate) number: u64,
+}
+
+/// Identifies one transaction. After `kubectl zk recover`, a zxid alone does not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    pub(crate) zxid: Zxid,
+    pub(crate) time: Time,
+    pub(crate) checksum: u32,
+}
+
+impl Stamp {
+    pub(crate) fn of(txn: &LoggedTxn) -> Self {
+        Self { zxid: Zxid(txn.zxid().0), time: Time(txn.header.time), checksum: crc32fast::hash(&txn.bytes) }
+    }
+}
+
+/// The folder has the transactions up to `zxid`, and they include every write that was acknowledged by `until`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Mark {
+    pub(crate) zxid: Zxid,
+    pub(crate) until: Time,
+}
+
+/// The name of an object, apart from the manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum File {
+    Index(Rank, Name),
+    Restore(u16),
+    Snapshot(Zxid),
+    Piece(Zxid),
+    Link(Zxid, Zxid),
+    End(Mark),
+    Check(u64),
+}
+
+fn read_zxid(text: &str) -> Option<Zxid> {
+    i64::from_str_radix(text, 16).ok().filter(|zxid| *zxid >= 0).map(Zxid)
+}
+
+impl File {
+    pub(crate) fn read(text: &str) -> Option<Self> {
+        Some(match text.split('.').collect::<Vec<_>>()[..] {
+            ["index", history, number, name] => Self::Index(
+                Rank { history: history.parse().ok()?, number: number.parse().ok()? },
+                Name::read(name)?,
+            ),
+            ["restore", count] => Self::Restore(count.parse().ok()?),
+            ["snapshot", zxid] => Self::Snapshot(read_zxid(zxid)?),
+            ["log", zxid] => Self::Piece(read_zxid(zxid)?),
+            ["link", before, first] => Self::Link(read_zxid(before)?, read_zxid(first)?),
+            ["end", zxid, until] => {
+                Self::End(Mark { zxid: read_zxid(zxid)?, until: Time(until.parse().ok()?) })
+            }
+            ["check", number, "json"] => Self::Check(number.parse().ok()?),
+            _ => return None,
+        })
+    }
+}
+
+impl std::fmt::Display for File {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Index(rank, name) => write!(f, "index.{}.{}.{name}", rank.history, rank.number),
+            Self::Restore(count) => write!(f, "restore.{count}"),
+            Self::Snapshot(zxid) => write!(f, "snapshot.{:x}", zxid.0),
+            Self::Piece(zxid) => write!(f, "log.{:x}", zxid.0),
+            Self::Link(before, first) => write!(f, "link.{:x}.{:x}", before.0, first.0),
+            Self::End(mark) => write!(f, "end.{:x}.{}", mark.zxid.0, mark.until.0),
+            Self::Check(number) => write!(f, "check.{number}.json"),
+        }
+    }
+}
+
+/// `backup.json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Manifest {
+    pub(crate) format: u64,
+    pub(crate) uid: String,
+    #[serde(flatten)]
+    pub(crate) rank: Rank,
+    /// The newest backup when this one became complete.
+    pub(crate) previous: Option<Name>,
+    /// Why this backup does not continue `previous`.
+    pub(crate) gap: Option<String>,
+    /// Whether the leader's clock was behind the times of older backups when this history began.
+    pub(crate) set_back: bool,
+    /// The last request of a user.
+    pub(crate) request: Option<String>,
+    pub(crate) digest: i64,
+    pub(crate) nodes: u64,
+    /// The last transaction in the snapshot, if the members still had it.
+    pub(crate) last: Option<Stamp>,
+    /// The snapshot has no write after this time.
+    pub(crate) from: Time,
+    pub(crate) taken: Time,
+    /// The same moment by the clock of the agent. It can only delay a deletion.
+    pub(crate) agent_time: Time,
+}
+
+/// `backup.json` in format 1.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct OldManifest {
+    /// The same in all backups of one history.
+    pub(crate) since: Time,
+    pub(crate) gap: Option<String>,
+    pub(crate) request: Option<String>,
+}
+
+/// What a folder says about itself.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Description {
+    #[default]
+    Absent,
+    Current(Manifest),
+    Old(OldManifest),
+    Damaged(String),
+    Unreadable(String),
+    /// It is not this program's or not this ensemble's. Nothing may use or delete it.
+    Foreign(String),
+}
+
+impl Description {
+    pub(crate) fn read(path: &str, bytes: &[u8], uid: &str) -> Self {
+        let damaged = |why: &dyn std::fmt::Display| Self::Damaged(format!("{path}: {why}"));
+        let fields: Value = match serde_json::from_slice(bytes) {
+            Ok(fields) => fields,
+            Err(error) => return damaged(&error),
+        };
+        let format = fields["format"].as_u64().unwrap_or_default();
+        if (format == FORMAT || fields.get("crc32").is_some()) && !is_sealed(bytes) {
+            return damaged(&"its checksum is wrong");
+        }
+        if format > FORMAT {
+            let why =
+                format!("it has format {format}, and this operator reads {FORMAT}: upgrade the operator");
+            return Self::Foreign(format!("{path}: {why}"));
+        }
+        if fields["uid"].as_str().is_some_and(|found| found != uid) {
+            let why = format!(
+                "it belongs to another ensemble, {}: move it to the folder of that uid",
+                fields["uid"]
+            );
+            return Self::Foreign(format!("{path}: {why}"));
+        }
+        let read = match format {
+            FORMAT => serde_json::from_value(fields).map(Self::Current),
+            _ => serde_json::from_value(fields).map(Self::Old),
+        };
+        read.unwrap_or_else(|error| damaged(&error))
+    }
+}
+
+/// A tree that a replay has built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    pub zxid: Zxid,
+    pub digest: i64,
+    pub nodes: u64,
+    /// The time of its last transaction. None if no file tells it.
+    pub written: Option<Time>,
+}
+
+/// The manifest, the snapshot and the pieces of a folder up to one piece. A change of the figures shows that an object was lost or cut.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extent {
+    pub(crate) last_piece: Zxid,
+    pub(crate) objects: usize,
+    pub(crate) bytes: u64,
+}
+
+/// The result of a replay of one backup, from its own objects.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Check {
+    pub(crate) time: Time,
+    /// The last request for a drill.
+    pub(crate) request: Option<String>,
+    pub(crate) extent: Extent,
+    /// The tree of the snapshot, and the first time that a restore takes from it. None if the snapshot is of no use.
+    pub(crate) start: Option<(Summary, Time)>,
+    /// The tree after the last piece. None if the replay did not get there.
+    pub(crate) end: Option<Summary>,
+    /// Snapshots of later backups, and whether the replay gave their trees.
+    pub(crate) joins: Vec<(Zxid, bool)>,
+    pub(crate) damage: Option<String>,
+    /// Checks in a row that could not read an object. Such damage may end by itself.
+    pub(crate) unreadable: u32,
+}
+
+const SEAL: &str = ",\"crc32\":\"";
+
+fn ending(body: &[u8]) -> String {
+    format!("{SEAL}{:08x}\"}}", crc32fast::hash(body))
+}
+
+/// A JSON object whose last field is the checksum of the bytes before that field.
+pub(crate) fn seal(value: &impl Serialize) -> Bytes {
+    // These types have only fields that JSON can hold.
+    let mut bytes = serde_json::to_vec(value).unwrap_or_default();
+    bytes.pop();
+    bytes.extend(ending(&bytes).bytes());
+    bytes.into()
+}
+
+fn is_sealed(bytes: &[u8]) -> bool {
+    let bytes = bytes.trim_ascii_end();
+    let (body, end) = bytes.split_at(bytes.len().saturating_sub(ending(&[]).len()));
+    end == ending(body).as_bytes()
+}
+
+pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    serde_json::from_slice(bytes).ok().filter(|_| is_sealed(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A manifest decides which snapshot a time gets, so it must never be read as another one.
+    #[test]
+    fn each_wrong_bit_of_a_manifest_is_damage() {
+        let time = Time(1_800_000_000_000);
+        let bytes = seal(&Manifest {
+            format: FORMAT,
+            uid: "u".to_owned(),
+            rank: Rank { history: 1, number: 2 },
+            previous: Some(Name { time, zxid: Zxid(3) }),
+            gap: None,
+            set_back: false,
+            request: None,
+            digest: 4,
+            nodes: 5,
+            last: None,
+            from: time,
+            taken: time,
+            agent_time: time,
+        });
+        assert!(matches!(Description::read("m", &bytes, "u"), Description::Current(_)));
+        assert!(matches!(Description::read("m", &bytes, "other"), Description::Foreign(_)));
+        for bit in 0..bytes.len() * 8 {
+            let mut wrong = bytes.to_vec();
+            wrong[bit / 8] ^= 1 << (bit % 8);
+            assert!(matches!(Description::read("m", &wrong, "u"), Description::Damaged(_)), "bit {bit}");
+        }
+    }
+}

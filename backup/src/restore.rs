@@ -1,0 +1,268 @@
+//! Gives exactly the requested point, or refuses and names the nearest points.
+
+use zk_core::tree::DataTree;
+use zk_member_api::Zxid;
+
+use crate::archive::{Archive, Depth};
+use crate::catalog::{Backup, Catalog, latest_time};
+use crate::format::Summary;
+use crate::mutants::Mutant;
+use crate::ports::{Clock, Fault, Store};
+use crate::replay::{Replay, Target};
+use crate::time::{STEP_BACK_MAX, Time};
+
+/// The tree at a target.
+pub struct Restored {
+    pub tree: DataTree,
+    pub summary: Summary,
+    /// The highest zxid in any backup. Clients may have seen it.
+    pub highest: Zxid,
+}
+
+/// Why there is no tree.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
+    #[error("no backup at this path is complete: wait for one, or correct the path")]
+    Empty,
+    /// The backups cannot give the target. The text names what they can give.
+    #[error("{0}")]
+    Target(String),
+    #[error(transparent)]
+    Store(#[from] Fault),
+}
+
+/// How far a history went towards a target that it did not reach.
+#[derive(Default)]
+pub(crate) struct Short {
+    /// The tree that it gave, and the last time that has this tree.
+    pub(crate) reached: Option<(Zxid, Option<Time>)>,
+    pub(crate) damage: Option<Fault>,
+    /// The history goes on beyond the target, which is no zxid of it.
+    skipped: bool,
+}
+
+/// Reads no piece beyond the one with the first transaction after `target`.
+///
+/// # Errors
+/// The backups do not prove that they have every transaction up to `target`.
+pub async fn restore<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    target: Target,
+) -> Result<Restored, Refusal> {
+    let catalog = archive.survey(Depth::All).await?;
+    if let Some(why) = catalog.hidden_end() {
+        return Err(Refusal::Target(why.to_owned()));
+    }
+    let highest = catalog.backups.iter().map(Backup::end).max().ok_or(Refusal::Empty)?;
+    let begun = |history: &&[Backup]| history.iter().any(|backup| begins_by(backup, target));
+    let mut missed = None;
+    for history in catalog.histories().rev().filter(begun) {
+        let found = within(archive, history, target).await?;
+        if let Target::Time(time) = target
+            && is_ambiguous(&catalog, history, time, found.as_ref().ok().and_then(|replay| replay.next))
+        {
+            drop(found);
+            return Err(Refusal::Target(candidates(archive, &catalog, time).await?));
+        }
+        match found {
+            Ok(replay) => return Ok(Restored { summary: replay.summary(), tree: replay.tree, highest }),
+            Err(short) => {
+                // After `kubectl zk recover`, an older history may have zxids that the newest one lacks.
+                let lacks = matches!(target, Target::Zxid(zxid) if short.skipped || history.iter().all(|one| one.end() < zxid));
+                missed.get_or_insert((history, short));
+                if !lacks {
+                    break;
+                }
+            }
+        }
+    }
+    Err(Refusal::Target(nearest(archive, &catalog, target, missed).await?))
+}
+
+fn begins_by(backup: &Backup, target: Target) -> bool {
+    match target {
+        Target::End => true,
+        Target::Time(time) => backup.from() <= time,
+        Target::Zxid(zxid) => backup.name.zxid <= zxid,
+    }
+}
+
+/// Replays one history from its newest snapshot that is of use.
+pub(crate) async fn within<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    history: &[Backup],
+    target: Target,
+) -> Result<Result<Replay, Short>, Fault> {
+    let by_name = |backup: &Backup| matches!(target, Target::Time(time) if backup.proven_from().is_none_or(|from| from > time));
+    let mut bases: Vec<usize> =
+        (0..history.len()).rev().filter(|base| begins_by(&history[*base], target)).collect();
+    bases.sort_by_key(|base| by_name(&history[*base]));
+    let mut short = Short::default();
+    for base in bases {
+        let backup = &history[base];
+        // Another snapshot helps only if it, or a backup before it, has more than the last replay gave.
+        let helps = |(reached, _): (Zxid, _)| {
+            by_name(backup) || history[..=base].iter().any(|older| older.end() > reached)
+        };
+        if !short.reached.is_none_or(helps) {
+            continue;
+        }
+        let mut replay = match Replay::load(archive, backup).await {
+            Ok(replay) if matches!(target, Target::Time(time) if by_name(backup) && replay.written > Some(time)) =>
+            {
+                continue;
+            }
+            Ok(replay) => replay,
+            Err(fault @ Fault::Failed(_)) => return Err(fault),
+            Err(fault) => {
+                short.damage.get_or_insert(fault);
+                continue;
+            }
+        };
+        // A paused agent may store transactions that `kubectl zk recover` had dropped before the time of a mark.
+        let marks = history.iter().flat_map(|backup| &backup.marks);
+        replay.limit = marks
+            .filter(|mark| matches!(target, Target::Time(time) if time < mark.until))
+            .map(|mark| mark.zxid)
+            .min();
+        let (halted, damage) = replay.walk(archive, &history[base..], target).await?;
+        let claims = history.iter().flat_map(Backup::claims).filter(|mark| mark.zxid <= replay.reach);
+        let until = claims.map(|mark| mark.until).max();
+        let known = if Mutant::SecondAgentHidesWrites.is_on() { &history[base..] } else { history };
+        let lacking = known.iter().rfind(|backup| backup.end() > replay.reach);
+        let lacking = lacking.or(history.last().filter(|newest| newest.is_deleted()));
+        let whole = damage.is_none() && lacking.is_none() || Mutant::EndIsUnproven.is_on();
+        let exact = match target {
+            Target::End => whole,
+            Target::Time(time) => halted || until >= Some(time) || replay.written == Some(time),
+            Target::Zxid(zxid) => halted && (zxid == replay.zxid() || zxid.counter() == 0),
+        };
+        if exact {
+            return Ok(Ok(replay));
+        }
+        if short.reached.is_none_or(|(reached, _)| reached < replay.zxid()) {
+            let lost = lacking.filter(|_| !halted).map(|backup| lost(backup, replay.zxid()));
+            let damage = damage.or_else(|| short.damage.take().filter(|_| lost.is_some())).or(lost);
+            short =
+                Short { reached: Some((replay.zxid(), until.max(replay.written))), damage, skipped: halted };
+        }
+        if halted {
+            break;
+        }
+    }
+    Ok(Err(short))
+}
+
+fn lost(backup: &Backup, reached: Zxid) -> Fault {
+    Fault::Broken(match backup.is_deleted() {
+        true => format!("backup {} was deleted", backup.name),
+        false => format!(
+            "the transactions after {reached} are missing, and backup {} had {}",
+            backup.name,
+            backup.end()
+        ),
+    })
+}
+
+/// Whether the leader's clock may have shown `time` twice. `next` is the time of the first transaction after it in `history`.
+fn is_ambiguous(catalog: &Catalog, history: &[Backup], time: Time, next: Option<Time>) -> bool {
+    let (Some(first), until) = (history.first(), history.iter().filter_map(latest_time).max()) else {
+        return false;
+    };
+    let later = catalog
+        .backups
+        .iter()
+        .filter(|backup| backup.rank.history > first.rank.history && backup.may_be_set_back());
+    // If the clock was ahead, only a transaction from before the jump shows that `time` is not in the hidden part.
+    let set_back = later.map(Backup::from).min().filter(|from| until > Some(*from + STEP_BACK_MAX));
+    catalog.shared_until(history) >= Some(time)
+        || set_back.is_some_and(|from| next.is_none_or(|next| next > from))
+}
+
+/// The refusal of a time that is ambiguous.
+async fn candidates<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    catalog: &Catalog,
+    time: Time,
+) -> Result<String, Fault> {
+    let mut found = Vec::new();
+    for history in
+        catalog.histories().filter(|history| history.iter().filter_map(latest_time).max() >= Some(time))
+    {
+        match within(archive, history, Target::Time(time)).await? {
+            Ok(replay) => found.push(format!("zxid {}", replay.zxid())),
+            Err(_) => found.extend(first_point(archive, history.iter()).await?),
+        }
+    }
+    Ok(format!(
+        "the clock of the leader was set back, so {time} does not name one point: set zxid in place of time. The nearest points are {}",
+        found.join(" and ")
+    ))
+}
+
+fn point(zxid: Zxid, time: Option<Time>) -> String {
+    time.map_or_else(|| format!("zxid {zxid}"), |time| format!("{time} (zxid {zxid})"))
+}
+
+/// The first of `backups` whose snapshot loads.
+async fn first_point<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    backups: impl Iterator<Item = &Backup>,
+) -> Result<Option<String>, Fault> {
+    for backup in backups {
+        match Replay::load(archive, backup).await {
+            Ok(replay) => return Ok(Some(point(backup.name.zxid, replay.written.max(Some(backup.from()))))),
+            Err(fault @ Fault::Failed(_)) => return Err(fault),
+            Err(_) => {}
+        }
+    }
+    Ok(None)
+}
+
+/// The refusal of a target, with the points before and after it that a restore gives.
+async fn nearest<S: Store, C: Clock>(
+    archive: &Archive<S, C>,
+    catalog: &Catalog,
+    target: Target,
+    missed: Option<(&[Backup], Short)>,
+) -> Result<String, Fault> {
+    let (history, short) =
+        missed.map_or((0, Short::default()), |(history, short)| (history[0].rank.history, short));
+    let mut before = short.reached;
+    for older in catalog.histories().rev().filter(|older| older[0].rank.history < history) {
+        if before.is_some() {
+            break;
+        }
+        before = match within(archive, older, Target::End).await? {
+            Ok(replay) => Some((replay.zxid(), older.iter().filter_map(latest_time).max())),
+            Err(short) => short.reached,
+        };
+    }
+    let later =
+        catalog.backups.iter().filter(|backup| backup.rank.history >= history && !begins_by(backup, target));
+    let (before, after) = (before.map(|(zxid, time)| point(zxid, time)), first_point(archive, later).await?);
+    let field = if matches!(target, Target::Zxid(_)) { "zxid" } else { "time" };
+    Ok(match (short.damage, before, after) {
+        (None, Some(before), _) if short.skipped => {
+            format!("there is no such transaction: the one before is {before}")
+        }
+        (None, None, Some(after)) => format!("the backups begin at {after}: choose a later {field}"),
+        (None, Some(before), None) => {
+            format!(
+                "the backups end at {before}: choose an earlier {field}, or remove the field to restore all"
+            )
+        }
+        (None, Some(before), Some(after)) => {
+            format!("the backups have nothing between {before} and {after}: choose another {field}")
+        }
+        (None, None, None) => "no backup can be restored".to_owned(),
+        (Some(damage), None, None) => format!("{damage}; no other backup can be restored"),
+        (Some(damage), before, after) => {
+            let points: Vec<String> = before.into_iter().chain(after).collect();
+            format!(
+                "{damage}; set time or zxid to the nearest point that can be restored: {}",
+                points.join(" or ")
+            )
+        }
+    })
+}

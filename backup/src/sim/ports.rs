@@ -1,0 +1,252 @@
+//! The world as one agent reaches it: with delays, failures and lost answers.
+
+use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use zk_core::tree::DataTree;
+use zk_member_api::Zxid;
+
+use super::world::World;
+use crate::ports::{Clock, Entries, Fault, Member, Members, Object, Parts, Store};
+use crate::replay::read_tree;
+use crate::time::Time;
+
+pub(super) struct Port {
+    pub(super) world: Arc<Mutex<World>>,
+    /// The number of the agent. The oracle has none, and its requests neither wait nor fail.
+    agent: Option<usize>,
+    /// By how many milliseconds the agent's clock is wrong.
+    pub(super) offset: AtomicI64,
+    /// Folders that had no manifest when this agent listed them.
+    drafts: Mutex<BTreeSet<String>>,
+}
+
+impl Port {
+    pub(super) fn new(world: &Arc<Mutex<World>>, agent: Option<usize>) -> Arc<Self> {
+        Arc::new(Self { world: world.clone(), agent, offset: AtomicI64::new(0), drafts: Mutex::default() })
+    }
+
+    /// A request may fail before its effect, or after it.
+    async fn request<T>(
+        &self,
+        to_store: bool,
+        effect: impl FnOnce(&mut World) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        if self.agent.is_none() {
+            return effect(&mut self.world.lock());
+        }
+        let delay = Duration::from_millis(self.world.lock().below(60));
+        self.sleep(delay).await;
+        let mut world = self.world.lock();
+        let (draw, failures) = (world.below(1000), world.failures);
+        if draw < failures / 2 || to_store && world.now < world.outage_until {
+            return Err(Fault::Failed("503".to_owned()));
+        }
+        let answer = effect(&mut world);
+        if draw < failures { Err(Fault::Failed("the answer is lost".to_owned())) } else { answer }
+    }
+
+    async fn ask<T>(&self, member: usize, answer: impl FnOnce(&mut World) -> T) -> Result<T, Fault> {
+        self.request(false, |world| match world.ensemble.servers[member].down {
+            true => Err(Fault::Failed("the member is down".to_owned())),
+            false => Ok(answer(world)),
+        })
+        .await
+    }
+
+    fn put(&self, world: &mut World, path: &str, bytes: Bytes) -> Result<(), Fault> {
+        if world.capacity.is_some_and(|capacity| world.bytes() + bytes.len() > capacity) {
+            return Err(Fault::Failed("the store is full".to_owned()));
+        }
+        world.say(format_args!(
+            "agent {:?} writes {path} {}",
+            self.agent,
+            if path.ends_with("json") { str::from_utf8(&bytes).unwrap_or_default() } else { "" }
+        ));
+        world.put(path, bytes);
+        Ok(())
+    }
+}
+
+impl Clock for Port {
+    fn now(&self) -> Time {
+        Time(self.world.lock().true_time().0 + self.offset.load(Ordering::Relaxed))
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.world.lock().now
+    }
+
+    async fn sleep(&self, span: Duration) {
+        let (end, mut waits) = (self.elapsed() + span, false);
+        poll_fn(|context| {
+            let mut world = self.world.lock();
+            if !std::mem::replace(&mut waits, true) {
+                world.timers.push((end, context.waker().clone()));
+                return Poll::Pending;
+            }
+            if world.now >= end { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+}
+
+impl Store for Port {
+    async fn list(&self, folder: &str) -> Result<Entries, Fault> {
+        self.request(true, |world| {
+            let prefix = format!("{folder}/");
+            let below = world
+                .folders
+                .range(prefix.clone()..)
+                .map_while(|(path, _)| path.strip_prefix(&prefix)?.split('/').next());
+            let folders: BTreeSet<&str> = below.collect();
+            let objects = world.folders.get(folder).into_iter().flatten();
+            let object = |(name, (bytes, modified)): (&String, &(Bytes, Time))| Object {
+                name: name.clone(),
+                bytes: bytes.len() as u64,
+                modified: *modified,
+            };
+            if world.get(&format!("{folder}/backup.json")).is_none() {
+                self.drafts.lock().insert(folder.to_owned());
+            }
+            Ok(Entries {
+                folders: folders.into_iter().map(str::to_owned).collect(),
+                objects: objects.map(object).collect(),
+            })
+        })
+        .await
+    }
+
+    async fn read(&self, path: &str) -> Result<Option<Bytes>, Fault> {
+        self.request(true, |world| match world.get(path) {
+            Some(_) if world.unreadable.contains(path) => {
+                Err(Fault::Unreadable(format!("{path} is archived")))
+            }
+            found => Ok(found.cloned()),
+        })
+        .await
+    }
+
+    async fn read_snapshot(&self, path: &str, zxid: Zxid) -> Result<Option<DataTree>, Fault> {
+        self.read(path).await?.map(|bytes| read_tree(&bytes[..], path, zxid)).transpose()
+    }
+
+    async fn create(&self, path: &str, bytes: Bytes) -> Result<bool, Fault> {
+        self.request(true, |world| {
+            // S3 answers 409 although the object does not exist.
+            if world.get(path).is_some() || world.below(2000) < world.failures {
+                return Ok(false);
+            }
+            // Another agent has deleted the draft. The agents treat that as any other loss.
+            if path.strip_suffix("/backup.json").is_some_and(|folder| !world.folders.contains_key(folder)) {
+                world.harm(false, true);
+            }
+            self.put(world, path, bytes).map(|()| true)
+        })
+        .await
+    }
+
+    async fn upload(&self, path: &str, parts: Parts) -> Result<(), Fault> {
+        let parts: Vec<Bytes> =
+            parts.try_collect().await.map_err(|error| Fault::Failed(error.to_string()))?;
+        let folder = path.rsplit_once('/').map_or(path, |(folder, _)| folder).to_owned();
+        self.request(true, |world| Ok(world.folders.entry(folder).or_default().len())).await?;
+        let takes = Duration::from_millis(self.world.lock().below(4000));
+        self.sleep(takes).await;
+        self.request(true, |world| self.put(world, path, parts.concat().into())).await
+    }
+
+    async fn delete(&self, path: &str) -> Result<(), Fault> {
+        self.request(true, |world| {
+            world.remove(path);
+            Ok(())
+        })
+        .await
+    }
+
+    async fn delete_upload(&self, path: &str) -> Result<(), Fault> {
+        self.request(true, |world| {
+            let folder = path.rsplit_once('/').map_or(path, |(folder, _)| folder);
+            if world.get(&format!("{folder}/backup.json")).is_some() {
+                assert!(self.drafts.lock().contains(folder), "the snapshot of a complete backup is deleted");
+                world.harm(false, false);
+            }
+            world.say(format_args!("agent {:?} deletes {path}", self.agent));
+            world.remove(path);
+            world.folders.retain(|path, objects| path != folder || !objects.is_empty());
+            Ok(())
+        })
+        .await
+    }
+
+    /// A kill or a failure may leave any of the objects.
+    async fn delete_folder(&self, folder: &str) -> Result<(), Fault> {
+        for half in [true, false] {
+            self.request(true, |world| {
+                world
+                    .folders
+                    .retain(|path, _| !path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/')));
+                let Some(mut objects) = world.folders.remove(folder) else { return Ok(()) };
+                let complete = objects.contains_key("backup.json");
+                world.say(format_args!("agent {:?} deletes {folder}", self.agent));
+                if complete {
+                    world.fewest_left =
+                        Some(world.complete_backups().min(world.fewest_left.unwrap_or(usize::MAX)));
+                }
+                objects.retain(|_, _| half && world.one_in(2));
+                world.folders.extend(Some((folder.to_owned(), objects)).filter(|(_, left)| !left.is_empty()));
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+impl Members for Arc<Port> {
+    fn voters(&self) -> usize {
+        3
+    }
+
+    async fn serving(&self) -> Result<Vec<Member>, Fault> {
+        self.request(false, |world| {
+            let ensemble = &world.ensemble;
+            let mut all: Vec<Member> = (0..3)
+                .filter(|index| !ensemble.servers[*index].down)
+                .map(|index| ensemble.facts(index))
+                .collect();
+            all.sort_by_key(|member| member.leads);
+            Ok(all)
+        })
+        .await
+    }
+
+    async fn clock(&self, member: usize) -> Result<Time, Fault> {
+        self.ask(member, World::clock).await
+    }
+
+    async fn wait(&self, member: usize, _: Zxid, limit: Duration) -> Result<Zxid, Fault> {
+        self.sleep(limit.min(Duration::from_secs(7))).await;
+        self.ask(member, |world| world.ensemble.facts(member).zxid).await
+    }
+
+    async fn log(&self, member: usize, zxid: Zxid) -> Result<Option<Bytes>, Fault> {
+        self.ask(member, |world| {
+            let most = 1 + world.index(12);
+            world.ensemble.log(member, zxid, most)
+        })
+        .await
+    }
+
+    async fn snapshot(&self, member: usize) -> Result<(Zxid, Parts), Fault> {
+        let (zxid, bytes) = self.ask(member, |world| world.ensemble.snapshot(member)).await?;
+        Ok((zxid, stream::iter([Ok(bytes.into())]).boxed()))
+    }
+}

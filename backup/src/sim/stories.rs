@@ -1,0 +1,222 @@
+//! Single stories in the simulated world, for what the oracle does not judge: refusals, alarms and deletions.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde_json::json;
+use zk_store::log_piece;
+
+use super::oracle::at_once;
+use super::ports::Port;
+use super::run::{PACE, Run};
+use super::world::World;
+use crate::format::Name;
+use crate::{Archive, Retention, Schedule, Status, Target, Time, drill};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const DAY_MS: i64 = 86_400_000;
+
+impl World {
+    /// Backups as an agent of format 1 wrote them.
+    pub(super) fn write_format_1(&mut self) {
+        let mut since = None;
+        for _ in 0..=self.below(3) {
+            let ((zxid, snapshot), time) =
+                (self.ensemble.snapshot(self.ensemble.leader), Time(self.clock().0 + 1).ceil());
+            let folder = format!("zoo/uid/{}", Name { time, zxid });
+            self.put(&format!("{folder}/snapshot.{:x}", zxid.0), snapshot.into());
+            let manifest = json!({ "format": 1, "uid": "uid", "since": *since.get_or_insert(time), "gap": null, "request": null });
+            self.put(&format!("{folder}/backup.json"), manifest.to_string().into());
+            for _ in 0..self.below(4) {
+                let pause = Duration::from_millis(self.below(3000));
+                self.now += pause;
+                self.write();
+                let txn = self.ensemble.states[self.ensemble.present()].txn.clone().expect("a write");
+                self.put(&format!("{folder}/log.{:x}", txn.zxid().0), log_piece::encode([&txn]).into());
+            }
+            self.now += Duration::from_millis(1500);
+        }
+    }
+}
+
+impl Run {
+    /// An agent that takes a snapshot each minute.
+    fn story(retention: Option<Retention>) -> Self {
+        let mut run = Self::new(1);
+        (run.settings.schedule, run.settings.retention) = (Schedule::Every(MINUTE), retention);
+        run.settings.log_bytes_max = u64::MAX;
+        run.start();
+        run
+    }
+
+    /// Writes each ten seconds. Returns the leader's time in the middle.
+    fn work(&mut self, minutes: u32) -> Time {
+        for _ in 0..minutes * 6 {
+            self.world.lock().write();
+            self.pass(MINUTE / 6);
+        }
+        self.world.lock().clock() - MINUTE * minutes / 2
+    }
+
+    fn status(&self) -> Status {
+        self.agents[0].writer.status()
+    }
+
+    fn refusal(&self, target: Target) -> String {
+        self.oracle.restore(target).err().expect("a refusal")
+    }
+
+    fn objects(&self, part: &str) -> Vec<String> {
+        self.world.lock().paths().into_iter().filter(|path| path.contains(part)).collect()
+    }
+}
+
+fn keep(minutes: u32, minimum: usize) -> Option<Retention> {
+    Some(Retention { window: MINUTE * minutes, minimum, earlier_ensembles: false })
+}
+
+#[test]
+fn a_time_that_the_leaders_clock_showed_twice_is_refused_with_both_points() {
+    for offsets in [[DAY_MS, 0], [-DAY_MS, 0], [0, -200_000]] {
+        let mut run = Run::story(None);
+        let before = run.work(6) + MINUTE;
+        let times = offsets.map(|offset| {
+            run.world.lock().set_clock(offset);
+            run.work(2)
+        });
+        let twice = if offsets[0] < 0 { before } else { times[1] };
+        let refusal = run.refusal(Target::Time(twice));
+        assert!(refusal.contains("was set back") && refusal.contains(" and "), "{offsets:?}: {refusal}");
+        assert!(run.status().gap.is_some_and(|gap| gap.contains("set back")), "{offsets:?}");
+        assert!(run.oracle.restore(Target::End).is_ok());
+    }
+}
+
+#[test]
+fn the_points_that_a_refusal_names_can_be_restored() {
+    let mut run = Run::story(None);
+    let middle = run.work(5);
+    run.agents.clear();
+    let folder = run.objects("backup.json")[2].replace("/backup.json", "");
+    run.world.lock().folders.remove(&folder);
+    let refusal = run.refusal(Target::Time(middle + MINUTE / 6));
+    let words: Vec<&str> = refusal.split([' ', ')']).collect();
+    let times = words.iter().filter_map(|word| word.parse().ok().map(Target::Time));
+    let zxids = words
+        .windows(2)
+        .filter(|pair| pair[0] == "(zxid")
+        .filter_map(|pair| pair[1].parse().ok().map(Target::Zxid));
+    let named: Vec<Target> = times.chain(zxids).collect();
+    assert_eq!(named.len(), 4, "{refusal}");
+    assert!(named.iter().all(|target| run.oracle.restore(*target).is_ok()), "{refusal}");
+}
+
+#[test]
+fn damage_of_an_old_backup_is_found_in_turn_and_by_a_drill() {
+    let mut run = Run::story(None);
+    run.work(3);
+    let (first, piece) = (run.status().first, run.objects("/log.")[0].clone());
+    let mut bytes = run.world.lock().get(&piece).expect("a piece").to_vec();
+    bytes[30] ^= 1;
+    run.world.lock().put(&piece, bytes.into());
+    let port = Port::new(&run.world, None);
+    let rows = at_once(drill(&Archive::new(port.clone(), port, "zoo", "uid"))).expect("a listing").backups;
+    assert_eq!(rows.iter().map(|row| row.damage.is_some()).collect::<Vec<_>>()[..3], [true, false, false]);
+    run.pass(PACE.verify * 2);
+    let status = run.status();
+    assert!(
+        status.first > first
+            && status.gap.is_some_and(|gap| gap.contains(&piece))
+            && status.damaged.len() == 1
+    );
+}
+
+#[test]
+fn one_wrong_clock_deletes_nothing_and_two_leave_the_minimum() {
+    for (agent, leader, left) in [(365, 0, 5..9), (0, 365, 5..9), (365, 365, 3..4)] {
+        let mut run = Run::story(keep(60, 3));
+        run.work(5);
+        run.agents[0].port.offset.store(agent * DAY_MS, Ordering::Relaxed);
+        run.world.lock().set_clock(leader * DAY_MS);
+        run.pass(MINUTE / 2);
+        assert_eq!(run.status().clock_error.is_some(), agent != leader);
+        assert!(
+            left.contains(&run.objects("backup.json").len()),
+            "{agent}, {leader}: {:?}",
+            run.objects("backup.json")
+        );
+    }
+}
+
+#[test]
+fn retention_keeps_the_backup_that_stands_in_for_a_damaged_one() {
+    let mut run = Run::story(keep(3, 1));
+    let early = run.work(3) + MINUTE / 2;
+    let snapshot = run.objects("snapshot.")[1].clone();
+    run.world.lock().unreadable.insert(snapshot);
+    run.pass(MINUTE + MINUTE / 2);
+    assert!(run.oracle.restore(Target::Time(early - MINUTE / 4)).is_ok());
+    run.work(3);
+    assert!(run.refusal(Target::Time(early)).contains("the backups begin at"));
+    assert_eq!(run.status().damaged, [] as [String; 0]);
+}
+
+#[test]
+fn backups_of_an_earlier_ensemble_go_only_on_request_and_when_they_have_expired() {
+    for (asked, minutes, stay) in [(false, 2, true), (true, 60, true), (true, 2, false)] {
+        let mut run = Run::story(None);
+        run.work(2);
+        run.agents.clear();
+        // The next agent belongs to another ensemble of the same name.
+        let old = run.world.lock().folders.clone();
+        run.world.lock().folders.clear();
+        for (folder, objects) in old {
+            for (name, (bytes, _)) in objects {
+                let fields = serde_json::from_slice::<crate::format::Manifest>(&bytes).ok();
+                let moved = fields.map(|fields| {
+                    crate::format::seal(&crate::format::Manifest { uid: "old".to_owned(), ..fields })
+                });
+                run.world
+                    .lock()
+                    .put(&format!("{}/{name}", folder.replace("/uid", "/old")), moved.unwrap_or(bytes));
+            }
+        }
+        run.settings.retention =
+            keep(minutes, 2).map(|retention| Retention { earlier_ensembles: asked, ..retention });
+        run.start();
+        run.work(8);
+        assert_eq!(!run.objects("zoo/old/").is_empty(), stay, "{asked}, {minutes}");
+    }
+}
+
+#[test]
+fn an_upgraded_agent_goes_on_without_a_gap() {
+    for seed in 0..20 {
+        let mut run = Run::new(seed);
+        run.settings.retention = None;
+        run.world.lock().write_format_1();
+        let begins =
+            run.world.lock().folders.keys().next().and_then(|folder| Name::read(folder.rsplit('/').next()?));
+        run.start();
+        run.work(4);
+        let status = run.status();
+        assert_eq!(
+            (status.first, status.gap, status.unverified),
+            (begins.map(|name| name.time), None, 0),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_backup_without_its_manifest_is_no_draft() {
+    let mut run = Run::story(None);
+    let middle = run.work(3);
+    let snapshots = run.objects("snapshot.");
+    for path in run.objects("backup.json").into_iter().chain(run.objects("/index.")) {
+        run.world.lock().remove(&path);
+    }
+    run.work(3);
+    assert!(snapshots.iter().all(|snapshot| run.objects(snapshot).len() == 1));
+    assert!(run.oracle.restore(Target::Time(middle)).is_ok());
+}

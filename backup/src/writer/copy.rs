@@ -1,0 +1,424 @@
+//! Appends the members' transactions to the newest backup.
+
+use std::time::Duration;
+
+use zk_jute::txn::LoggedTxn;
+use zk_member_api::Zxid;
+
+use super::source::{Next, View};
+use super::{Duty, Writer};
+use crate::archive::Depth;
+use crate::catalog::{Backup, Catalog, Order, latest_time};
+use crate::format::{Extent, Mark, Name, Stamp};
+use crate::mutants::Mutant;
+use crate::ports::{Clock, Fault, Member, Members, Store};
+use crate::replay::{Halt, Replay, Target};
+use crate::time::{STEP_BACK_MAX, Time};
+
+/// Transactions in memory are stored when they reach this size.
+const PIECE_BYTES: usize = 8 << 20;
+/// Between two requests for new transactions.
+const LISTEN_PAUSE: Duration = Duration::from_millis(100);
+/// How long a transaction may wait for its commit, for example during an election.
+const COMMIT_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Pieces of one copy that another agent may have written first.
+const CONFLICTS_MAX: u32 = 16;
+
+/// The end of the newest backup.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tail {
+    pub(super) name: Name,
+    /// The last piece that was read or written.
+    piece: Option<Zxid>,
+    pub(super) zxid: Zxid,
+    /// None until there is a piece, if the members no longer had the last transaction of the snapshot.
+    pub(super) last: Option<Stamp>,
+    /// The time of that transaction, but not later than the snapshot of a folder without pieces.
+    pub(super) time: Option<Time>,
+    digest: Option<i64>,
+}
+
+impl Tail {
+    fn advance(&mut self, txns: &[LoggedTxn]) {
+        let (Some(first), Some(last)) = (txns.first(), txns.last()) else { return };
+        let (stamp, digest) = (Stamp::of(last), last.digest.map(|digest| digest.tree_digest));
+        *self = Self {
+            name: self.name,
+            piece: Some(Zxid(first.zxid().0)),
+            zxid: stamp.zxid,
+            last: Some(stamp),
+            time: Some(stamp.time),
+            digest,
+        };
+    }
+}
+
+/// What one copy leaves for the next.
+#[derive(Default)]
+pub(super) struct Copied {
+    tail: Option<Tail>,
+    /// Proven transactions after `tail` that are not stored yet. Less than two pieces.
+    heard: Vec<LoggedTxn>,
+    /// The member that gave the last ones, and its last zxid.
+    source: Option<(usize, Zxid)>,
+    /// The newest backup, and its objects.
+    seen: Option<(Order, Extent)>,
+}
+
+impl Copied {
+    /// The zxid and the stamp of the last transaction that is stored or heard.
+    fn end(&self) -> Option<(Zxid, Option<Stamp>)> {
+        let heard = self.heard.last().map(Stamp::of).map(|stamp| (stamp.zxid, Some(stamp)));
+        heard.or(self.tail.map(|tail| (tail.zxid, tail.last)))
+    }
+
+    fn is_full(&self) -> bool {
+        self.heard.iter().map(|txn| txn.bytes.len()).sum::<usize>() >= PIECE_BYTES
+    }
+
+    /// Keeps the transactions that follow `tail`.
+    fn move_to(&mut self, tail: Tail) {
+        let same = self
+            .tail
+            .is_some_and(|old| old.last == tail.last && (old.last.is_some() || old.name == tail.name));
+        let stored = self
+            .heard
+            .iter()
+            .position(|txn| txn.zxid().0 == tail.zxid.0 && Some(Stamp::of(txn)) == tail.last);
+        if !same {
+            self.heard.drain(..stored.map_or(self.heard.len(), |last| last + 1));
+        }
+        self.tail = Some(tail);
+    }
+
+    /// Adds proven transactions, up to one whose time shows that the leader's clock was set back. `until` is the latest time
+    /// of the history.
+    fn hear(&mut self, txns: Vec<LoggedTxn>, until: Option<Time>) -> Result<(), Fault> {
+        let mut latest =
+            self.heard.last().map(|last| Time(last.header.time)).or(self.tail.and_then(|tail| tail.time));
+        for txn in txns {
+            let time = Time(txn.header.time);
+            if let Some(from) = latest.filter(|latest| time + STEP_BACK_MAX < *latest) {
+                return Err(set_back(from));
+            }
+            if let Some(from) = until.filter(|until| time + COMMIT_DELAY_MAX < *until) {
+                return Err(set_back(from));
+            }
+            latest = latest.max(Some(time));
+            self.heard.push(txn);
+        }
+        Ok(())
+    }
+}
+
+fn set_back(from: Time) -> Fault {
+    Fault::Broken(format!("the clock of the leader was set back from {from}"))
+}
+
+fn other_transaction(zxid: Zxid) -> Fault {
+    Fault::Broken(format!("the members have another transaction {zxid} than the backup"))
+}
+
+/// The result of a copy that did not fail.
+pub(super) enum Outcome {
+    /// The newest backup has all that the members of the view had.
+    Whole(Tail, View),
+    /// There is no backup to append to. The text says what ended the last one, if there was one.
+    Ended(Option<String>),
+}
+
+impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
+    /// Copies all that the members have now.
+    pub(super) async fn copy(&self) -> Result<Outcome, Fault> {
+        let mut copied = self.copied.lock().await;
+        let outcome = match self.extend(&mut copied).await {
+            Err(Fault::Broken(why) | Fault::Unreadable(why)) => Ok(Outcome::Ended(Some(why))),
+            other => other,
+        };
+        let ended =
+            if let Ok(Outcome::Ended(why)) = &outcome { why.clone().map(Fault::Broken) } else { None };
+        self.note(Duty::Copy, outcome.as_ref().err().or(ended.as_ref()));
+        let mut known = self.known.lock();
+        match &outcome {
+            Ok(Outcome::Whole(_, view)) => {
+                known.ended = false;
+                known.copied_at =
+                    view.clock.filter(|_| view.quorum).map(|_| self.elapsed()).or(known.copied_at);
+            }
+            Ok(Outcome::Ended(_)) => (known.ended, copied.source) = (true, None),
+            Err(_) => {}
+        }
+        drop(known);
+        self.settle();
+        outcome
+    }
+
+    async fn extend(&self, copied: &mut Copied) -> Result<Outcome, Fault> {
+        let catalog = self.archive.survey(Depth::Newest).await?;
+        self.known.lock().surveyed = true;
+        // The members come second: they must not be older than what another agent has stored.
+        let head = self.find_tail(copied, &catalog).await;
+        let view = self.view().await;
+        let Some(head) = head? else { return view.map(|_| Outcome::Ended(None)) };
+        let history = catalog.locate(head.name).map_or(&[][..], |(history, _)| history);
+        let until = history.iter().filter_map(latest_time).max();
+        let fetched = match view {
+            Ok(view) if view.clock.is_some_and(|clock| Some(clock + STEP_BACK_MAX) < until) => {
+                Err(set_back(until.unwrap_or_default()))
+            }
+            Ok(view) => self.fetch(copied, head, &view).await.map(|()| view),
+            Err(fault) => Err(fault),
+        };
+        // What was heard before a failure is stored all the same. The members may be gone for good.
+        let before = copied.tail.map(|tail| tail.zxid);
+        self.store_heard(copied).await?;
+        let tail = copied.tail.ok_or_else(|| Fault::Failed("the newest backup is unknown".to_owned()))?;
+        let overtaken = history.iter().map(Backup::end).find(|end| *end > tail.zxid && end.counter() != 0);
+        let view =
+            fetched.and_then(|view| match overtaken.filter(|_| !Mutant::SecondAgentHidesWrites.is_on()) {
+                Some(end) if view.quorum => {
+                    Err(Fault::Broken(format!("the members no longer have {end}, which a backup has")))
+                }
+                _ => Ok(view),
+            });
+        let clock = view.as_ref().ok().filter(|view| view.quorum).and_then(|view| view.clock);
+        if let Some(until) = clock.max(tail.time).filter(|_| view.is_ok() || before != Some(tail.zxid)) {
+            self.archive.write_mark(head, Mark { zxid: tail.zxid, until }).await?;
+        }
+        view.map(|view| Outcome::Whole(tail, view))
+    }
+
+    /// Finds the newest backup and its last transaction.
+    async fn find_tail<'a>(
+        &self,
+        copied: &mut Copied,
+        catalog: &'a Catalog,
+    ) -> Result<Option<&'a Backup>, Fault> {
+        let own = copied
+            .tail
+            .and_then(|tail| catalog.get(tail.name))
+            .filter(|_| Mutant::SecondAgentHidesWrites.is_on());
+        let head = own.or(catalog.head());
+        if let Some(((rank, _, name), _)) =
+            copied.seen.filter(|(order, _)| Some(*order) > head.map(Backup::order))
+            && catalog.get(name).is_none_or(Backup::is_deleted)
+        {
+            self.known.lock().lost = Some(rank);
+            return Err(Fault::Broken(format!("backup {name} was deleted")));
+        }
+        let Some(head) = head else { return Ok(None) };
+        let before = copied.seen.replace((head.order(), head.extent()));
+        if before.is_some_and(|(order, extent)| order == head.order() && !head.still_has(extent)) {
+            self.known.lock().suspect = Some(head.name);
+        }
+        if head.is_deleted() {
+            return Err(Fault::Broken(head.damage().unwrap_or_default()));
+        }
+        if head.indexed.is_none() {
+            self.archive.write_index(head).await?;
+        }
+        let (name, piece) = (head.name, head.last_piece());
+        let mut tail = copied.tail.filter(|tail| tail.name == name && tail.piece == piece);
+        if tail.is_none() {
+            let last = head.manifest().and_then(|manifest| manifest.last);
+            let time = last.map(|last| last.time.min(head.taken()));
+            let found =
+                tail.insert(Tail { name, piece: None, zxid: name.zxid, last, time, digest: head.digest() });
+            if let Some(first) = piece {
+                let piece = self.archive.piece(name, first).await?;
+                piece.damage.map_or(Ok(()), Err)?;
+                found.advance(&piece.txns);
+            }
+        }
+        if let Some(tail) = tail.filter(|tail| tail.zxid < head.end()) {
+            self.known.lock().suspect = Some(name);
+            return Err(Fault::Broken(format!(
+                "backup {name}: the transactions after {} are missing",
+                tail.zxid
+            )));
+        }
+        tail.into_iter().for_each(|tail| copied.move_to(tail));
+        Ok(Some(head))
+    }
+
+    /// Takes transactions up to the goal of the view, each from the first member that has it.
+    async fn fetch(&self, copied: &mut Copied, head: &Backup, view: &View) -> Result<(), Fault> {
+        let (mut failure, mut differs, mut conflicts) = (None, false, 0);
+        for member in &view.members {
+            loop {
+                let (zxid, last) = copied.end().unwrap_or_default();
+                let txns = match self.next(member.index, zxid, last, member.zxid > zxid).await {
+                    Ok(Next::Proven(txns)) => txns,
+                    Ok(Next::Unproven(txns)) => {
+                        self.store_heard(copied).await?;
+                        // Another agent may have stored more.
+                        if copied.end() != Some((zxid, last)) {
+                            continue;
+                        }
+                        self.prove(copied, &txns, view).await?;
+                        txns
+                    }
+                    Ok(Next::Other) => break differs = true,
+                    Ok(Next::Gone) => break,
+                    Err(fault) => break failure = Some(fault),
+                };
+                let empty = txns.is_empty();
+                copied.hear(txns, head.marks.iter().map(|mark| mark.until).max())?;
+                // The goal may be the start of an epoch, which no transaction reaches.
+                if copied.end().is_some_and(|(zxid, _)| zxid >= view.goal)
+                    || empty && member.zxid == view.goal && view.goal.counter() == 0
+                {
+                    copied.source = Some((member.index, view.goal));
+                    return Ok(());
+                }
+                if empty || conflicts > CONFLICTS_MAX {
+                    break failure = Some(Fault::Failed(
+                        "the members that have the next transactions are behind".to_owned(),
+                    ));
+                }
+                if copied.is_full() {
+                    conflicts += self.store_heard(copied).await?;
+                }
+            }
+        }
+        let zxid = copied.end().map(|(zxid, _)| zxid).unwrap_or_default();
+        Err(match failure {
+            _ if !view.members.iter().any(|member| member.leads) => {
+                Fault::Failed("the leader does not answer".to_owned())
+            }
+            _ if differs => other_transaction(zxid),
+            Some(failure) => failure,
+            None => Fault::Broken(format!("no member had the transactions after {zxid} any more")),
+        })
+    }
+
+    /// Proves by digests that `txns` continue the backup. If the members' digests do not show that, it takes a replay.
+    async fn prove(&self, copied: &mut Copied, txns: &[LoggedTxn], view: &View) -> Result<(), Fault> {
+        let Some(tail) = &mut copied.tail else { return Ok(()) };
+        let same = |member: &Member| Some(member.digest) == tail.digest && member.zxid == view.goal;
+        if txns.is_empty() && view.members.iter().any(same) || Mutant::OtherHistoryIsAppended.is_on() {
+            return Ok(());
+        }
+        let _tree = self.tree.lock().await;
+        let catalog = self.archive.refresh(tail.name).await?;
+        let head = catalog
+            .get(tail.name)
+            .ok_or_else(|| Fault::Broken(format!("backup {} was deleted", tail.name)))?;
+        let mut replay = Replay::load(&self.archive, head).await?;
+        if replay.read(&self.archive, head, Target::Zxid(tail.zxid), &[]).await? != Halt::Target {
+            return Err(Fault::Broken(format!(
+                "backup {}: the transactions after {} are missing",
+                tail.name,
+                replay.zxid()
+            )));
+        }
+        tail.digest = Some(replay.tree.digest());
+        // Later writes may overwrite a difference, so a digest at this very zxid goes first.
+        let level: Vec<Member> =
+            view.members.iter().filter(|member| member.zxid == tail.zxid).copied().collect();
+        if !level.is_empty() && level.iter().all(|member| Some(member.digest) != tail.digest) {
+            return Err(other_transaction(tail.zxid));
+        }
+        if let Some(first) = txns.first().filter(|first| first.digest.is_some()) {
+            let why = |why| Fault::Broken(format!("the members do not continue backup {}: {why}", tail.name));
+            return replay.step(first).map_err(why);
+        }
+        let first = self.confirm(tail.name, replay, &self.view().await?).await?;
+        match txns.is_empty() || first == txns.first().map(Stamp::of) {
+            true => Ok(()),
+            false => Err(Fault::Failed("the history of the members changed during a copy".to_owned())),
+        }
+    }
+
+    /// Writes what was heard. Where another agent was first, its piece counts. Returns how often that happened.
+    async fn store_heard(&self, copied: &mut Copied) -> Result<u32, Fault> {
+        for conflicts in 0..CONFLICTS_MAX {
+            let (Some(mut tail), Some(first)) = (copied.tail, copied.heard.first()) else {
+                return Ok(conflicts);
+            };
+            let first = Zxid(first.zxid().0);
+            if self.archive.write_piece(tail.name, tail.zxid, &copied.heard).await? {
+                tail.advance(&copied.heard);
+            } else {
+                let piece = self.archive.piece(tail.name, first).await?;
+                // A store may refuse a write because of a concurrent request that fails too.
+                if piece.txns.is_empty() {
+                    continue;
+                }
+                piece.damage.map_or(Ok(()), Err)?;
+                if piece.txns.first().map(Stamp::of) != copied.heard.first().map(Stamp::of) {
+                    return Err(Fault::Broken(format!(
+                        "another agent has stored another transaction {first}"
+                    )));
+                }
+                tail.advance(&piece.txns);
+            }
+            copied.move_to(tail);
+        }
+        match copied.heard.is_empty() {
+            true => Ok(CONFLICTS_MAX),
+            false => Err(Fault::Failed("the store refuses the next piece as a conflict".to_owned())),
+        }
+    }
+
+    /// Until `end`, takes new transactions into memory as they are committed. So the last copy has them even if the members
+    /// stop first. Returns earlier if they must be stored now.
+    pub(super) async fn listen(&self, end: Duration) {
+        while let Some(left) = end.checked_sub(self.elapsed()).filter(|left| !left.is_zero()) {
+            let (source, last) = {
+                let copied = self.copied.lock().await;
+                (copied.source, copied.end())
+            };
+            let (Some((member, seen)), Some((zxid, last))) = (source, last) else {
+                self.archive.clock.sleep(left.min(self.settings.pace.upkeep)).await;
+                continue;
+            };
+            let heard = async {
+                let reached = self.members.wait(member, seen.max(zxid), left).await?;
+                let next = if reached > seen.max(zxid) {
+                    Some(self.next(member, zxid, last, false).await?)
+                } else {
+                    None
+                };
+                Ok::<_, Fault>((reached, next))
+            };
+            let heard = heard.await;
+            let mut copied = self.copied.lock().await;
+            let goes_on = match heard {
+                Ok((_, None)) => true,
+                Ok(_) if copied.end() != Some((zxid, last)) => true,
+                Ok((reached, Some(Next::Proven(txns)))) if !txns.is_empty() || reached.counter() == 0 => {
+                    let until = self
+                        .archive
+                        .catalog()
+                        .head()
+                        .and_then(|head| head.marks.iter().map(|mark| mark.until).max());
+                    copied.source = Some((member, if txns.is_empty() { reached } else { seen }));
+                    copied.hear(txns, until).is_ok() && !copied.is_full()
+                }
+                Ok(_) => false,
+                Err(_) => {
+                    drop(copied);
+                    self.archive.clock.sleep(left.min(self.settings.pace.upkeep)).await;
+                    self.listen_to_another(member).await;
+                    continue;
+                }
+            };
+            drop(copied);
+            self.archive.clock.sleep(left.min(LISTEN_PAUSE)).await;
+            if !goes_on {
+                return;
+            }
+        }
+    }
+
+    /// If no other member serves, the next copy chooses one.
+    async fn listen_to_another(&self, failed: usize) {
+        let serving = self.members.serving().await.unwrap_or_default();
+        let other = serving
+            .iter()
+            .find(|member| member.index > failed)
+            .or(serving.first().filter(|first| first.index < failed));
+        self.copied.lock().await.source = other.map(|member| (member.index, Zxid::default()));
+    }
+}

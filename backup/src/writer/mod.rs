@@ -1,0 +1,147 @@
+//! Writes the backups of one ensemble. One duty copies the log. The other takes snapshots, verifies and deletes, so that none
+//! of this delays the first.
+//!
+//! A writer keeps nothing that the store does not tell. It may be stopped at any moment, and several may run at once.
+
+mod copy;
+mod draft;
+mod source;
+mod status;
+mod upkeep;
+
+use std::time::Duration;
+
+use futures::lock::Mutex as Turn;
+use parking_lot::Mutex;
+use tracing::warn;
+
+use self::copy::Copied;
+use self::status::Known;
+pub use self::status::Status;
+use self::upkeep::Upkeep;
+use crate::archive::Archive;
+use crate::listing::Listing;
+use crate::ports::{Clock, Fault, Members, Store};
+use crate::retention::Retention;
+use crate::schedule::Schedule;
+
+/// The longest pause after a failure. So work goes on within a minute after the cause is gone.
+const RETRY_MAX: Duration = Duration::from_secs(20);
+
+/// What the resource asks for.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub schedule: Schedule,
+    pub retention: Option<Retention>,
+    /// Bytes of the log after which a snapshot is due, unless the last snapshot is larger.
+    pub log_bytes_max: u64,
+    /// A new value causes a snapshot.
+    pub request: Option<String>,
+    /// A new value causes a check of every backup.
+    pub drill: Option<String>,
+    pub pace: Pace,
+}
+
+/// How often the duties run.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    pub copy: Duration,
+    /// A look at what is due.
+    pub upkeep: Duration,
+    /// A survey of all folders, a check of the newest backup, and one of the backup whose turn it is.
+    pub verify: Duration,
+}
+
+impl Pace {
+    #[must_use]
+    pub const fn new(copy: Duration) -> Self {
+        Self { copy, upkeep: Duration::from_secs(1), verify: Duration::from_secs(3600) }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Duty {
+    Copy,
+    Snapshot,
+    Check,
+}
+
+pub struct Writer<S, M, C> {
+    archive: Archive<S, C>,
+    members: M,
+    settings: Settings,
+    /// Held during a copy.
+    copied: Turn<Copied>,
+    /// Held while a tree is in memory, so that there is only one. Its holder never waits for `copied`.
+    tree: Turn<()>,
+    known: Mutex<Known>,
+}
+
+/// Doubles from `first` to `longest`.
+fn pause(earlier: u32, first: Duration, longest: Duration) -> Duration {
+    first.saturating_mul(2_u32.saturating_pow(earlier)).min(longest)
+}
+
+impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
+    pub fn new(archive: Archive<S, C>, members: M, settings: Settings) -> Self {
+        Self {
+            archive,
+            members,
+            settings,
+            copied: Turn::default(),
+            tree: Turn::default(),
+            known: Mutex::default(),
+        }
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.archive.clock.elapsed()
+    }
+
+    /// Copies the log. Never returns.
+    pub async fn run_copies(&self) {
+        let mut failures = 0_u32;
+        loop {
+            let next = self.elapsed() + self.settings.pace.copy;
+            if self.copy().await.is_ok() {
+                failures = 0;
+                self.listen(next).await;
+            } else {
+                self.archive.clock.sleep(pause(failures, Duration::from_secs(1), RETRY_MAX)).await;
+                failures = failures.saturating_add(1);
+            }
+        }
+    }
+
+    /// Takes snapshots, verifies and deletes. Never returns.
+    pub async fn run_upkeep(&self) {
+        let mut upkeep = Upkeep::default();
+        loop {
+            if !self.upkeep(&mut upkeep).await {
+                self.archive.clock.sleep(self.settings.pace.upkeep).await;
+            }
+        }
+    }
+
+    /// Stores the transactions that this writer has heard of, and those that members still give.
+    ///
+    /// # Errors
+    /// Some may not be in the store.
+    pub async fn last_copy(&self) -> Result<(), Fault> {
+        self.copy().await.map(drop)
+    }
+
+    /// The backups, as this writer has last seen them. None before it has read the store.
+    pub fn listing(&self) -> Option<Listing> {
+        let surveyed = self.known.lock().surveyed;
+        surveyed.then(|| self.archive.listing(&self.archive.catalog()))
+    }
+
+    fn note(&self, duty: Duty, fault: Option<&Fault>) {
+        let problem = fault.map(ToString::to_string);
+        let before = std::mem::replace(&mut self.known.lock().problems[duty as usize], problem.clone());
+        if let Some(error) = problem.filter(|problem| Some(problem) != before.as_ref()) {
+            warn!(error, "backup failed");
+        }
+    }
+}
