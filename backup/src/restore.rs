@@ -57,6 +57,12 @@ pub async fn restore<S: Store, C: Clock>(
     let begun = |history: &&[Backup]| history.iter().any(|backup| begins_by(backup, target));
     let mut missed = None;
     for history in catalog.histories().rev().filter(begun) {
+        // With two agents, an older history may go on for a moment beside the newest one.
+        if missed.is_some()
+            && matches!(target, Target::Time(time) if history.iter().filter_map(latest_time).max() < Some(time))
+        {
+            break;
+        }
         let found = within(archive, history, target).await?;
         if let Target::Time(time) = target
             && is_ambiguous(&catalog, history, time, found.as_ref().ok().and_then(|replay| replay.next))
@@ -70,7 +76,7 @@ pub async fn restore<S: Store, C: Clock>(
                 // After `kubectl zk recover`, an older history may have zxids that the newest one lacks.
                 let lacks = matches!(target, Target::Zxid(zxid) if short.skipped || history.iter().all(|one| one.end() < zxid));
                 missed.get_or_insert((history, short));
-                if !lacks {
+                if !lacks && !matches!(target, Target::Time(_)) {
                     break;
                 }
             }
@@ -97,12 +103,12 @@ pub(crate) async fn within<S: Store, C: Clock>(
     let mut bases: Vec<usize> =
         (0..history.len()).rev().filter(|base| begins_by(&history[*base], target)).collect();
     bases.sort_by_key(|base| by_name(&history[*base]));
-    let mut short = Short::default();
+    let (mut short, mut walked) = (Short::default(), 0);
     for base in bases {
         let backup = &history[base];
-        // Another snapshot helps only if it, or a backup before it, has more than the last replay gave.
+        // Another snapshot helps only if a backup before those of the last replay has more than they gave.
         let helps = |(reached, _): (Zxid, _)| {
-            by_name(backup) || history[..=base].iter().any(|older| older.end() > reached)
+            by_name(backup) || history[..walked].iter().any(|older| older.end() > reached)
         };
         if !short.reached.is_none_or(helps) {
             continue;
@@ -126,6 +132,7 @@ pub(crate) async fn within<S: Store, C: Clock>(
             .map(|mark| mark.zxid)
             .min();
         let (halted, damage) = replay.walk(archive, &history[base..], target).await?;
+        walked = base;
         let claims = history.iter().flat_map(Backup::claims).filter(|mark| mark.zxid <= replay.reach);
         let until = claims.map(|mark| mark.until).max();
         let known = if Mutant::SecondAgentHidesWrites.is_on() { &history[base..] } else { history };

@@ -42,7 +42,7 @@ class Reader:
 
     def run(self, script):
         """The examples get the address of the test's store, and small volumes."""
-        for name in re.findall(r"examples/\S+", script):
+        for name in re.findall(r"examples/\S+yaml", script):
             resource = yaml.safe_load(re.sub(r"( +)destinationPath: .*", rf"\g<0>\n\1endpointURL: {self.s3.url}", self.fill((REPO / name).read_text())))
             if resource["kind"] == "ZkEnsemble":
                 resource["spec"] = merged(merged(SPEC, {"config": {"enforceQuota": "true"}}), resource["spec"])
@@ -58,7 +58,7 @@ class Reader:
         return self.run("".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)))
 
     def note_time(self):
-        """The next whole second becomes the time to restore."""
+        """A whole second after the last write becomes the time to restore."""
         time.sleep(1)
         self.values[TIME] = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 

@@ -170,7 +170,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             Err(fault) => Err(fault),
         };
         // What was heard before a failure is stored all the same. The members may be gone for good.
-        let before = copied.tail.map(|tail| tail.zxid);
+        let (before, proven) = (copied.tail.map(|tail| tail.zxid), copied.end());
         self.store_heard(copied).await?;
         let tail = copied.tail.ok_or_else(|| Fault::Failed("the newest backup is unknown".to_owned()))?;
         let overtaken = history.iter().map(Backup::end).find(|end| *end > tail.zxid && end.counter() != 0);
@@ -181,7 +181,12 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
                 }
                 _ => Ok(view),
             });
-        let clock = view.as_ref().ok().filter(|view| view.quorum).and_then(|view| view.clock);
+        // The piece of another agent may go further, with transactions that these members no longer have.
+        let clock = view
+            .as_ref()
+            .ok()
+            .filter(|view| view.quorum && copied.end() == proven)
+            .and_then(|view| view.clock);
         if let Some(until) = clock.max(tail.time).filter(|_| view.is_ok() || before != Some(tail.zxid)) {
             self.archive.write_mark(head, Mark { zxid: tail.zxid, until }).await?;
         }
@@ -346,9 +351,9 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
                     continue;
                 }
                 piece.damage.map_or(Ok(()), Err)?;
-                if piece.txns.first().map(Stamp::of) != copied.heard.first().map(Stamp::of) {
+                if piece.txns.iter().zip(&copied.heard).any(|(stored, own)| stored.bytes != own.bytes) {
                     return Err(Fault::Broken(format!(
-                        "another agent has stored another transaction {first}"
+                        "another agent has stored other transactions from {first} on"
                     )));
                 }
                 tail.advance(&piece.txns);

@@ -63,7 +63,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             .filter(|time| *time <= clock + STEP_BACK_MAX)
             .map_or(clock, |time| time.max(clock));
         let set_back = catalog.backups.iter().filter_map(latest_time).max() > Some(clock + STEP_BACK_MAX);
-        let name = unique(catalog, Name { time: taken.floor(), zxid });
+        let name = unique(catalog, Name { time: taken.ceil(), zxid });
         self.archive.write_snapshot(name, parts).await?;
         info!(backup = %name, seconds = self.elapsed().saturating_sub(began).as_secs_f32(), "snapshot written");
         Ok(Draft {
