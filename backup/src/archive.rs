@@ -15,6 +15,7 @@ use zk_store::log_piece;
 use crate::catalog::{Backup, Catalog, Folder};
 use crate::format::{Check, Description, File, MANIFEST, Manifest, Mark, Name, Rank, Stamp, seal, unseal};
 use crate::ports::{Clock, Fault, Parts, Store};
+use crate::time::STEP_BACK_MAX;
 
 /// Folders that are read at a time.
 const FOLDERS_AT_ONCE: usize = 8;
@@ -51,6 +52,7 @@ pub struct Archive<S, C> {
     pub(crate) ensemble: String,
     pub(crate) uid: String,
     known: Mutex<Known>,
+    patience: (u32, Duration),
     /// How often the read of an object has failed in a row, and since when.
     failing: Mutex<BTreeMap<String, (u32, Duration)>>,
 }
@@ -58,7 +60,21 @@ pub struct Archive<S, C> {
 impl<S: Store, C: Clock> Archive<S, C> {
     pub fn new(store: Arc<S>, clock: Arc<C>, ensemble: &str, uid: &str) -> Self {
         let (ensemble, uid) = (ensemble.to_owned(), uid.to_owned());
-        Self { store, clock, ensemble, uid, known: Mutex::default(), failing: Mutex::default() }
+        Self {
+            store,
+            clock,
+            ensemble,
+            uid,
+            known: Mutex::default(),
+            patience: PATIENCE,
+            failing: Mutex::default(),
+        }
+    }
+
+    /// For a caller that makes only one attempt: an object that cannot be read counts as damage at once.
+    #[must_use]
+    pub fn impatient(self) -> Self {
+        Self { patience: (0, Duration::ZERO), ..self }
     }
 
     pub(crate) fn root(&self) -> String {
@@ -142,7 +158,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
                 folder.first_write =
                     self.piece(name, *first).await?.txns.first().map(|txn| Stamp::of(txn).time);
             }
-            if folder.marks.is_empty() && folder.last_write.is_none_or(|known| known.zxid < last) {
+            if folder.marks.iter().chain(&folder.last_write).all(|known| known.zxid < last) {
                 let stamp = self.piece(name, last).await?.txns.last().map(Stamp::of);
                 folder.last_write = stamp.map(|stamp| Mark { zxid: stamp.zxid, until: stamp.time });
             }
@@ -174,7 +190,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
         }
         let (count, since) = failing.entry(path.to_owned()).or_insert((0, now));
         *count = count.saturating_add(1);
-        let lasts = *count >= PATIENCE.0 && now.saturating_sub(*since) >= PATIENCE.1;
+        let lasts = *count >= self.patience.0 && now.saturating_sub(*since) >= self.patience.1;
         Err(if lasts { Fault::Unreadable(why) } else { Fault::Failed(why) })
     }
 
@@ -233,7 +249,15 @@ impl<S: Store, C: Clock> Archive<S, C> {
         before: Zxid,
         txns: &[LoggedTxn],
     ) -> Result<bool, Fault> {
-        let Some(first) = txns.first().map(|txn| Zxid(txn.zxid().0)) else { return Ok(true) };
+        let Some(Stamp { zxid: first, time, .. }) = txns.first().map(Stamp::of) else { return Ok(true) };
+        // After a slow commit, or a small step back of the leader's clock, only that mark keeps the transaction out of a restore.
+        let marks =
+            self.known.lock().folders.get(&name).map(|folder| folder.marks.clone()).unwrap_or_default();
+        if let Some(mark) =
+            marks.into_iter().filter(|mark| mark.zxid == before && mark.until > time + STEP_BACK_MAX).max()
+        {
+            self.store.create(&self.path(name, File::Hold(mark)), Bytes::new()).await?;
+        }
         if first.epoch() != before.epoch()
             && !self.store.create(&self.path(name, File::Link(before, first)), Bytes::new()).await?
         {

@@ -23,6 +23,10 @@ pub(crate) struct Folder {
     pub(crate) pieces: Vec<(Zxid, u64)>,
     pub(crate) links: Vec<(Zxid, Zxid)>,
     pub(crate) marks: Vec<Mark>,
+    /// Marks that stay, because the next transaction has an earlier time.
+    pub(crate) holds: Vec<Mark>,
+    /// When it last got data or a mark, by the clock of the store.
+    pub(crate) modified: Time,
     pub(crate) check_numbers: Vec<u64>,
     pub(crate) check: Option<Arc<Check>>,
     /// The first and the last transaction. They are read only if no manifest of the present format describes the folder.
@@ -34,16 +38,27 @@ impl Folder {
     pub(crate) fn of(name: Name, objects: Vec<Object>) -> Self {
         let mut folder = Self::default();
         for object in objects {
-            match File::read(&object.name) {
+            let file = File::read(&object.name);
+            if !matches!(file, Some(File::Check(_))) {
+                folder.modified = folder.modified.max(object.modified);
+            }
+            match file {
                 Some(File::Snapshot(zxid)) if zxid == name.zxid => folder.snapshot = Some(object),
                 Some(File::Piece(first)) => folder.pieces.push((first, object.bytes)),
                 Some(File::Link(before, first)) => folder.links.push((before, first)),
                 Some(File::End(mark)) => folder.marks.push(mark),
+                Some(File::Hold(mark)) => folder.holds.push(mark),
                 Some(File::Check(number)) => folder.check_numbers.push(number),
                 _ => {}
             }
         }
         folder.pieces.sort_unstable();
+        // A paused agent may add the end of an epoch that `kubectl zk recover` has dropped. The history went on without it.
+        for (before, next) in &folder.links {
+            if folder.pieces.iter().any(|(first, _)| first == next) {
+                folder.pieces.retain(|(first, _)| first <= before || first.epoch() != before.epoch());
+            }
+        }
         folder.check_numbers.sort_unstable();
         folder
     }

@@ -8,6 +8,7 @@
 //!                 log.ZXID               the transactions from ZXID on, up to the next piece
 //!                 link.ZXID.ZXID         empty: the second zxid begins an epoch and a piece, and follows the first
 //!                 end.ZXID.MILLISECONDS  empty: the folder reaches ZXID, which has every write up to that time
+//!                 hold.ZXID.MILLISECONDS the same, and it stays
 //!                 check.N.json           the result of a replay
 //! ```
 
@@ -20,7 +21,8 @@ use zk_member_api::Zxid;
 
 use crate::time::Time;
 
-pub(crate) const FORMAT: u64 = 2;
+/// The version of this layout.
+pub const FORMAT: u64 = 2;
 pub(crate) const MANIFEST: &str = "backup.json";
 
 /// The name of a folder. The time makes names unique and readable. Only in format 1 does it tell something about the data.
@@ -99,6 +101,7 @@ pub(crate) enum File {
     Piece(Zxid),
     Link(Zxid, Zxid),
     End(Mark),
+    Hold(Mark),
     Check(u64),
 }
 
@@ -108,6 +111,8 @@ fn read_zxid(text: &str) -> Option<Zxid> {
 
 impl File {
     pub(crate) fn read(text: &str) -> Option<Self> {
+        let mark =
+            |zxid, until: &str| Some(Mark { zxid: read_zxid(zxid)?, until: Time(until.parse().ok()?) });
         Some(match text.split('.').collect::<Vec<_>>()[..] {
             ["index", history, number, name] => Self::Index(
                 Rank { history: history.parse().ok()?, number: number.parse().ok()? },
@@ -117,9 +122,8 @@ impl File {
             ["snapshot", zxid] => Self::Snapshot(read_zxid(zxid)?),
             ["log", zxid] => Self::Piece(read_zxid(zxid)?),
             ["link", before, first] => Self::Link(read_zxid(before)?, read_zxid(first)?),
-            ["end", zxid, until] => {
-                Self::End(Mark { zxid: read_zxid(zxid)?, until: Time(until.parse().ok()?) })
-            }
+            ["end", zxid, until] => Self::End(mark(zxid, until)?),
+            ["hold", zxid, until] => Self::Hold(mark(zxid, until)?),
             ["check", number, "json"] => Self::Check(number.parse().ok()?),
             _ => return None,
         })
@@ -135,6 +139,7 @@ impl std::fmt::Display for File {
             Self::Piece(zxid) => write!(f, "log.{:x}", zxid.0),
             Self::Link(before, first) => write!(f, "link.{:x}.{:x}", before.0, first.0),
             Self::End(mark) => write!(f, "end.{:x}.{}", mark.zxid.0, mark.until.0),
+            Self::Hold(mark) => write!(f, "hold.{:x}.{}", mark.zxid.0, mark.until.0),
             Self::Check(number) => write!(f, "check.{number}.json"),
         }
     }

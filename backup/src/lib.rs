@@ -22,7 +22,7 @@ mod time;
 mod writer;
 
 pub use archive::Archive;
-pub use format::Summary;
+pub use format::{FORMAT, Summary};
 pub use listing::{Listing, Row, drill, ensembles, list};
 pub use ports::Fault;
 pub use replay::{Target, apply, read_tree};

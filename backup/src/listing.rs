@@ -6,6 +6,7 @@ use zk_member_api::Zxid;
 use crate::archive::{Archive, Depth};
 use crate::catalog::{Backup, Catalog};
 use crate::check::check;
+use crate::format::{File, Name};
 use crate::ports::{Clock, Fault, Store};
 use crate::time::Time;
 
@@ -76,7 +77,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
     }
 }
 
-/// The names and uids of the ensembles that have folders in `store`.
+/// The names and uids of the ensembles that have backups in `store`.
 ///
 /// # Errors
 /// The store cannot be listed.
@@ -87,7 +88,14 @@ pub async fn ensembles(store: &impl Store, name: Option<&str>) -> Result<Vec<(St
     };
     let mut all = Vec::new();
     for name in names {
-        all.extend(store.list(&name).await?.folders.into_iter().map(|uid| (name.clone(), uid)));
+        for uid in store.list(&name).await?.folders {
+            let below = store.list(&format!("{name}/{uid}")).await?;
+            let indexed =
+                below.objects.iter().any(|object| matches!(File::read(&object.name), Some(File::Index(..))));
+            if indexed || below.folders.iter().any(|folder| Name::read(folder).is_some()) {
+                all.push((name.clone(), uid));
+            }
+        }
     }
     all.sort_unstable();
     Ok(all)

@@ -126,7 +126,7 @@ pub(crate) async fn within<S: Store, C: Clock>(
             }
         };
         // A paused agent may store transactions that `kubectl zk recover` had dropped before the time of a mark.
-        let marks = history.iter().flat_map(|backup| &backup.marks);
+        let marks = history.iter().flat_map(|backup| backup.marks.iter().chain(&backup.holds));
         replay.limit = marks
             .filter(|mark| matches!(target, Target::Time(time) if time < mark.until))
             .map(|mark| mark.zxid)

@@ -44,6 +44,10 @@ impl Retention {
     pub(crate) fn oldest_kept(&self, catalog: &Catalog, horizon: Time) -> Option<usize> {
         let backups = &catalog.backups;
         let (oldest, mut verified) = (backups.first()?, 0);
+        // If the clocks were behind, the backups of that time look older than those of the history before.
+        let young = backups
+            .iter()
+            .find(|backup| latest_time(backup) > Some(horizon) && !self.is_old_in_store(backup, catalog));
 
         (1..backups.len()).rev().find(|place| {
             let backup = &backups[*place];
@@ -55,7 +59,7 @@ impl Retention {
             verified += 1;
             let mut before = backups[..*place].iter().rev().take(OVERLAPPING_MAX);
             (verified >= self.minimum || Mutant::RetentionKeepsNoMinimum.is_on())
-                && backup.agent_time() <= horizon
+                && backup.agent_time() <= horizon && young.is_none_or(|young| young.rank.history >= backup.rank.history)
                 // While nothing is written, a later snapshot gives all that the oldest one does.
  && (from <= horizon || from <= oldest.from() && backup.rank.history == oldest.rank.history)
                 && before
@@ -63,11 +67,19 @@ impl Retention {
         })
     }
 
+    /// Whether the clock of the store says that `backup` has not grown for a whole window. The newest backup of `own` tells
+    /// the present time.
+    fn is_old_in_store(&self, backup: &Backup, own: &Catalog) -> bool {
+        own.head().is_some_and(|head| backup.modified + self.window <= head.modified)
+    }
+
     /// Whether all backups of another ensemble may be deleted. An ensemble that still runs has a recent mark.
     pub(crate) fn has_expired(&self, own: &Catalog, other: &Catalog, horizon: Time) -> bool {
         let expired = |backup: &Backup| {
             let known = !matches!(backup.description, Description::Unreadable(_));
-            known && latest_time(backup).max(Some(backup.agent_time())) <= Some(horizon)
+            known
+                && self.is_old_in_store(backup, own)
+                && latest_time(backup).max(Some(backup.agent_time())) <= Some(horizon)
         };
         own.backups.iter().filter(|backup| backup.is_verified()).count() >= self.minimum
             && other.foreign.is_empty()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{info, warn};
-use zk_backup::{Archive, Pace, Retention, Schedule, Settings, Summary, Writer};
+use zk_backup::{Archive, FORMAT, Pace, Retention, Schedule, Settings, Summary, Writer};
 
 use super::bucket::Bucket;
 use super::clock::SystemClock;
@@ -74,6 +74,7 @@ impl Backups {
         let text = |text: Option<String>| text.as_deref().map(shortened);
         let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
         let backup = BackupStatus {
+            format: Some(FORMAT.cast_signed()),
             first_recoverability_point: time(status.first),
             last_recoverability_point: time(status.last),
             last_zxid: status.last_zxid.map(|zxid| zxid.to_string()),

@@ -12,7 +12,7 @@ use zk_plain::Plain;
 use super::backup::describe;
 use super::bucket::Bucket;
 use super::clock::SystemClock;
-use super::store::Access;
+use super::store::{Access, Origin};
 use crate::args::{BackupsArgs, DrillArgs};
 use crate::table::aligned;
 
@@ -56,7 +56,10 @@ async fn fitting(
             others.join(", ")
         );
     }
-    let open = |(name, uid): &(String, String)| Archive::new(bucket.clone(), SystemClock::start(), name, uid);
+    let open = |(name, uid): &(String, String)| {
+        let archive = Archive::new(bucket.clone(), SystemClock::start(), name, uid);
+        if matches!(bucket.access.origin, Origin::Command(_)) { archive.impatient() } else { archive }
+    };
     let chosen: Vec<_> =
         all.iter().filter(|(_, found)| uid.is_none_or(|uid| uid == found)).map(open).collect();
     if chosen.is_empty() {
@@ -176,7 +179,7 @@ fn size(bytes: u64) -> String {
 
 fn table(listing: &Listing) -> String {
     let or = |value: Option<String>, none: &str| value.unwrap_or_else(|| none.to_owned());
-    // Both ends can be restored as they are printed.
+    // The times are rounded inwards, so that a user can give them to a restore.
     let cells = |row: &Row| {
         let (first, last) = (row.first_time.ceil(), row.last_time.map(Time::floor));
         [

@@ -24,7 +24,8 @@ pub(super) fn explain(access: &Access, operation: &str, path: &str, error: &(dyn
     let innermost = std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error);
     let text = innermost.to_string();
     let code =
-        text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
+        // The second form is that of one key in a request that deletes several.
+        [("<Code>", "</Code>"), ("(code: ", ")")].iter().find_map(|(start, end)| Some(text.split_once(start)?.1.split_once(end)?.0));
     let kind = innermost.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
     let has_status = |all: &[&str]| all.iter().any(|status| text.contains(status));
     let is_code = |all: &[&str]| code.is_some_and(|code| all.iter().any(|known| code.starts_with(known)));
@@ -87,6 +88,10 @@ mod tests {
         };
         for (error, expected) in [
             (answer("403 Forbidden", "QuotaExceeded"), "destinationPath: the store is full (QuotaExceeded)"),
+            (
+                std::io::Error::other("failed for key k: no (code: AccessDenied)"),
+                "s3Credentials: the store refuses",
+            ),
             (ErrorKind::StorageFull.into(), "destinationPath: the store is full"),
             (
                 answer("403 Forbidden", "InvalidObjectState"),

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinHandle, spawn_blocking};
+use tokio_util::sync::CancellationToken;
 use zk_http::Limits;
 
 use self::backup::Backups;
@@ -54,11 +55,16 @@ pub(crate) async fn run(args: AgentArgs) -> anyhow::Result<()> {
             .route("/report", get(async move || Json(reported.report())))
             .route("/backups", get(async move || Json(listed.writer.listing())));
         tokio::spawn(serve(router));
+        let duties = CancellationToken::new();
+        let (first, second) = (duties.clone(), duties.clone());
         tokio::select! {
-            ended = on_thread(async move || copies.writer.run_copies().await) => ended?,
-            ended = on_thread(async move || upkeep.writer.run_upkeep().await) => ended?,
-            _ = stop.recv() => last.finish().await,
+            ended = on_thread(async move || _ = first.run_until_cancelled(copies.writer.run_copies()).await) => ended?,
+            ended = on_thread(async move || _ = second.run_until_cancelled(upkeep.writer.run_upkeep()).await) => ended?,
+            _ = stop.recv() => {}
         }
+        // A request that hangs must not hold up the last copy.
+        duties.cancel();
+        last.finish().await;
         return Ok(());
     }
     let report = Arc::<Mutex<Report>>::default();

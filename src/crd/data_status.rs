@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct BackupStatus {
     /// Where they are.
     pub path: String,
+    /// The format that the agent writes. Empty for format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<i64>,
     /// Every time from this one to `lastRecoverabilityPoint` can be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_recoverability_point: Option<Time>,

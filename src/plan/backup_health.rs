@@ -34,7 +34,8 @@ pub fn status(
         let horizon =
             horizon.map(|(window, last)| last.0.as_second() - window.as_secs().cast_signed() + SLACK_SECONDS);
         let expired = first.as_ref().is_some_and(|first| Some(first.0.as_second()) <= horizon);
-        let moved = was.is_some() && first > was && !expired;
+        // In format 1, the range had the times of the agent's clock.
+        let moved = was.is_some() && before.format.is_some() && first > was && !expired;
         let gone = was.is_some() && found.last_zxid.is_none();
         let stays = before.gap.as_deref() == Some(LOST) && (first == was || was.is_none());
         found.gap = (moved || gone || stays).then(|| LOST.to_owned());
@@ -102,6 +103,7 @@ mod tests {
             first_recoverability_point: at(first),
             last_recoverability_point: at(last),
             last_successful_backup: at(last),
+            format: Some(2),
             last_zxid: Some("0x1".to_owned()),
             ..BackupStatus::default()
         }
@@ -119,6 +121,11 @@ mod tests {
         let next =
             |before, found, day| status(&spec, before, Some(&report(found)), at(day).expect("a time").0);
         assert_eq!(next(range(10, 20), range(13, 20), 20).gap, None);
+        assert_eq!(
+            next(BackupStatus { format: None, ..range(10, 20) }, range(15, 20), 20).gap,
+            None,
+            "an upgrade"
+        );
         let lost = next(range(10, 20), range(15, 20), 20);
         assert_eq!((lost.gap.as_deref(), &lost.gap_time), (Some(LOST), &at(20)));
         assert_eq!(next(lost.clone(), range(15, 21), 21).gap_time, at(20), "the gap stays, with its time");

@@ -13,6 +13,7 @@ from zkharness.agents import VOLUME
 from zkharness.azure import Azure, signature
 from zkharness.certificates import Authority
 from zkharness.clients import client, tree_at
+from zkharness.clocks import DAY, Clock
 from zkharness.s3 import S3
 from zkharness.servers import JAVA, REPO, Member, wait_until
 from zkharness.writers import assert_nothing_lost, writing
@@ -204,13 +205,16 @@ def test_azure_with_wrong_input_retention_a_key_and_a_signature(zoo, tmp_path):
         for wrong, cause in [({"container": "missing"}, "destinationPath: the bucket does not exist"), ({"value": "d3Jvbmc="}, "azureCredentials: the store refuses")]:
             with zoo.backups(azure.store(**wrong)) as agent:
                 assert f"spec.backup.{cause}" in agent.wait("problem")
-        azure.put("zk/zoo/uid-0/20200101T000000Z-1/backup.json", b'{"format": 1, "uid": "uid-0", "since": "2020-01-01T00:00:00Z"}')
         # The snapshot needs several parts.
         write(zoo, 20, 1_000_000)
-        with zoo.backups(azure.store() | {"retentionPolicy": "30d", "minimumBackups": 1, "pruneEarlierEnsembles": True}) as agent:
-            agent.wait("lastSuccessfulBackup")
+        # Without a write between them, a later backup gives all that an earlier one does.
+        for name in "ab":
+            with zoo.backups(azure.store(), request=name, environment=Clock(tmp_path, "agent", -40 * DAY).environment) as agent:
+                agent.wait("request", name.__eq__)
+        expired = min(name for name in azure.names() if name.endswith("/backup.json")).split("/")[3]
+        with zoo.backups(azure.store() | {"retentionPolicy": "30d", "minimumBackups": 1}) as agent:
+            wait_until(lambda: not [name for name in azure.names() if expired in name], 60, "the first backup is deleted", pause_s=0.5)
             zxid, digest = write(zoo)
             agent.wait_copied(zxid)
-            wait_until(lambda: not [name for name in azure.names() if "/uid-0/" in name], 30, "the earlier ensemble is deleted", pause_s=0.5)
         # The portal shows a signature with the question mark.
         assert restored(tmp_path, azure.store(field="storageSasToken", value=f"?{signature()}")) == digest

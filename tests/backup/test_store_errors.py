@@ -1,5 +1,6 @@
 """An S3 server that refuses requests, with the answers that Amazon documents."""
 
+import threading
 import time
 
 import pytest
@@ -20,9 +21,9 @@ def manifests(gate):
     return sorted(gate.s3.objects.glob("zk/zoo/uid-1/*/backup.json"))
 
 
-def read(gate, command):
-    keys = {"AWS_ACCESS_KEY_ID": KEYS["accessKeyId"], "AWS_SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "AWS_ENDPOINT_URL": gate.s3.url}
-    return plugin(command, "--from", "s3://backups/zk", **keys)
+def read(gate, command, code=0):
+    keys = {"AWS_ACCESS_KEY_ID": KEYS["accessKeyId"], "AWS_SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "AWS_ENDPOINT_URL": gate.store()["endpointURL"]}
+    return plugin(command, "--from", "s3://backups/zk", code=code, **keys)
 
 
 def expire(gate):
@@ -73,6 +74,20 @@ def test_an_unreadable_backup_does_not_stop_new_ones(single, gate, tmp_path, ans
     _, digest = take(single, "b", gate.store())
     with single.backups(gate.store()) as agent:
         assert answer[1] in agent.wait("damage")[0]
+    assert restored(tmp_path, gate.store()) == digest
+    assert "1 of 2 backups are damaged" in read(gate, "drill", code=1)
+
+
+def test_a_request_that_hangs_does_not_hold_up_the_last_copy(single, gate, tmp_path):
+    hung, released = [], threading.Event()
+    with single.backups(gate.store()) as agent:
+        agent.wait("lastSuccessfulBackup")
+        gate.refuse = lambda method, path: not hung and not hung.append(path) and released.wait(60) and None
+        wait_until(lambda: hung, 30, "a request")
+        _, digest = write(single)
+        agent.process.terminate()
+        assert agent.process.wait(20) == 0
+        released.set()
     assert restored(tmp_path, gate.store()) == digest
 
 

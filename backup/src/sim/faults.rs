@@ -78,6 +78,10 @@ impl Run {
             Kind::LeaderClock => {
                 let offset = world.pick(&[0, 0, 2 * DAY_MS, -2 * DAY_MS, 365 * DAY_MS]).unwrap_or_default();
                 world.set_clock(offset);
+                // Agent and leader may share a node.
+                if world.one_in(3) {
+                    self.agents[agent].port.offset.store(offset, Ordering::Relaxed);
+                }
             }
             Kind::Errors => world.failures = world.pick(&[0, 10, 60]).unwrap_or_default(),
             Kind::Outage => world.outage_until = later,

@@ -24,37 +24,33 @@ fn every_restore_is_true_and_every_promise_is_kept() {
     for seed in first..first + count {
         match Run::new(seed).play() {
             Ok([given, refused]) => restores = [restores[0] + given, restores[1] + refused],
-            Err(why) => failed.push(format!("seed {seed}: {why}")),
+            Err(why) => {
+                println!("seed {seed}: {why}");
+                failed.push(seed);
+            }
         }
     }
     println!("{count} seeds: {} restores were given, {} refused", restores[0], restores[1]);
-    assert!(
-        failed.is_empty(),
-        "{} seeds failed:\n{}",
-        failed.len(),
-        failed[..failed.len().min(30)].join("\n")
-    );
+    assert!(failed.is_empty(), "these seeds failed: {failed:?}");
 }
 
 #[test]
 fn the_oracle_finds_each_mutant() {
-    for mutant in [
-        Mutant::SecondAgentHidesWrites,
-        Mutant::AgentClockDatesSnapshots,
-        Mutant::LostManifestHidesBackup,
-        Mutant::OtherHistoryIsAppended,
-        Mutant::RangeIsUnchecked,
-        Mutant::RetentionKeepsNoMinimum,
-        Mutant::EndIsUnproven,
+    for (mutant, symptom) in [
+        (Mutant::SecondAgentHidesWrites, "a restore of all lacks"),
+        (Mutant::AgentClockDatesSnapshots, "is wrong"),
+        (Mutant::LostManifestHidesBackup, "a restore of all lacks"),
+        (Mutant::OtherHistoryIsAppended, "was promised, and is refused"),
+        (Mutant::RangeIsUnchecked, "was promised, and is refused"),
+        (Mutant::RetentionKeepsNoMinimum, "retention left"),
+        (Mutant::EndIsUnproven, "a restore of all lacks"),
     ] {
         let fails = |seed: u64, mutant: Option<Mutant>| {
             ACTIVE.set(mutant);
             Run::new(seed).play().err()
         };
-        let found = (0..3000).find_map(|seed| {
-            Some((seed, fails(seed, Some(mutant)).filter(|_| fails(seed, None).is_none())?))
-        });
-        println!("{mutant:?}: {found:?}");
+        let shows = |seed: &u64| fails(*seed, Some(mutant)).is_some_and(|why| why.contains(symptom));
+        let found = (0..1000).find(|seed| shows(seed) && fails(*seed, None).is_none());
         assert!(found.is_some(), "{mutant:?} was not found");
     }
 }

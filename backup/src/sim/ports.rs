@@ -240,9 +240,14 @@ impl Members for Arc<Port> {
     async fn log(&self, member: usize, zxid: Zxid) -> Result<Option<Bytes>, Fault> {
         self.ask(member, |world| {
             let most = 1 + world.index(12);
-            world.ensemble.log(member, zxid, most)
+            let fails = world.logs_fail && zxid.0 + 1 < world.ensemble.facts(member).zxid.0;
+            if fails {
+                Err(Fault::Failed("a log is corrupt".to_owned()))
+            } else {
+                Ok(world.ensemble.log(member, zxid, most))
+            }
         })
-        .await
+        .await?
     }
 
     async fn snapshot(&self, member: usize) -> Result<(Zxid, Parts), Fault> {

@@ -163,7 +163,9 @@ fn retention_keeps_the_backup_that_stands_in_for_a_damaged_one() {
 
 #[test]
 fn backups_of_an_earlier_ensemble_go_only_on_request_and_when_they_have_expired() {
-    for (asked, minutes, stay) in [(false, 2, true), (true, 60, true), (true, 2, false)] {
+    for (asked, minutes, days_ahead, stay) in
+        [(false, 2, 0, true), (true, 60, 0, true), (true, 60, 40, true), (true, 2, 0, false)]
+    {
         let mut run = Run::story(None);
         run.work(2);
         run.agents.clear();
@@ -184,6 +186,8 @@ fn backups_of_an_earlier_ensemble_go_only_on_request_and_when_they_have_expired(
         run.settings.retention =
             keep(minutes, 2).map(|retention| Retention { earlier_ensembles: asked, ..retention });
         run.start();
+        run.agents[0].port.offset.store(days_ahead * DAY_MS, Ordering::Relaxed);
+        run.world.lock().set_clock(days_ahead * DAY_MS);
         run.work(8);
         assert_eq!(!run.objects("zoo/old/").is_empty(), stay, "{asked}, {minutes}");
     }
@@ -219,4 +223,56 @@ fn a_backup_without_its_manifest_is_no_draft() {
     run.work(3);
     assert!(snapshots.iter().all(|snapshot| run.objects(snapshot).len() == 1));
     assert!(run.oracle.restore(Target::Time(middle)).is_ok());
+}
+
+#[test]
+fn clocks_that_were_behind_delete_no_recent_backup() {
+    let mut run = Run::story(keep(60, 1));
+    let early = run.work(3);
+    let before = run.objects("backup.json");
+    for offset in [-90 * DAY_MS, 0] {
+        run.agents[0].port.offset.store(offset, Ordering::Relaxed);
+        run.world.lock().set_clock(offset);
+        run.work(2);
+    }
+    assert!(before.iter().all(|manifest| run.objects(manifest).len() == 1));
+    assert!(run.refusal(Target::Time(early)).contains("was set back"));
+}
+
+#[test]
+fn a_small_step_back_adds_no_later_write_to_a_time() {
+    let mut run = Run::story(None);
+    run.pass(PACE.copy + MINUTE / 60);
+    let time = run.status().last.expect("a range");
+    let before = run.oracle.restore(Target::Time(time)).expect("a tree").summary;
+    run.world.lock().set_clock(-9000);
+    run.world.lock().write();
+    run.pass(MINUTE / 2);
+    assert_eq!(run.oracle.restore(Target::Time(time)).expect("a tree").summary, before);
+}
+
+#[test]
+fn a_clock_that_was_ahead_without_a_write_leaves_all_times_valid() {
+    let mut run = Run::story(None);
+    run.work(2);
+    let first = run.status().first;
+    run.world.lock().set_clock(365 * DAY_MS);
+    run.pass(MINUTE);
+    run.world.lock().set_clock(0);
+    let (backups, later) = (run.objects("backup.json").len(), run.work(3));
+    assert_eq!((run.status().first, run.status().gap), (first, None));
+    assert!(
+        run.oracle.restore(Target::Time(later)).is_ok() && run.objects("backup.json").len() > backups + 1
+    );
+}
+
+#[test]
+fn a_log_that_no_member_can_read_does_not_stop_new_backups() {
+    let mut run = Run::story(None);
+    run.work(1);
+    run.world.lock().logs_fail = true;
+    (0..3).for_each(|_| run.world.lock().write());
+    run.pass(MINUTE * 2);
+    let status = run.status();
+    assert!(status.problem.is_none() && status.gap.is_some_and(|gap| gap.contains("corrupt")));
 }

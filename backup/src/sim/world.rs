@@ -36,6 +36,8 @@ pub(super) struct World {
     /// A folder may exist without an object, as on a volume after an upload was killed.
     pub(super) folders: BTreeMap<String, BTreeMap<String, (Bytes, Time)>>,
     pub(super) unreadable: BTreeSet<String>,
+    /// Members that fail to give their logs.
+    pub(super) logs_fail: bool,
     pub(super) capacity: Option<usize>,
     pub(super) outage_until: Duration,
     /// Of 1,000 requests, so many fail.
@@ -58,6 +60,7 @@ impl World {
             latest: START,
             folders: BTreeMap::new(),
             unreadable: BTreeSet::new(),
+            logs_fail: false,
             capacity: None,
             outage_until: Duration::ZERO,
             failures: 0,

@@ -21,6 +21,10 @@ const PIECE_BYTES: usize = 8 << 20;
 const LISTEN_PAUSE: Duration = Duration::from_millis(100);
 /// How long a transaction may wait for its commit, for example during an election.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(60);
+/// When the members have failed for so long to give the next transaction, a new backup begins.
+const STUCK_MAX: Duration = Duration::from_secs(30);
+/// If the leader's clock is so far ahead of both the backups and the agent's clock, it proves no quiet time.
+const JUMP_MAX: Duration = Duration::from_secs(3600);
 /// Pieces of one copy that another agent may have written first.
 const CONFLICTS_MAX: u32 = 16;
 
@@ -63,6 +67,8 @@ pub(super) struct Copied {
     source: Option<(usize, Zxid)>,
     /// The newest backup, and its objects.
     seen: Option<(Order, Extent)>,
+    /// The zxid after which the members fail to give the log, and since when.
+    stuck: Option<(Zxid, Duration)>,
 }
 
 impl Copied {
@@ -187,6 +193,9 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             .ok()
             .filter(|view| view.quorum && copied.end() == proven)
             .and_then(|view| view.clock);
+        // If that clock is wrong, a mark would make all times up to it ambiguous.
+        let known = until.max(tail.time).map(|known| known.max(self.archive.clock.now()));
+        let clock = clock.filter(|clock| known.is_none_or(|known| *clock <= known + JUMP_MAX));
         if let Some(until) = clock.max(tail.time).filter(|_| view.is_ok() || before != Some(tail.zxid)) {
             self.archive.write_mark(head, Mark { zxid: tail.zxid, until }).await?;
         }
@@ -273,7 +282,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
                 if copied.end().is_some_and(|(zxid, _)| zxid >= view.goal)
                     || empty && member.zxid == view.goal && view.goal.counter() == 0
                 {
-                    copied.source = Some((member.index, view.goal));
+                    (copied.source, copied.stuck) = (Some((member.index, view.goal)), None);
                     return Ok(());
                 }
                 if empty || conflicts > CONFLICTS_MAX {
@@ -287,11 +296,15 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             }
         }
         let zxid = copied.end().map(|(zxid, _)| zxid).unwrap_or_default();
+        let now = self.elapsed();
+        let (_, since) =
+            *copied.stuck.insert(copied.stuck.filter(|(at, _)| *at == zxid).unwrap_or((zxid, now)));
         Err(match failure {
             _ if !view.members.iter().any(|member| member.leads) => {
                 Fault::Failed("the leader does not answer".to_owned())
             }
             _ if differs => other_transaction(zxid),
+            Some(failure) if now >= since + STUCK_MAX => Fault::Unreadable(failure.to_string()),
             Some(failure) => failure,
             None => Fault::Broken(format!("no member had the transactions after {zxid} any more")),
         })

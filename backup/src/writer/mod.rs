@@ -15,7 +15,7 @@ use futures::lock::Mutex as Turn;
 use parking_lot::Mutex;
 use tracing::warn;
 
-use self::copy::Copied;
+use self::copy::{Copied, Outcome};
 use self::status::Known;
 pub use self::status::Status;
 use self::upkeep::Upkeep;
@@ -128,7 +128,12 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
     /// # Errors
     /// Some may not be in the store.
     pub async fn last_copy(&self) -> Result<(), Fault> {
-        self.copy().await.map(drop)
+        match self.copy().await? {
+            Outcome::Whole(..) => Ok(()),
+            Outcome::Ended(why) => {
+                Err(Fault::Broken(why.unwrap_or_else(|| "there is no backup yet".to_owned())))
+            }
+        }
     }
 
     /// The backups, as this writer has last seen them. None before it has read the store.

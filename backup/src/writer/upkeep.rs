@@ -113,8 +113,8 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         let large = head.extent().bytes - snapshot > self.settings.log_bytes_max.max(snapshot)
             || head.pieces.len() + head.marks.len() >= OBJECTS_MAX;
         let scheduled = now.is_some_and(|now| {
-            // A backup of format 1 has the time of the agent that took it.
-            let wrong = head.manifest().is_none() && head.taken() > now + STEP_BACK_MAX + RETRY_MAX;
+            // A clock may have been ahead when it was taken.
+            let wrong = head.taken() > now + STEP_BACK_MAX + RETRY_MAX;
             wrong || self.settings.schedule.after(head.taken()).is_some_and(|next| next <= now)
         });
         // A restore refuses while the newest folder is foreign.
