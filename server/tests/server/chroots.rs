@@ -7,7 +7,7 @@ use zk_jute::consts::perms;
 use zk_jute::records::Acl;
 use zk_jute::request::{CreateRequest, Request};
 
-use crate::common::client::{Client, http_post};
+use crate::common::client::{Client, create_request, http_post};
 use crate::common::process::Member;
 
 const TOKEN: &str = "correct horse";
@@ -144,6 +144,49 @@ fn the_tree_alone_tells_the_earlier_identities() {
     create(&mut server.client("app:third"), "/app/third");
     server.ensure("/app", "app:third", json!({}));
     assert!(server.reads("user:second", "/app/second") && !server.reads("user:second", "/app/third"));
+}
+
+/// Fault: a password from before the record locked its nodes after a change of the user name, and never expired.
+#[test]
+fn a_password_that_no_record_knows_hands_its_nodes_over_and_expires() {
+    let server = Server::new();
+    for (path, owner) in [("/same", "app:second"), ("/renamed", "renamed:third")] {
+        let (first, other) = (format!("{path}/open/first"), format!("{path}/open/other"));
+        create(&mut server.client("app:second"), path);
+        server.client("app:second").create(&format!("{path}/open"), b"").expect("create");
+        create(&mut server.client("app:first"), &first);
+        create(&mut server.client("other:own"), &other);
+        server.ensure(path, owner, json!({}));
+        assert!(server.reads(owner, &first) && server.reads("app:first", &first), "{path}");
+        server.ensure(path, owner, json!({ "previous_password_seconds": 0 }));
+        assert!(server.reads(owner, &first) && !server.reads("app:first", &first), "{path}");
+        assert!(server.reads("other:own", &other) && !server.reads(owner, &other), "{path}");
+    }
+}
+
+/// Fault: a resource was ready with a path that took no children, or that vanished.
+#[test]
+fn a_new_resource_takes_over_only_a_persistent_node() {
+    let server = Server::new();
+    let mut client = server.member.client();
+    client.create_ephemeral("/ephemeral").expect("create");
+    let Request::Create(container) = create_request("/container", b"", 4) else { panic!("a creation") };
+    let op = OpCode::CreateContainer;
+    client.call(op, &Request::Create(CreateRequest { op, ..container })).expect("create");
+    for (path, cause) in [
+        ("/ephemeral", "/ephemeral is an ephemeral node"),
+        ("/ephemeral/below", "/ephemeral is an ephemeral node"),
+        ("/container", "/container is a container node"),
+    ] {
+        let claimant = json!({ "name": "a/own" });
+        let chroot = json!({ "path": path, "owner": "app:x", "acl": [], "quota": {}, "claimant": claimant });
+        let (status, answer) = server.post(&json!({ "ensure": chroot }));
+        assert!(status == 400 && answer.to_string().contains(cause), "{path}: {status} {answer}");
+    }
+    server.ensure("/container/below", "app:x", claimed_by("a/below"));
+    // A resource that had the container before there were records keeps it.
+    server.ensure("/container", "app:x", json!({ "claimant": { "name": "a/own", "set_up_since_ms": 0 } }));
+    server.ensure("/container", "app:x", claimed_by("a/own"));
 }
 
 /// Fault: the deletion of a mistaken resource erased the data of another application.

@@ -12,6 +12,8 @@ pub(super) struct Identities<'a> {
     pub(super) record: &'a Record,
     /// The entries that the resource lists. The user wants them as they are.
     pub(super) listed: &'a [Acl],
+    /// The time is over for the passwords that the record does not know.
+    pub(super) namesakes_expired: bool,
 }
 
 impl Identities<'_> {
@@ -63,19 +65,28 @@ impl Identities<'_> {
         (wanted != acl).then_some(wanted)
     }
 
-    /// An identity with the user name of the owner counts too: a server without records may have forgotten a password.
-    /// Any client can write such an entry, so it only gives permissions to the valid identities and never gets any.
     fn is_of_application(&self, entry: &Acl) -> bool {
-        let (id, owner) = (&*entry.id.id, self.record.owner.as_str());
-        let namesake = id.split(':').next() == owner.split(':').next() && !self.is_listed(entry);
-        id == owner || namesake || self.record.previous.iter().any(|previous| previous.id == id)
+        self.is_recorded(entry) || self.is_namesake(entry)
+    }
+
+    fn is_recorded(&self, entry: &Acl) -> bool {
+        self.record.identities().any(|id| id == &*entry.id.id)
+    }
+
+    /// An unknown identity with the user name of a recorded one: a server without records may have forgotten a password.
+    /// Any client can write such an entry, so it only gives permissions to the valid identities and never gets any.
+    fn is_namesake(&self, entry: &Acl) -> bool {
+        let user = entry.id.id.split(':').next();
+        self.record.identities().any(|id| id.split(':').next() == user)
+            && !self.is_recorded(entry)
+            && !self.is_listed(entry)
     }
 
     fn is_expired(&self, entry: &Acl) -> bool {
         let mut expired = self.record.previous.iter().filter(|previous| previous.expired);
-        &*entry.id.scheme == "digest"
-            && expired.any(|previous| previous.id == *entry.id.id)
-            && !self.is_listed(entry)
+        let over = expired.any(|previous| previous.id == *entry.id.id)
+            || self.namesakes_expired && self.is_namesake(entry);
+        &*entry.id.scheme == "digest" && over && !self.is_listed(entry)
     }
 
     fn is_listed(&self, entry: &Acl) -> bool {

@@ -27,6 +27,8 @@ pub(super) struct Record {
     owner_is_foreign: bool,
     /// Newest first.
     pub(super) previous: Vec<Previous>,
+    /// When the record began, if the node is older. Passwords that no record knows count as replaced at this time.
+    began_ms: Option<i64>,
 }
 
 /// An identity that the owner has replaced.
@@ -48,12 +50,13 @@ impl Record {
     }
 
     /// The record as `claimant` would have it: for a node that exists, or that the request creates.
-    pub(super) fn claimed(tree: &DataTree, path: &str, claimant: Option<&Claimant>) -> Self {
+    pub(super) fn claimed(tree: &DataTree, path: &str, claimant: Option<&Claimant>, now_ms: i64) -> Self {
         let name = claimant.map_or(UNNAMED, |claimant| &claimant.name);
         let Some(node) = tree.node(path) else {
             return Self { creator: Some(name.to_owned()), ..Self::default() };
         };
-        let mut record = Self::stored(tree, path).unwrap_or_else(|| Self::reconstructed(tree, path, node));
+        let mut record =
+            Self::stored(tree, path).unwrap_or_else(|| Self::reconstructed(tree, path, node, now_ms));
         if let Some(Claimant { set_up_since_ms, .. }) = claimant {
             record.owner_is_foreign &= set_up_since_ms.is_none();
             let in_its_time = set_up_since_ms.is_some_and(|since| node.stat().ctime >= since);
@@ -66,7 +69,7 @@ impl Record {
 
     /// A server without records gave a new chroot its ACL at once, and changed the ACL of a node that it took over. The
     /// first entry was the owner.
-    fn reconstructed(tree: &DataTree, path: &str, node: &Node) -> Self {
+    fn reconstructed(tree: &DataTree, path: &str, node: &Node, now_ms: i64) -> Self {
         let first = tree.acl(node).first();
         let owner = first.filter(|entry| &*entry.id.scheme == "digest" && entry.perms == perms::ALL);
         let created =
@@ -76,6 +79,7 @@ impl Record {
             owner: owner.map(|entry| entry.id.id.to_string()).unwrap_or_default(),
             owner_is_foreign: true,
             previous: Vec::new(),
+            began_ms: Some(now_ms),
         }
     }
 
@@ -96,6 +100,16 @@ impl Record {
         for (index, previous) in self.previous.iter_mut().enumerate() {
             previous.expired |= index >= VALID_MAX || previous.since_ms.saturating_add(period_ms) <= now_ms;
         }
+    }
+
+    /// True if the time is over for the passwords from before the record.
+    pub(super) fn unrecorded_expired(&self, now_ms: i64, period_ms: i64) -> bool {
+        self.began_ms.is_some_and(|began| began.saturating_add(period_ms) <= now_ms)
+    }
+
+    /// The owner and all previous identities.
+    pub(super) fn identities(&self) -> impl Iterator<Item = &str> {
+        [self.owner.as_str()].into_iter().chain(self.previous.iter().map(|previous| previous.id.as_str()))
     }
 
     /// When the last of the previous identities stops working.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use zk_core::config::Rules;
 use zk_core::pipeline::auth::{fixup_acl, id};
 use zk_core::tree::path::{name, parent, top, validate_path};
-use zk_core::tree::{CHROOTS_NODE, DataTree, StatsTrack, chroot_record};
+use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, StatsTrack, chroot_record};
 use zk_jute::OpCode;
 use zk_jute::consts::perms;
 use zk_jute::records::Acl;
@@ -49,8 +49,9 @@ pub(super) fn writes(
             "path: must be below /, outside of /zookeeper, and have at most {PATH_MAX} bytes"
         ));
     }
-    let adopted =
-        |claimant| tree.node(path).is_some() && Record::claimed(tree, path, claimant).is_adopted(tree, path);
+    let adopted = |claimant| {
+        tree.node(path).is_some() && Record::claimed(tree, path, claimant, now_ms).is_adopted(tree, path)
+    };
     match request {
         ChrootRequest::Ensure(chroot) => ensure(tree, chroot, rules, now_ms),
         ChrootRequest::Reclaim(reclaim) if !reclaim.delete_adopted && adopted(Some(&reclaim.claimant)) => {
@@ -78,11 +79,13 @@ fn erase(tree: &DataTree, path: &str) -> Vec<Write> {
 
 fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Result<Writes, String> {
     let path = chroot.path.as_str();
+    check_lifetime(tree, chroot)?;
     let mut acl = acl(chroot, rules)?;
     let period_ms = i64::from(chroot.previous_password_seconds.unwrap_or(PREVIOUS_PASSWORD_SECONDS)) * 1000;
-    let mut record = Record::claimed(tree, path, chroot.claimant.as_ref());
+    let mut record = Record::claimed(tree, path, chroot.claimant.as_ref(), now_ms);
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
-    let identities = Identities { record: &record, listed: &acl[1..] };
+    let namesakes_expired = record.unrecorded_expired(now_ms, period_ms);
+    let identities = Identities { record: &record, listed: &acl[1..], namesakes_expired };
     let below = identities.changes(tree, path, BATCH);
     let previous = record.previous.iter().filter(|previous| !previous.expired);
     let previous = previous.map(|previous| Acl { perms: perms::ALL, id: id("digest", &previous.id) });
@@ -99,6 +102,27 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     };
     let acls = below.into_iter().map(|(path, acl, version)| set_acl(path, acl, version)).collect();
     Ok(Writes { record: write_record(tree, path, &record, acl)?, rest, acls, state })
+}
+
+/// Refuses a node that cannot have children, or that the server deletes by itself.
+fn check_lifetime(tree: &DataTree, chroot: &Chroot) -> Result<(), String> {
+    let path = chroot.path.as_str();
+    let mut upwards = successors(Some(path), |path| parent(path));
+    let Some((nearest, node)) = upwards.find_map(|path| Some((path, tree.node(path)?))) else {
+        return Ok(());
+    };
+    // A container or TTL node works while it has children, so an application that has one keeps it. A request without a
+    // claimant does not tell whether the resource has the path already.
+    let in_use = chroot.claimant.as_ref().is_none_or(|claimant| claimant.set_up_since_ms.is_some())
+        || tree.node(&chroot_record(path)).is_some();
+    let cause = match node.ephemeral_type() {
+        EphemeralType::Session(_) => "an ephemeral node, which cannot have children",
+        EphemeralType::Void => return Ok(()),
+        _ if nearest != path || in_use => return Ok(()),
+        EphemeralType::Container => "a container node, which the server deletes when it is empty",
+        EphemeralType::Ttl(_) => "a TTL node, which the server deletes when it is empty",
+    };
+    Err(format!("path: {nearest} is {cause}: replace it with a persistent node, or use another path"))
 }
 
 /// One transaction creates the chroot and writes its record, so a record never names a creator that lost a race.
