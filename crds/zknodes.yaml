@@ -212,6 +212,12 @@ spec:
                 description: "The connection string. A hint: only a resource that has one owns its path."
                 nullable: true
                 type: string
+              credentialsFingerprint:
+                description: >-
+                  A hash of the credentials in force. It includes the token of the ensemble, so
+                  it does not help to guess the password.
+                nullable: true
+                type: string
               previousPasswordValidUntil:
                 description: When the previous password stops working. Absent if only the present one works.
                 format: date-time

@@ -131,6 +131,9 @@ pub struct ZkNodeStatus {
     /// The `resourceVersion` of the Secret whose password is in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_version: Option<String>,
+    /// A hash of the credentials in force. It includes the token of the ensemble, so it does not help to guess the password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials_fingerprint: Option<String>,
     /// When the previous password stops working. Absent if only the present one works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_valid_until: Option<Time>,

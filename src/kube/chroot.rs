@@ -79,9 +79,10 @@ impl Cluster {
         );
         let leader = self.leader(&ensemble).await?;
         let (owner, secret_version) = self.credentials(node).await?;
+        let fingerprint = chroot::fingerprint(node, &leader.token, &owner);
         let state = self.ensure(&leader, node, &owner).await?;
         if state.is_none() {
-            chroot::check_secret_for_old_server(node, secret_version.as_deref())
+            chroot::check_secret_for_old_server(node, secret_version.as_deref(), &fingerprint)
                 .map_err(|why| anyhow!(why))?;
             send(&leader, node, &ChrootRequest::Ensure(wanted(node, &owner)?)).await?.context(TOO_OLD)?;
         }
@@ -92,7 +93,7 @@ impl Cluster {
             maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;
         }
         let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
-        Ok(Applied { connection, secret_version, state })
+        Ok(Applied { connection, secret_version, fingerprint, state })
     }
 
     /// Returns `None`, and changes nothing, if the server keeps no records of chroots.

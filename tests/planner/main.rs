@@ -2,6 +2,7 @@
 
 mod beginnings;
 mod bootstrap;
+mod chroot;
 mod disk;
 mod facts;
 mod fake;
