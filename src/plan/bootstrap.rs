@@ -185,6 +185,8 @@ impl Bootstrap<'_> {
 }
 
 /// The message for a restore that found old data. `status.restore` appears only when all members were empty.
+///
+/// A restored ensemble whose resource lost its status looks the same. So the message never advises a deletion.
 pub(super) fn nothing_restored(
     ensemble: &ZkEnsemble,
     view: &View<'_>,
@@ -203,8 +205,9 @@ pub(super) fn nothing_restored(
         .flat_map(|template| holders.iter().map(move |id| format!("{template}-{}", pod(id))))
         .collect();
     Some(format!(
-        "nothing was restored, because the claims {} already had data. To restore, delete the ensemble and these claims, and create \
-         the ensemble again. To keep the present data, remove spec.bootstrap",
+        "the claims {} have data, and the status shows no restore. Either they already had data and nothing was restored, or the \
+         resource lost its status after the restore. Clients may depend on this data. To keep it, remove spec.bootstrap. To \
+         restore, create an ensemble with another name",
         claims.join(", ")
     ))
 }

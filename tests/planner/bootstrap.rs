@@ -73,16 +73,29 @@ fn a_restore_that_finds_old_data_says_so_until_the_user_accepts_that_data() {
     fake.run(50);
     (fake.history, fake.ensemble.status) = (History::default(), None);
     let planned = fake.run(10);
-    let message = "nothing was restored, because the claims data-zoo-1, data-zoo-2, data-zoo-3 already had data. To restore, delete \
-                   the ensemble and these claims, and create the ensemble again. To keep the present data, remove spec.bootstrap";
+    let message = "the claims data-zoo-1, data-zoo-2, data-zoo-3 have data, and the status shows no restore. Either they already had \
+                   data and nothing was restored, or the resource lost its status after the restore. Clients may depend on this \
+                   data. To keep it, remove spec.bootstrap. To restore, create an ensemble with another name";
     assert_eq!(restored(&planned), Some(("False", "OldDataFound", message)));
     assert_eq!(summary::of(&fake.ensemble).1, "serving, not restored");
     fake.spec().bootstrap = None;
     assert_eq!(restored(&fake.pass()), None);
     let planned = over_old_volumes(restoring(), 3, &[2]).run(20);
     assert!(
-        restored(&planned).is_some_and(|(.., message)| message.contains("the claims data-zoo-2 already"))
+        restored(&planned).is_some_and(|(.., message)| message.contains("the claims data-zoo-2 have data"))
     );
+}
+
+/// Fault: the message told the user to delete the claims of a restored ensemble that served clients.
+#[test]
+fn a_restored_ensemble_that_lost_its_status_gets_no_advice_to_delete() {
+    let mut fake = restoring();
+    fake.run(100);
+    assert!(fake.origin.restored && fake.done(), "{}", fake.picture());
+    (fake.history, fake.ensemble.status) = (History::default(), None);
+    let planned = fake.pass();
+    let (.., message) = restored(&planned).expect("the condition");
+    assert!(message.contains("lost its status") && !message.contains("delete"), "{message}");
 }
 
 #[test]
