@@ -6,120 +6,24 @@ use zk_jute::txn::LoggedTxn;
 use zk_member_api::Zxid;
 
 use super::source::{Next, View};
-use super::{Duty, Writer};
+use super::state::{Duty, Writer};
+use super::tail::{Copied, Tail, set_back};
 use crate::archive::Depth;
-use crate::catalog::{Backup, Catalog, Order, latest_time};
-use crate::format::{Extent, Mark, Name, Stamp};
+use crate::catalog::{Backup, Catalog, latest_time};
+use crate::format::{Mark, Stamp};
 use crate::mutants::Mutant;
 use crate::ports::{Clock, Fault, Member, Members, Store};
 use crate::replay::{Halt, Replay, Target};
-use crate::time::{STEP_BACK_MAX, Time};
+use crate::time::STEP_BACK_MAX;
 
-/// Transactions in memory are stored when they reach this size.
-const PIECE_BYTES: usize = 8 << 20;
 /// Between two requests for new transactions.
 const LISTEN_PAUSE: Duration = Duration::from_millis(100);
-/// How long a transaction may wait for its commit, for example during an election.
-const COMMIT_DELAY_MAX: Duration = Duration::from_secs(60);
 /// When the members have failed for so long to give the next transaction, a new backup begins.
 const STUCK_MAX: Duration = Duration::from_secs(30);
 /// If the leader's clock is so far ahead of both the backups and the agent's clock, it proves no quiet time.
 const JUMP_MAX: Duration = Duration::from_secs(3600);
 /// Pieces of one copy that another agent may have written first.
 const CONFLICTS_MAX: u32 = 16;
-
-/// The end of the newest backup.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Tail {
-    pub(super) name: Name,
-    /// The last piece that was read or written.
-    piece: Option<Zxid>,
-    pub(super) zxid: Zxid,
-    /// None until there is a piece, if the members no longer had the last transaction of the snapshot.
-    pub(super) last: Option<Stamp>,
-    /// The time of that transaction, but not later than the snapshot of a folder without pieces.
-    pub(super) time: Option<Time>,
-    digest: Option<i64>,
-}
-
-impl Tail {
-    fn advance(&mut self, txns: &[LoggedTxn]) {
-        let (Some(first), Some(last)) = (txns.first(), txns.last()) else { return };
-        let (stamp, digest) = (Stamp::of(last), last.digest.map(|digest| digest.tree_digest));
-        *self = Self {
-            name: self.name,
-            piece: Some(Zxid(first.zxid().0)),
-            zxid: stamp.zxid,
-            last: Some(stamp),
-            time: Some(stamp.time),
-            digest,
-        };
-    }
-}
-
-/// What one copy leaves for the next.
-#[derive(Default)]
-pub(super) struct Copied {
-    tail: Option<Tail>,
-    /// Proven transactions after `tail` that are not stored yet. Less than two pieces.
-    heard: Vec<LoggedTxn>,
-    /// The member that gave the last ones, and its last zxid.
-    source: Option<(usize, Zxid)>,
-    /// The newest backup, and its objects.
-    seen: Option<(Order, Extent)>,
-    /// The zxid after which the members fail to give the log, and since when.
-    stuck: Option<(Zxid, Duration)>,
-}
-
-impl Copied {
-    /// The zxid and the stamp of the last transaction that is stored or heard.
-    fn end(&self) -> Option<(Zxid, Option<Stamp>)> {
-        let heard = self.heard.last().map(Stamp::of).map(|stamp| (stamp.zxid, Some(stamp)));
-        heard.or(self.tail.map(|tail| (tail.zxid, tail.last)))
-    }
-
-    fn is_full(&self) -> bool {
-        self.heard.iter().map(|txn| txn.bytes.len()).sum::<usize>() >= PIECE_BYTES
-    }
-
-    /// Keeps the transactions that follow `tail`.
-    fn move_to(&mut self, tail: Tail) {
-        let same = self
-            .tail
-            .is_some_and(|old| old.last == tail.last && (old.last.is_some() || old.name == tail.name));
-        let stored = self
-            .heard
-            .iter()
-            .position(|txn| txn.zxid().0 == tail.zxid.0 && Some(Stamp::of(txn)) == tail.last);
-        if !same {
-            self.heard.drain(..stored.map_or(self.heard.len(), |last| last + 1));
-        }
-        self.tail = Some(tail);
-    }
-
-    /// Adds proven transactions, up to one whose time shows that the leader's clock was set back. `until` is the latest time
-    /// of the history.
-    fn hear(&mut self, txns: Vec<LoggedTxn>, until: Option<Time>) -> Result<(), Fault> {
-        let mut latest =
-            self.heard.last().map(|last| Time(last.header.time)).or(self.tail.and_then(|tail| tail.time));
-        for txn in txns {
-            let time = Time(txn.header.time);
-            if let Some(from) = latest.filter(|latest| time + STEP_BACK_MAX < *latest) {
-                return Err(set_back(from));
-            }
-            if let Some(from) = until.filter(|until| time + COMMIT_DELAY_MAX < *until) {
-                return Err(set_back(from));
-            }
-            latest = latest.max(Some(time));
-            self.heard.push(txn);
-        }
-        Ok(())
-    }
-}
-
-fn set_back(from: Time) -> Fault {
-    Fault::Broken(format!("the clock of the leader was set back from {from}"))
-}
 
 fn other_transaction(zxid: Zxid) -> Fault {
     Fault::Broken(format!("the members have another transaction {zxid} than the backup"))
@@ -260,6 +164,9 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         let (mut failure, mut differs, mut conflicts) = (None, false, 0);
         for member in &view.members {
             loop {
+                if copied.is_full() {
+                    conflicts += self.store_heard(copied).await?;
+                }
                 let (zxid, last) = copied.end().unwrap_or_default();
                 let txns = match self.next(member.index, zxid, last, member.zxid > zxid).await {
                     Ok(Next::Proven(txns)) => txns,
@@ -289,9 +196,6 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
                     break failure = Some(Fault::Failed(
                         "the members that have the next transactions are behind".to_owned(),
                     ));
-                }
-                if copied.is_full() {
-                    conflicts += self.store_heard(copied).await?;
                 }
             }
         }

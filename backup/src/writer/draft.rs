@@ -5,8 +5,8 @@ use std::time::Duration;
 use tracing::info;
 use zk_member_api::Zxid;
 
-use super::Writer;
 use super::copy::Outcome;
+use super::state::Writer;
 use crate::archive::Depth;
 use crate::catalog::{Backup, Catalog, latest_time};
 use crate::format::{FORMAT, Manifest, Name, Rank, Stamp, Summary};

@@ -5,8 +5,11 @@
 
 mod copy;
 mod draft;
+mod known;
 mod source;
+mod state;
 mod status;
+mod tail;
 mod upkeep;
 
 use std::time::Duration;
@@ -15,72 +18,14 @@ use futures::lock::Mutex as Turn;
 use parking_lot::Mutex;
 use tracing::warn;
 
-use self::copy::{Copied, Outcome};
-use self::status::Known;
-pub use self::status::Status;
+use self::copy::Outcome;
+pub use self::known::Status;
+use self::state::{Duty, RETRY_MAX, pause};
+pub use self::state::{Pace, Settings, Writer};
 use self::upkeep::Upkeep;
 use crate::archive::Archive;
 use crate::listing::Listing;
 use crate::ports::{Clock, Fault, Members, Store};
-use crate::retention::Retention;
-use crate::schedule::Schedule;
-
-/// The longest pause after a failure. So work goes on within a minute after the cause is gone.
-const RETRY_MAX: Duration = Duration::from_secs(20);
-
-/// What the resource asks for.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    pub schedule: Schedule,
-    pub retention: Option<Retention>,
-    /// Bytes of the log after which a snapshot is due, unless the last snapshot is larger.
-    pub log_bytes_max: u64,
-    /// A new value causes a snapshot.
-    pub request: Option<String>,
-    /// A new value causes a check of every backup.
-    pub drill: Option<String>,
-    pub pace: Pace,
-}
-
-/// How often the duties run.
-#[derive(Clone, Copy, Debug)]
-pub struct Pace {
-    pub copy: Duration,
-    /// A look at what is due.
-    pub upkeep: Duration,
-    /// A survey of all folders, a check of the newest backup, and one of the backup whose turn it is.
-    pub verify: Duration,
-}
-
-impl Pace {
-    #[must_use]
-    pub const fn new(copy: Duration) -> Self {
-        Self { copy, upkeep: Duration::from_secs(1), verify: Duration::from_secs(3600) }
-    }
-}
-
-#[derive(Clone, Copy)]
-enum Duty {
-    Copy,
-    Snapshot,
-    Check,
-}
-
-pub struct Writer<S, M, C> {
-    archive: Archive<S, C>,
-    members: M,
-    settings: Settings,
-    /// Held during a copy.
-    copied: Turn<Copied>,
-    /// Held while a tree is in memory, so that there is only one. Its holder never waits for `copied`.
-    tree: Turn<()>,
-    known: Mutex<Known>,
-}
-
-/// Doubles from `first` to `longest`.
-fn pause(earlier: u32, first: Duration, longest: Duration) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(earlier)).min(longest)
-}
 
 impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
     pub fn new(archive: Archive<S, C>, members: M, settings: Settings) -> Self {

@@ -6,7 +6,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_member_api::Zxid;
 use zk_store::log_piece;
 
-use super::Writer;
+use super::state::Writer;
 use crate::format::{Name, Stamp};
 use crate::mutants::Mutant;
 use crate::ports::{Clock, Fault, Member, Members, Store};

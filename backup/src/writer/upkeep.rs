@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use super::copy::Outcome;
 use super::draft::Draft;
-use super::{Duty, RETRY_MAX, Writer, pause};
+use super::state::{Duty, RETRY_MAX, Writer, pause};
 use crate::archive::{Archive, Depth};
 use crate::catalog::{Backup, Catalog};
 use crate::check::{check, is_checked};
