@@ -165,6 +165,13 @@ impl Backup {
         marked.chain(self.last_piece()).fold(self.name.zxid, Zxid::max)
     }
 
+    /// The last zxid that it, or the backup before it, is known to have had.
+    pub(crate) fn known_end(&self) -> Zxid {
+        self.manifest()
+            .and_then(|manifest| manifest.previous_end)
+            .map_or(self.end(), |before| before.max(self.end()))
+    }
+
     /// Times up to which its transactions are known to be all. Format 1 has no marks: without a piece, the name of the backup
     /// counts if the clock of the store agrees.
     pub(crate) fn claims(&self) -> impl Iterator<Item = Mark> {

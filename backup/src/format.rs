@@ -155,6 +155,8 @@ pub(crate) struct Manifest {
     pub(crate) rank: Rank,
     /// The newest backup when this one became complete.
     pub(crate) previous: Option<Name>,
+    /// How far `previous` went at that moment, if this backup continues it.
+    pub(crate) previous_end: Option<Zxid>,
     /// Why this backup does not continue `previous`.
     pub(crate) gap: Option<String>,
     /// Whether the leader's clock was behind the times of older backups when this history began.
@@ -300,6 +302,7 @@ mod tests {
             uid: "u".to_owned(),
             rank: Rank { history: 1, number: 2 },
             previous: Some(Name { time, zxid: Zxid(3) }),
+            previous_end: None,
             gap: None,
             set_back: false,
             request: None,

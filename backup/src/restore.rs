@@ -135,10 +135,10 @@ pub(crate) async fn within<S: Store, C: Clock>(
         walked = base;
         let claims = history.iter().flat_map(Backup::claims).filter(|mark| mark.zxid <= replay.reach);
         let until = claims.map(|mark| mark.until).max();
-        let known = if Mutant::SecondAgentHidesWrites.is_on() { &history[base..] } else { history };
-        let lacking = known.iter().rfind(|backup| backup.end() > replay.reach);
+        let lacking = history.iter().rfind(|backup| backup.known_end() > replay.reach);
         let lacking = lacking.or(history.last().filter(|newest| newest.is_deleted()));
-        let whole = damage.is_none() && lacking.is_none() || Mutant::EndIsUnproven.is_on();
+        let whole = damage.is_none() && (lacking.is_none() || Mutant::SecondAgentHidesWrites.is_on())
+            || Mutant::EndIsUnproven.is_on();
         let exact = match target {
             Target::End => whole,
             Target::Time(time) => halted || until >= Some(time) || replay.written == Some(time),
@@ -164,9 +164,9 @@ fn lost(backup: &Backup, reached: Zxid) -> Fault {
     Fault::Broken(match backup.is_deleted() {
         true => format!("backup {} was deleted", backup.name),
         false => format!(
-            "the transactions after {reached} are missing, and backup {} had {}",
+            "the transactions after {reached} are missing, and backup {} names {}",
             backup.name,
-            backup.end()
+            backup.known_end()
         ),
     })
 }

@@ -22,6 +22,8 @@ const LISTEN_PAUSE: Duration = Duration::from_millis(100);
 const STUCK_MAX: Duration = Duration::from_secs(30);
 /// If the leader's clock is so far ahead of both the backups and the agent's clock, it proves no quiet time.
 const JUMP_MAX: Duration = Duration::from_secs(3600);
+/// A copy that has taken longer looks for the newest backup again before it writes.
+const SURVEY_AGE_MAX: Duration = Duration::from_secs(3);
 /// Pieces of one copy that another agent may have written first.
 const CONFLICTS_MAX: u32 = 16;
 
@@ -64,6 +66,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
     }
 
     async fn extend(&self, copied: &mut Copied) -> Result<Outcome, Fault> {
+        let began = self.elapsed();
         let catalog = self.archive.survey(Depth::Newest).await?;
         self.known.lock().surveyed = true;
         // The members come second: they must not be older than what another agent has stored.
@@ -79,11 +82,15 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             Ok(view) => self.fetch(copied, head, &view).await.map(|()| view),
             Err(fault) => Err(fault),
         };
+        if self.elapsed() > began + SURVEY_AGE_MAX && self.is_replaced(head).await? {
+            return Err(Fault::Failed("another agent has begun a newer backup".to_owned()));
+        }
         // What was heard before a failure is stored all the same. The members may be gone for good.
         let (before, proven) = (copied.tail.map(|tail| tail.zxid), copied.end());
         self.store_heard(copied).await?;
         let tail = copied.tail.ok_or_else(|| Fault::Failed("the newest backup is unknown".to_owned()))?;
-        let overtaken = history.iter().map(Backup::end).find(|end| *end > tail.zxid && end.counter() != 0);
+        let overtaken =
+            history.iter().map(Backup::known_end).find(|end| *end > tail.zxid && end.counter() != 0);
         let view =
             fetched.and_then(|view| match overtaken.filter(|_| !Mutant::SecondAgentHidesWrites.is_on()) {
                 Some(end) if view.quorum => {
@@ -104,6 +111,12 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             self.archive.write_mark(head, Mark { zxid: tail.zxid, until }).await?;
         }
         view.map(|view| Outcome::Whole(tail, view))
+    }
+
+    async fn is_replaced(&self, head: &Backup) -> Result<bool, Fault> {
+        let catalog = self.archive.survey(Depth::Newest).await?;
+        Ok(catalog.head().is_some_and(|newest| newest.name != head.name)
+            && !Mutant::SecondAgentHidesWrites.is_on())
     }
 
     /// Finds the newest backup and its last transaction.

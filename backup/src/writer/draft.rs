@@ -187,6 +187,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             uid: self.archive.uid.clone(),
             rank,
             previous: head.map(|head| head.name),
+            previous_end: head.filter(|_| rank.history == before.history).map(Backup::end),
             gap,
             set_back: draft.set_back
                 || rank.history == before.history && head.is_some_and(Backup::may_be_set_back),
