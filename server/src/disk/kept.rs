@@ -16,7 +16,12 @@ impl Storage {
             Keep::Tail(txns) => {
                 let file = self.store.keep_tail(txns)?.unwrap_or_default();
                 let (file, transactions) = (file.display(), txns.len());
-                warn!(%file, transactions, "the leader lacks the end of the log, which stays in a file until the next cut");
+                warn!(
+                    %file,
+                    transactions,
+                    "the leader lacks the end of the log, which stays in a file until you delete it. \
+                     If a majority lost data or went back to older files, the file may be the only copy of acknowledged writes"
+                );
             }
             Keep::History { name, differs_at } => {
                 let directories = self.store.keep_history(name).inspect_err(|_| {

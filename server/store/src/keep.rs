@@ -3,8 +3,8 @@
 //! A whole history is copied to `kept-NAME` beside `version-2`. No code removes such a directory. It gets its name only
 //! when it is complete and durable, and the original does not change before that.
 //!
-//! Transactions that may never have been committed go to the file `cut.ZXID` beside the logs. It has the format of a
-//! log, and stays until a later cut replaces it.
+//! Transactions that are not known to be committed go to the file `cut.ZXID` beside the logs. It has the format of a
+//! log. It may be the only copy of acknowledged writes, so it goes only when a kept history has it.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ impl<D: Disk> Store<D> {
         let dirs = self.layout.data_dirs();
         let kept = dirs.iter().map(|dir| self.keep_directory(dir, name)).collect::<Result<Vec<_>, _>>();
         // The copy has them now, and they do not belong to the history that comes next.
-        let kept = kept.and_then(|kept| self.remove_cuts(|_| true).map(|()| kept));
+        let kept = kept.and_then(|kept| self.remove_cuts().map(|()| kept));
         self.settle(kept)
     }
 
@@ -41,7 +41,7 @@ impl<D: Disk> Store<D> {
         self.ready()?;
         let Some((first, _)) = txns.first() else { return Ok(None) };
         let path = self.layout.log_dir.join(format!("{CUT}{:x}", first.0));
-        let kept = self.write_cut(&path, txns).and_then(|()| self.remove_cuts(|other| other < *first));
+        let kept = self.write_cut(&path, txns);
         self.settle(kept).map(|()| Some(path))
     }
 
@@ -58,9 +58,9 @@ impl<D: Disk> Store<D> {
         files::sync_dir(&self.disk, &self.layout.log_dir)
     }
 
-    fn remove_cuts(&self, goes: impl Fn(Zxid) -> bool) -> Result<(), StoreError> {
+    fn remove_cuts(&self) -> Result<(), StoreError> {
         for name in files::list(&self.disk, &self.layout.log_dir)? {
-            if names::parse_cut(&name).is_some_and(&goes) {
+            if names::parse_cut(&name).is_some() {
                 files::remove_durably(&self.disk, &self.layout.log_dir.join(name))?;
             }
         }
@@ -90,13 +90,18 @@ impl<D: Disk> Store<D> {
     }
 
     fn copy_files(&self, from: &Path, to: &Path) -> Result<(), StoreError> {
-        for name in files::list(&self.disk, from)? {
+        let all = files::list(&self.disk, from)?;
+        // The history went on without the cuts of earlier epochs.
+        let newest = all.iter().filter_map(|name| names::parse_cut(name)).max().map(|first| first.epoch());
+        for name in all {
             let is_history = names::parse_log(&name).is_some()
                 || names::parse_snapshot(&name).is_some()
                 || [ACCEPTED_EPOCH, CURRENT_EPOCH, ORIGIN].contains(&name.as_str());
             let copy = match names::parse_cut(&name) {
                 // A TRUNC came before the proof that the leader has another history. The copy gets its end back.
-                Some(first) if first > self.last_durable => format!("log.{:x}", first.0),
+                Some(first) if first > self.last_durable && Some(first.epoch()) == newest => {
+                    format!("log.{:x}", first.0)
+                }
                 None if !is_history => continue,
                 Some(_) | None => name.clone(),
             };

@@ -87,12 +87,24 @@ fn without_room_for_the_copy_the_history_stays() {
 }
 
 #[test]
-fn a_cut_replaces_the_one_before_it() {
+fn a_cut_leaves_the_one_before_it() {
     let disk = MemDisk::new();
     let mut store = member(&disk, false);
     for first in [3, 5] {
         store.keep_tail(&tail(first, 6)).expect("keep");
     }
     let cuts: Vec<String> = names(&disk).into_iter().filter(|name| name.starts_with("cut.")).collect();
-    assert_eq!(cuts, ["cut.100000005"]);
+    assert_eq!(cuts, ["cut.100000003", "cut.100000005"]);
+}
+
+#[test]
+fn a_copy_gets_no_cut_of_an_earlier_epoch_back_into_its_log() {
+    let disk = MemDisk::new();
+    let mut store = member(&disk, false);
+    store.keep_tail(&tail(7, 8)).expect("keep");
+    store.keep_tail(&[(zxid(2, 1), txn("own", zxid(2, 1)).bytes)]).expect("keep");
+    store.keep_history("x").expect("keep");
+    let copied = disk.list(Path::new("/data/kept-x")).expect("list");
+    let has = |name: &str| copied.iter().any(|file| file == name);
+    assert!(has("cut.100000007") && has("log.200000001"), "{copied:?}");
 }
