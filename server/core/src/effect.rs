@@ -150,10 +150,10 @@ pub enum Keep {
     History {
         /// The same history always gets the same name, so a second attempt makes no second copy.
         name: String,
-        /// A node that proves the difference. `None` if nothing proves a common origin either.
+        /// A node or a committed zxid that proves the difference, if this synchronization shows one.
         differs_at: Option<Arc<str>>,
     },
-    /// The end of the log, which may never have been committed. It stays until the next one replaces it. Bound: what is
+    /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: what is
     /// logged between two snapshots.
     Tail(Vec<(Zxid, Bytes)>),
 }
@@ -180,7 +180,7 @@ pub enum SyncMode {
     Diff,
     /// Transactions from the logs on disk, then those from memory.
     DiffFromLogs,
-    /// The learner first removes transactions that were never committed.
+    /// The learner first removes transactions that the leader lacks.
     Trunc,
     /// The whole tree.
     Snap,

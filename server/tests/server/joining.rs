@@ -153,6 +153,59 @@ fn a_member_keeps_its_history_when_the_majority_has_gone_back_to_older_files() {
     assert_eq!(kept_nodes(&ensemble.members[0], "old"), 30);
 }
 
+/// Fault: ephemeral nodes changed the parent, so the leader's tree looked like a later state, and no copy was made.
+#[test]
+fn locks_do_not_hide_that_the_majority_has_gone_back_to_older_files() {
+    // With the small window, the leader no longer has the end of its older files in memory.
+    for settings in ["", "commitLogCount=500\nsnapshotSizeFactor=0"] {
+        let dir = tempfile::tempdir().expect("directory");
+        let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), settings);
+        ensemble.start();
+        write(&ensemble.members[0], "shared", 5);
+        copy(&ensemble.members[0].data().join("version-2"), &dir.path().join("backup"));
+        write(&ensemble.members[0], "old", 20);
+        ensemble.members[0].terminate();
+        ensemble.members[1..].iter_mut().for_each(Member::kill);
+        for member in &mut ensemble.members[1..] {
+            fs::remove_dir_all(member.data().join("version-2")).expect("wipe");
+            copy(&dir.path().join("backup"), &member.data().join("version-2"));
+            member.spawn(&[]);
+        }
+        eventually("two members serve", || ensemble.members[1..].iter().all(is_synced));
+        let mut client = ensemble.members[1].client();
+        for number in 0..if settings.is_empty() { 25 } else { 600 } {
+            client.create_ephemeral(&format!("/lock{number}")).expect("create");
+        }
+        client.close().expect("close");
+        ensemble.members[0].spawn(&[]);
+        let member = &ensemble.members[0];
+        assert_eq!((count(member, "old"), kept_nodes(member, "old")), (0, 20), "{settings}");
+    }
+}
+
+/// Fault: members 2 and 3 asked for a snapshot and did not count for an epoch, so no leader was ever established.
+#[test]
+fn members_that_doubt_a_leader_still_form_a_quorum() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::below(dir.path(), 3);
+    ensemble.start();
+    write(&ensemble.members[0], "old", 50);
+    ensemble.members.iter_mut().for_each(Member::kill);
+    for member in &mut ensemble.members[1..] {
+        fs::remove_dir_all(member.data().join("version-2")).expect("wipe");
+        member.spawn(&[]);
+    }
+    write(&ensemble.members[1], "new", 10);
+    assert_eq!(count(&ensemble.members[2], "new"), 10);
+    ensemble.members[1..].iter_mut().for_each(Member::kill);
+    // Member 1 has the longer log. It leads member 2, which doubts it.
+    ensemble.members[1].forget_log();
+    ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
+    eventually("the doubt", || ensemble.members[1].log().contains("asks for its snapshot"));
+    eventually("two members serve", || ensemble.members[..2].iter().all(is_synced));
+    assert_eq!((count(&ensemble.members[1], "old"), kept_nodes(&ensemble.members[1], "new")), (50, 10));
+}
+
 #[test]
 fn a_history_of_a_newer_epoch_stays_out_and_is_kept_once_the_ensemble_has_passed_it() {
     let dir = tempfile::tempdir().expect("directory");
@@ -170,7 +223,9 @@ fn a_history_of_a_newer_epoch_stays_out_and_is_kept_once_the_ensemble_has_passed
     }
     write(&ensemble.members[1], "first", 3);
     ensemble.members[0].spawn(&[]);
-    eventually("it says how to grow", || ensemble.members[0].log().contains("Grow a standalone server"));
+    eventually("it warns", || {
+        ensemble.members[0].log().contains("stop this member now: it wins the next election")
+    });
     ensemble.members.iter_mut().for_each(Member::kill);
     for member in &ensemble.members[1..] {
         fs::write(member.data().join("version-2/acceptedEpoch"), "20").expect("epoch");

@@ -23,6 +23,9 @@ struct Unlogged {
     bytes: usize,
 }
 
+/// How many changes of epoch the journal remembers from before its window.
+const EPOCH_CHANGES_MAX: usize = 64;
+
 /// The log as the protocol sees it. [`crate::intake`] bounds its size.
 #[derive(Debug)]
 pub(crate) struct Journal {
@@ -40,6 +43,8 @@ pub(crate) struct Journal {
     /// Transactions after `window_base`, up to `applied`, for DIFF.
     window: VecDeque<Arc<LoggedTxn>>,
     window_base: Zxid,
+    /// The changes of epoch that have left `window`: the zxids before and after each. Bound: [`EPOCH_CHANGES_MAX`].
+    epoch_changes: VecDeque<(Zxid, Zxid)>,
     /// Bound of `window` (`commitLogCount`).
     window_max: usize,
     /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`].
@@ -61,6 +66,7 @@ impl Journal {
             unlogged_bytes: 0,
             window: VecDeque::new(),
             window_base: Zxid::ZERO,
+            epoch_changes: VecDeque::new(),
             window_max,
             keeps_window: false,
             dirty: false,
@@ -153,6 +159,7 @@ impl Journal {
         self.unlogged.clear();
         self.unlogged_bytes = 0;
         self.window.clear();
+        self.epoch_changes.clear();
         self.window_base = zxid;
         self.appended = zxid;
         self.durable = self.durable.min(zxid);
@@ -259,10 +266,30 @@ impl Journal {
             > if self.keeps_window { KEPT_MAX.max(self.window_max) } else { self.window_max }
         {
             if let Some(oldest) = self.window.pop_front() {
-                self.window_base = oldest.header.zxid;
+                self.move_window_base(oldest.header.zxid);
             }
         }
         ready
+    }
+
+    fn move_window_base(&mut self, next: Zxid) {
+        if next.epoch() != self.window_base.epoch() {
+            if self.epoch_changes.len() == EPOCH_CHANGES_MAX {
+                self.epoch_changes.pop_front();
+            }
+            self.epoch_changes.push_back((self.window_base, next));
+        }
+        self.window_base = next;
+    }
+
+    /// The last zxid of this history before `zxid`, if memory proves that the history has no transaction `zxid`.
+    pub(crate) fn last_before_missing(&self, zxid: Zxid) -> Option<Zxid> {
+        let last = if zxid < self.window_base {
+            self.epoch_changes.iter().find(|(before, after)| *before < zxid && zxid < *after)?.0
+        } else {
+            self.last_not_after(zxid)
+        };
+        (last < zxid && zxid.counter() != 0).then_some(last)
     }
 
     /// Sets whether a learner will need the transactions that are in memory now.

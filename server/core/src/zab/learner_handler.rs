@@ -196,7 +196,10 @@ impl LearnerHandler {
                 // The committed tree; what is logged and not applied follows as proposals (invariant 6).
                 let image = Box::new(ctx.base.shared.tree.read().clone());
                 let zxid = image.last_processed();
-                self.send(bare(PacketType::Snap, zxid), ctx.out);
+                // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
+                let lacks_after = journal.last_before_missing(self.last_logged);
+                let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
+                self.send(QuorumPacket { data, ..bare(PacketType::Snap, zxid) }, ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }

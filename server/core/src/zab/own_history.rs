@@ -1,9 +1,9 @@
 //! What a learner keeps of its own history when a leader cuts or replaces it (invariant 19).
 //!
 //! The protocol compares zxids only, and so takes the history of a standalone server or of another ensemble for an old
-//! state of the leader's. The learner therefore compares trees. If the leader lacks something that was committed here,
-//! the learner keeps a copy of its files. If the leader lacks only transactions that may never have been committed, the
-//! learner keeps only those.
+//! state of the leader's. The learner therefore compares trees, and uses what the leader's zxids prove. If the
+//! leader lacks something that was committed here, the learner keeps a copy of its files. If the leader lacks only
+//! transactions that are not known to be committed, the learner keeps only those.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +26,8 @@ pub(crate) struct OwnHistory {
     committed: Zxid,
     /// The last transaction, if it is in memory.
     last: Option<Arc<LoggedTxn>>,
+    /// An earlier TRUNC or digest has proven that a leader has another history.
+    refuted: bool,
 }
 
 impl OwnHistory {
@@ -38,7 +40,13 @@ impl OwnHistory {
             committed: base.known_committed().max(logged),
             last: journal.history(journal.history_base(), journal.appended()).last().cloned(),
             tail,
+            refuted: base.refuted,
         }
+    }
+
+    /// True if a transaction after `zxid` is committed here. A zxid with counter 0 names no transaction.
+    pub(crate) fn is_committed_after(&self, zxid: Zxid) -> bool {
+        zxid < self.committed && self.committed.counter() != 0
     }
 
     /// What to keep before a TRUNC to `zxid`.
@@ -52,8 +60,7 @@ impl OwnHistory {
                 self.committed
             ));
         }
-        // All trees without data have the same digest, so the next transaction could not show a difference. The first
-        // write of an ensemble may be cut like this too, and a member that asks for a snapshot is missing in the quorum.
+        // All trees without data have the same digest, so the next transaction could not show a difference.
         if !self.tree_at(zxid).has_data() {
             let whole = self.tree_at(self.end());
             if whole.has_data() {
@@ -73,11 +80,13 @@ impl OwnHistory {
         !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
     }
 
-    /// What to keep before `image` and the transactions `after` it replace this history.
+    /// What to keep before `image` and the transactions `after` it replace this history. `lacks_after`: the leader says
+    /// that it has none of this member's transactions after that zxid.
     pub(crate) fn replaced_by<'a>(
         &self,
         image: &DataTree,
         after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
+        lacks_after: Option<Zxid>,
     ) -> Option<Keep> {
         let committed = self.tree_at(self.committed);
         let whole = replayed(&committed, self.tail.iter());
@@ -89,7 +98,16 @@ impl OwnHistory {
         if contradiction.is_some() || !whole.shares_origin(&leaders) && !committed.shares_origin(&leaders) {
             return Some(all_of(&whole, contradiction));
         }
-        self.tail_after(self.committed).filter(|_| whole.contradiction(&leaders).is_some())
+        // Trees cannot show each loss: short-lived children change a parent as a deletion does.
+        if lacks_after.is_some_and(|zxid| self.is_committed_after(zxid)) {
+            return Some(all_of(&whole, Some(&self.committed.to_string())));
+        }
+        let state = |tree: &DataTree| (tree.last_processed(), tree.digest());
+        if self.refuted && state(&whole) != state(&leaders) {
+            return Some(all_of(&whole, None));
+        }
+        let differs = lacks_after.is_some() || whole.contradiction(&leaders).is_some();
+        self.tail_after(self.committed).filter(|_| differs)
     }
 
     fn end(&self) -> Zxid {

@@ -48,6 +48,7 @@ impl Ctx<'_> {
         }
         if matches!(done.kind, IoKind::Install { .. }) {
             base.committed_before = Zxid::ZERO;
+            base.refuted = false;
         }
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current

@@ -84,6 +84,8 @@ pub(crate) struct Base {
     /// Set if the data was set aside, now or before the last start.
     pub resync: Option<Resync>,
     needs_image: bool,
+    /// A leader had another history than this member. That holds until the member has a snapshot, or serves.
+    pub refuted: bool,
     /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
     committed_before: Zxid,
     last_link: u64,
@@ -119,6 +121,7 @@ impl Base {
             room: Room::Enough,
             resync: None,
             needs_image: false,
+            refuted: false,
             committed_before: Zxid::ZERO,
             last_link: 0,
             #[cfg(feature = "mutants")]
@@ -352,6 +355,8 @@ impl Ctx<'_> {
         if self.base.resync.as_ref().is_some_and(Resync::unproven) {
             self.base.io.submit(PersistOp::Mark(Mark::Resynced), self.out);
         }
+        // A quorum has the history of this member now, so each doubt ends.
+        (self.base.needs_image, self.base.refuted) = (false, false);
         self.begin_local_sessions();
         self.base.shared.set_serving(clients);
         let zxid = self.base.journal.applied();

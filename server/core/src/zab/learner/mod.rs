@@ -34,8 +34,12 @@ use crate::session::LearnerSessions;
 use crate::time::Instant;
 use crate::tree::DataTree;
 
-const NEWER_HISTORY: &str = "the data of this member is of a newer epoch than the leader's, so the member does not join. \
-    To serve its data, see \"Grow a standalone server\" in docs/server.md. To take the leader's, run `zk-server resync`";
+const NEWER_HISTORY: &str = "stop this member now: it wins the next election, and its data then replaces the data of the ensemble. \
+    It cannot join, because its data is of a newer epoch than the leader's. See \"Data that the leader never had\" in docs/server.md";
+
+/// In ACKEPOCH, asks for a snapshot and still counts for the epoch. Leaders, Java's too, answer each negative zxid with
+/// SNAP, and leave only -1 out of the quorum.
+const IMAGE_WANTED: Zxid = Zxid(-2);
 
 /// The steps from the connection to broadcast.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,6 +105,8 @@ pub(crate) struct Learner {
     /// The image of a SNAP, until NEWLEADER says that what follows it is complete, and the history that it
     /// replaces.
     image: Option<(Box<DataTree>, OwnHistory)>,
+    /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
+    lacks_after: Option<Zxid>,
     /// After DIFF or TRUNC, the next digest must prove that the leader continues the history of this member.
     awaits_proof: bool,
     /// Mutant `observer_master_skips` only.
@@ -131,6 +137,7 @@ impl Learner {
             agreed: None,
             designated: BTreeMap::new(),
             image: None,
+            lacks_after: None,
             awaits_proof: false,
             skip_until: Zxid::ZERO,
         };
@@ -244,11 +251,21 @@ impl Learner {
 
     fn acknowledge_epoch(&mut self, ctx: &mut Ctx<'_>, current: i32) {
         let data = Bytes::copy_from_slice(&current.to_be_bytes());
-        // Without usable history, or if only a whole snapshot helps, this member names no zxid, and the leader answers
-        // with SNAP.
-        let last = if ctx.base.needs_image() { Zxid::NONE } else { ctx.base.votable_zxid() };
+        let last = self.claimed_zxid(ctx);
         self.send(ctx, with_data(PacketType::AckEpoch, last, data));
         self.stage = Stage::AwaitingSync;
+    }
+
+    /// The zxid of ACKEPOCH. A member that needs a snapshot hides the end of its log, so the leader cannot refuse it for
+    /// being ahead. The member makes that check itself, with the leader's vote.
+    fn claimed_zxid(&self, ctx: &Ctx<'_>) -> Zxid {
+        let last = ctx.base.votable_zxid();
+        if !ctx.base.needs_image() || last == Zxid::NONE {
+            return last;
+        }
+        let ahead =
+            (i64::from(ctx.base.epochs().current.get()), last) > (self.vote.peer_epoch, self.vote.zxid);
+        if ahead || self.observer { Zxid::NONE } else { IMAGE_WANTED }
     }
 
     /// An operation of this role is durable. Every acknowledgement starts here.

@@ -30,6 +30,8 @@ impl Learner {
         match packet.kind {
             PacketType::Snap => {
                 self.require_epoch(ctx, packet.zxid)?;
+                self.lacks_after =
+                    packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 return Ok(());
             }
@@ -61,7 +63,9 @@ impl Learner {
                 "TRUNC to {zxid}, which is not within the log up to {end}"
             )));
         }
-        if let Some(keep) = OwnHistory::of(ctx.base).cut_at(zxid).map_err(|why| ask_for_image(ctx, &why))? {
+        let own = OwnHistory::of(ctx.base);
+        let refuted = own.is_committed_after(zxid);
+        if let Some(keep) = own.cut_at(zxid).map_err(|why| ask_for_image(ctx, refuted, &why))? {
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
         self.sync_committed = zxid;
@@ -95,7 +99,7 @@ impl Learner {
         let after = image.last_processed();
         let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
-        if let Some(keep) = own.replaced_by(&image, received()) {
+        if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
         if mutant!("epoch_after_image") {
@@ -154,6 +158,7 @@ impl Learner {
         {
             return Err(ask_for_image(
                 ctx,
+                true,
                 &format!("the digest of {zxid} does not fit the data of this member"),
             ));
         }
@@ -243,9 +248,11 @@ impl Learner {
     }
 }
 
-/// Ends the role, so that the next synchronization brings a snapshot to compare with.
-fn ask_for_image(ctx: &mut Ctx<'_>, why: &str) -> RoleEnd {
+/// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: it is proven that this
+/// leader has another history.
+fn ask_for_image(ctx: &mut Ctx<'_>, refuted: bool, why: &str) -> RoleEnd {
     ctx.base.require_image();
+    ctx.base.refuted |= refuted;
     RoleEnd::because(format!(
         "{why}: the leader may have another history, so this member asks for its snapshot"
     ))
