@@ -154,6 +154,28 @@ def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, 
     finish(ensemble, copies=(1, 0, 0))
 
 
+def test_a_member_that_doubts_a_java_leader_counts_for_its_quorum(make_ensemble):
+    ensemble = make_ensemble([JAVA, OURS, OURS])
+    ensemble.start()
+    with client(ensemble[1].address) as zk:
+        write_some(zk, "longer", 50)
+    for member in ensemble.members:
+        member.kill()
+    for member in ensemble.members[1:]:
+        for file in (member.data / "version-2").iterdir():
+            file.unlink()
+        member.launch()
+    ensemble[2].wait_ready()
+    with client(ensemble[2].address) as zk:
+        write_some(zk, "only-copy", 5)
+    for member in ensemble.members[1:]:
+        member.kill()
+    for member in ensemble.members[:2]:
+        member.launch()
+    ensemble[2].wait_ready()
+    assert any(b"/only-copy/s-" in log.read_bytes() for log in ensemble[2].data.glob("kept-*/log.*"))
+
+
 def test_sessions_and_ephemeral_nodes_move_between_implementations(make_ensemble):
     ensemble = make_ensemble([OURS, JAVA, OURS])
     ensemble.start()
