@@ -258,7 +258,11 @@ impl Catalog {
                 Description::Old(_) => old,
                 // An agent that was paused may write a piece into a folder that retention has deleted.
                 _ if indexed.is_none() && folder.snapshot.is_none() && !index.is_empty() => Rank::default(),
-                _ => indexed.or(named.get(&name).copied()).unwrap_or(before),
+                _ => {
+                    // Without any record, it continues the backup before it, unless its zxid is lower.
+                    let continues = catalog.backups.last().is_none_or(|last| last.name.zxid <= name.zxid);
+                    indexed.or(named.get(&name).copied()).unwrap_or(if continues { before } else { old })
+                }
             };
             before = rank;
             catalog.backups.push(Backup { name, rank, indexed, folder });
