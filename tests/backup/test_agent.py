@@ -8,7 +8,7 @@ from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
-from backups import empty, folders, moment, purge, refusal, restored, write
+from backups import empty, folders, moment, plugin, purge, refusal, restored, write
 from zkharness.agents import VOLUME
 from zkharness.azure import Azure, signature
 from zkharness.certificates import Authority
@@ -128,10 +128,11 @@ def test_a_wrong_source_is_refused_with_its_field(zoo, tmp_path):
     assert "it has format 3, and this operator reads 2: upgrade" in refusal(tmp_path, VOLUME | {"uid": "uid-1"})
 
 
-@pytest.mark.parametrize(("sample", "digest"), [("format-1", "0x25c9abb0a"), ("format-2", "0x6ea7935a0")])
+@pytest.mark.parametrize(("sample", "digest"), [("format-1", "0x25c9abb0a"), ("format-2", "0x7ee37a1aa")])
 def test_a_backup_of_each_format_stays_readable(tmp_path, sample, digest):
     shutil.copytree(REPO / "tests/backup" / sample, tmp_path / "volume/zk")
     assert restored(tmp_path) == digest
+    assert "ensemble zoo" in plugin("drill", "--from", tmp_path / "volume/zk")
 
 
 def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):

@@ -4637,6 +4637,11 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  format:
+                    description: The format that the agent writes. Empty for format 1.
+                    format: int64
+                    nullable: true
+                    type: integer
                   gap:
                     description: What interrupted the history right before `firstRecoverabilityPoint`.
                     nullable: true
