@@ -267,6 +267,16 @@ impl Catalog {
             before = rank;
             catalog.backups.push(Backup { name, rank, indexed, folder });
         }
+        // A manifest of format 1 has no checksum. A wrong bit must not move it after the backup that an upgrade has indexed.
+        let mut latest = None;
+        for backup in catalog.backups.iter_mut().rev().filter(|backup| backup.manifest().is_none()) {
+            if matches!(backup.description, Description::Old(_)) {
+                latest = backup.indexed.or(named.get(&backup.name).copied()).or(latest);
+                backup.rank = latest.map_or(backup.rank, |latest| latest.min(backup.rank));
+            } else if let Some(indexed) = backup.indexed.filter(|indexed| indexed.number == 0) {
+                latest = Some(indexed);
+            }
+        }
         catalog.backups.sort_by_key(Backup::order);
         catalog
     }
