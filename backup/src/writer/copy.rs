@@ -43,7 +43,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
     /// Copies all that the members have now.
     pub(super) async fn copy(&self) -> Result<Outcome, Fault> {
         let mut copied = self.copied.lock().await;
-        let outcome = match self.extend(&mut copied).await {
+        let outcome = match self.extend(&mut copied, true).await {
             Err(Fault::Broken(why) | Fault::Unreadable(why)) => Ok(Outcome::Ended(Some(why))),
             other => other,
         };
@@ -65,7 +65,8 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         outcome
     }
 
-    async fn extend(&self, copied: &mut Copied) -> Result<Outcome, Fault> {
+    /// With `may_repeat`, it begins again if a newer backup has appeared meanwhile.
+    async fn extend(&self, copied: &mut Copied, may_repeat: bool) -> Result<Outcome, Fault> {
         let began = self.elapsed();
         let catalog = self.archive.survey(Depth::Newest).await?;
         self.known.lock().surveyed = true;
@@ -83,7 +84,10 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             Err(fault) => Err(fault),
         };
         if self.elapsed() > began + SURVEY_AGE_MAX && self.is_replaced(head).await? {
-            return Err(Fault::Failed("another agent has begun a newer backup".to_owned()));
+            return match may_repeat {
+                true => Box::pin(self.extend(copied, false)).await,
+                false => Err(Fault::Failed("another agent has begun a newer backup".to_owned())),
+            };
         }
         // What was heard before a failure is stored all the same. The members may be gone for good.
         let (before, proven) = (copied.tail.map(|tail| tail.zxid), copied.end());
