@@ -45,11 +45,8 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
     pub(super) async fn upload(&self, catalog: &Catalog, attempt: u32) -> Result<Draft, Fault> {
         let (began, view) = (self.elapsed(), self.view().await?);
         // A new history must not begin behind the end of the last one.
-        let stored = if self.known.lock().ended {
-            view.goal
-        } else {
-            catalog.head().map_or(view.goal, Backup::end).min(view.goal)
-        };
+        let goes_on = catalog.head().filter(|head| head.damage().is_none() && !self.known.lock().ended);
+        let stored = goes_on.map_or(view.goal, Backup::end).min(view.goal);
         let able: Vec<_> =
             view.members.iter().filter(|member| member.zxid >= stored || member.leads).collect();
         let member = able[attempt as usize % able.len()].index;
