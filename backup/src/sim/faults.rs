@@ -133,6 +133,11 @@ impl World {
         let mut bytes = self.get(&path).map(|bytes| bytes.to_vec()).unwrap_or_default();
         self.say(format_args!("  of {path}"));
         let (folder, name) = path.rsplit_once('/').expect("a folder");
+        // Format 1 has no links, so the loss of one cannot be told from that.
+        let manifest = self.get(&format!("{folder}/backup.json"));
+        if name.starts_with("link.") && manifest.is_none_or(|bytes| !bytes.starts_with(b"{\"format\":2")) {
+            return;
+        }
         let tells_end = name.starts_with("end.") || name.starts_with("index.");
         let place = self.index(bytes.len());
         // Format 1 has nothing that tells where a backup ended.
