@@ -130,13 +130,8 @@ def test_a_wiped_member_gets_everything_again(make_ensemble, impls):
     finish(ensemble)
 
 
-@pytest.mark.skipif(OURS == JAVA, reason="the Java server serves a mixture of both histories")
-@pytest.mark.parametrize("count", (2, 80), ids=("shorter", "longer"))
-def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, count):
-    ensemble = make_ensemble([OURS, JAVA, JAVA])
-    ensemble.start()
-    with client(ensemble[1].address) as zk:
-        write_some(zk, "only-copy")
+def begin_again_without_the_first(ensemble):
+    """The other members lose their data and form a quorum. The first one stays down, with its data."""
     for member in ensemble.members:
         member.kill()
     for member in ensemble.members[1:]:
@@ -144,6 +139,16 @@ def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, 
             file.unlink()
         member.launch()
     ensemble[2].wait_ready()
+
+
+@pytest.mark.skipif(OURS == JAVA, reason="the Java server serves a mixture of both histories")
+@pytest.mark.parametrize("count", (2, 80), ids=("shorter", "longer"))
+def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, count):
+    ensemble = make_ensemble([OURS, JAVA, JAVA])
+    ensemble.start()
+    with client(ensemble[1].address) as zk:
+        write_some(zk, "only-copy")
+    begin_again_without_the_first(ensemble)
     with client(ensemble[2].address) as zk:
         write_some(zk, "anew", count)
     ensemble[1].start()
@@ -159,13 +164,7 @@ def test_a_member_that_doubts_a_java_leader_counts_for_its_quorum(make_ensemble)
     ensemble.start()
     with client(ensemble[1].address) as zk:
         write_some(zk, "longer", 50)
-    for member in ensemble.members:
-        member.kill()
-    for member in ensemble.members[1:]:
-        for file in (member.data / "version-2").iterdir():
-            file.unlink()
-        member.launch()
-    ensemble[2].wait_ready()
+    begin_again_without_the_first(ensemble)
     with client(ensemble[2].address) as zk:
         write_some(zk, "only-copy", 5)
     for member in ensemble.members[1:]:
