@@ -48,13 +48,25 @@ impl<D: Disk> Store<D> {
     fn write_cut(&self, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
         let tmp = names::tmp_of(path);
         write_log(&self.disk, &tmp, txns)?;
-        let size = |path| Window::open(&self.disk, path).map(|file| file.size());
-        // After a crash in the middle of a cut, the second attempt has fewer transactions than the first.
-        if files::exists(&self.disk, path)? && size(path)? > size(&tmp)? {
+        if !files::exists(&self.disk, path)? || begins_with(&self.disk, &tmp, path)? {
+            files::rename(&self.disk, &tmp, path)?;
+        } else if begins_with(&self.disk, path, &tmp)? {
+            // After a crash in the middle of a cut, the second attempt has fewer transactions than the first.
             files::remove(&self.disk, &tmp)?;
         } else {
+            self.set_cut_aside(path)?;
             files::rename(&self.disk, &tmp, path)?;
         }
+        files::sync_dir(&self.disk, &self.layout.log_dir)
+    }
+
+    /// Zxids repeat after a majority went back to older files. The earlier cut becomes `cut.ZXID.N` then.
+    fn set_cut_aside(&self, path: &Path) -> Result<(), StoreError> {
+        let mut number = 1;
+        while files::exists(&self.disk, &path.with_added_extension(number.to_string()))? {
+            number += 1;
+        }
+        files::rename(&self.disk, path, &path.with_added_extension(number.to_string()))?;
         files::sync_dir(&self.disk, &self.layout.log_dir)
     }
 
@@ -109,6 +121,17 @@ impl<D: Disk> Store<D> {
         }
         files::sync_dir(&self.disk, to)
     }
+}
+
+fn begins_with<D: Disk>(disk: &D, path: &Path, beginning: &Path) -> Result<bool, StoreError> {
+    let (mut whole, mut part) = (Window::open(disk, path)?, Window::open(disk, beginning)?);
+    for offset in (0..part.size()).step_by(files::WINDOW) {
+        let expected = part.get(offset, files::WINDOW)?;
+        if offset >= whole.size() || whole.get(offset, expected.len())? != expected {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The zeros that end a preallocated log take no space in the copy.

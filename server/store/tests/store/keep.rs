@@ -97,6 +97,20 @@ fn a_cut_leaves_the_one_before_it() {
     assert_eq!(cuts, ["cut.100000003", "cut.100000005"]);
 }
 
+/// Fault: of two different tails with the same first zxid, only the longer one stayed.
+#[test]
+fn cuts_of_two_histories_with_the_same_zxids_both_stay() {
+    let disk = MemDisk::new();
+    let mut store = member(&disk, false);
+    let other = |name| [(zxid(1, 3), txn(name, zxid(1, 3)).bytes)];
+    for txns in [&tail(3, 5)[..], &tail(3, 6), &tail(3, 4), &other("second"), &other("third")] {
+        store.keep_tail(txns).expect("keep");
+    }
+    let cuts: Vec<String> = names(&disk).into_iter().filter(|name| name.starts_with("cut.")).collect();
+    assert_eq!(cuts, ["cut.100000003", "cut.100000003.1", "cut.100000003.2"]);
+    assert_eq!(recovered(&disk).1.last_logged, zxid(1, 6));
+}
+
 #[test]
 fn a_copy_gets_no_cut_of_an_earlier_epoch_back_into_its_log() {
     let disk = MemDisk::new();
