@@ -14,7 +14,7 @@ use zk_store::log_piece;
 
 use crate::catalog::{Backup, Catalog, Folder};
 use crate::format::{Check, Description, File, MANIFEST, Manifest, Mark, Name, Rank, Stamp, seal, unseal};
-use crate::ports::{Clock, Fault, Parts, Store};
+use crate::ports::{Clock, Fault, Parts, Store, lasting};
 use crate::time::STEP_BACK_MAX;
 
 /// Folders that are read at a time.
@@ -147,7 +147,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
         if let Some(number) =
             folder.check_numbers.last().filter(|number| Some(*number) > before.check_numbers.last())
         {
-            let bytes = lenient(self.read(&self.path(name, File::Check(*number))).await)?;
+            let bytes = lasting(self.read(&self.path(name, File::Check(*number))).await)?.ok();
             folder.check = bytes.flatten().and_then(|bytes| unseal(&bytes)).map(Arc::new);
         }
         if let (None, Some((first, _)), Some(last)) =
@@ -347,13 +347,5 @@ impl Known {
         if listed || !empty {
             self.folders.insert(name, Arc::new(folder));
         }
-    }
-}
-
-/// None for a fault that lasts.
-fn lenient<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
-    match result {
-        Err(fault @ Fault::Failed(_)) => Err(fault),
-        other => Ok(other.ok()),
     }
 }

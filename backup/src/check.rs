@@ -5,7 +5,7 @@ use zk_member_api::Zxid;
 use crate::archive::Archive;
 use crate::catalog::Backup;
 use crate::format::Check;
-use crate::ports::{Clock, Fault, Member, Store};
+use crate::ports::{Clock, Fault, Member, Store, lasting};
 use crate::replay::{Replay, Target};
 use crate::restore::within;
 use crate::time::Time;
@@ -102,8 +102,5 @@ pub(crate) async fn check<S: Store, C: Clock>(
 
 /// Moves a fault that lasts to `faults`.
 fn noted<T>(result: Result<T, Fault>, faults: &mut Vec<Fault>) -> Result<Option<T>, Fault> {
-    match result {
-        Err(fault @ Fault::Failed(_)) => Err(fault),
-        other => Ok(other.map_err(|fault| faults.push(fault)).ok()),
-    }
+    Ok(lasting(result)?.map_err(|fault| faults.push(fault)).ok())
 }

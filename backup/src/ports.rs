@@ -27,6 +27,14 @@ pub enum Fault {
     Failed(String),
 }
 
+/// Fails if another attempt may give another result.
+pub(crate) fn lasting<T>(result: Result<T, Fault>) -> Result<Result<T, Fault>, Fault> {
+    match result {
+        Err(fault @ Fault::Failed(_)) => Err(fault),
+        other => Ok(other),
+    }
+}
+
 /// The bytes of a snapshot. The stream fails if the snapshot is cut short.
 pub type Parts = BoxStream<'static, io::Result<Bytes>>;
 

@@ -127,6 +127,9 @@ pub mod perms {
     pub const DELETE: i32 = 8;
     pub const ADMIN: i32 = 16;
     pub const ALL: i32 = 31;
+    /// In the order in which upstream prints them.
+    pub const LETTERS: [(char, i32); 5] =
+        [('c', CREATE), ('d', DELETE), ('r', READ), ('w', WRITE), ('a', ADMIN)];
 }
 
 /// Frame and record limit for clients when `jute.maxbuffer` is not set: 0xfffff bytes, as upstream.

@@ -12,15 +12,6 @@ use super::walk;
 use crate::failure::Failure;
 use crate::output::complain;
 
-/// Letters in the order in which upstream prints them.
-const LETTERS: [(char, i32); 5] = [
-    ('c', perms::CREATE),
-    ('d', perms::DELETE),
-    ('r', perms::READ),
-    ('w', perms::WRITE),
-    ('a', perms::ADMIN),
-];
-
 /// Parses `scheme:id:perms,...`, where the id may contain colons. As upstream, reports and skips wrong entries; the
 /// server refuses an empty list.
 pub(super) fn parse_acl(text: &str) -> Vec<Acl> {
@@ -35,7 +26,7 @@ fn parse_entry(text: &str) -> Option<Acl> {
     };
     let mut perms = 0;
     for letter in letters.chars() {
-        match LETTERS.iter().find(|(known, _)| *known == letter) {
+        match perms::LETTERS.iter().find(|(known, _)| *known == letter) {
             Some((_, bit)) => perms |= bit,
             None => complain(&format!("Unknown perm type: {letter}")),
         }
@@ -44,7 +35,7 @@ fn parse_entry(text: &str) -> Option<Acl> {
 }
 
 fn letters(perms: i32) -> String {
-    LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| letter).collect()
+    perms::LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| letter).collect()
 }
 
 /// A field as the records of upstream print it, with special characters escaped.

@@ -157,19 +157,12 @@ fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> Write {
 
 /// The owner comes first.
 fn acl(chroot: &Chroot, rules: &Rules) -> Result<Vec<Acl>, String> {
-    const LETTERS: [(char, i32); 5] = [
-        ('c', perms::CREATE),
-        ('d', perms::DELETE),
-        ('r', perms::READ),
-        ('w', perms::WRITE),
-        ('a', perms::ADMIN),
-    ];
     let digest = rules.digest_algorithm.ok_or(
         "secretName: the ensemble has DigestAuthenticationProvider.enabled=false: remove that setting",
     )?;
     let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &digest.id(&chroot.owner)) }];
     for (index, entry) in chroot.acl.iter().enumerate() {
-        let granted = LETTERS.iter().filter(|(letter, _)| entry.permissions.contains(*letter));
+        let granted = perms::LETTERS.iter().filter(|(letter, _)| entry.permissions.contains(*letter));
         all.push(Acl { perms: granted.map(|(_, bit)| bit).sum(), id: id(&entry.scheme, &entry.id) });
         all = fixup_acl(&[], Some(&all), rules).map_err(|_| {
             format!("acl[{index}]: the id is not valid for the scheme {}, or the ensemble lacks the scheme: correct the id, or enable the scheme", entry.scheme)
