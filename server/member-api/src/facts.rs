@@ -69,6 +69,8 @@ pub struct MemberFacts<Id = i64> {
     pub disk_state: DiskState,
     /// Whether it keeps reserved space, so that it can write epoch files on a full disk.
     pub disk_reserve: bool,
+    /// How much of its memory the data takes.
+    pub memory: Option<MemoryFacts>,
     /// Whether it is draining.
     pub draining: bool,
     /// Whether a fence keeps it from taking part.
@@ -110,6 +112,19 @@ pub struct Digest {
     pub digest: String,
     /// Version of the digest's definition. Only digests of the same version can be compared.
     pub version: i64,
+}
+
+/// The memory of a member, as its guard counts it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemoryFacts {
+    /// Bytes that the process may use.
+    pub limit_bytes: u64,
+    /// Counted bytes of the znodes and sessions.
+    pub data_bytes: u64,
+    /// Writes that would take `data_bytes` above this are refused. A leader reports the figure of the smallest voter.
+    pub data_max_bytes: u64,
+    /// Whether it leads and refuses writes that add data.
+    pub full: bool,
 }
 
 /// The latest resync of a member.

@@ -19,7 +19,7 @@ pub use act::{Act, DrainReport};
 pub use chroot::{
     AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant, PREVIOUS_PASSWORD_SECONDS, Reclaim,
 };
-pub use facts::{Digest, MemberFacts, ResyncFacts, SelfCheck};
+pub use facts::{Digest, MemberFacts, MemoryFacts, ResyncFacts, SelfCheck};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use source::{Source, SourceServer, SourceSummary};

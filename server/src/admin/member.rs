@@ -81,6 +81,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
             Room::Critical => DiskState::Critical,
         },
         disk_reserve: disk.reserve,
+        memory: None,
         self_check: Some(admin.storage.self_check().map(self_check).unwrap_or_default()),
         draining: facts.draining,
         fenced: facts.fence.is_some(),
