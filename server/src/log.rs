@@ -7,9 +7,10 @@ use zk_plain::{LogFields, OneLine};
 
 use crate::cli::{Exit, LogFormat};
 
-/// Sets up the log. `RUST_LOG` selects what is logged, `info` by default.
+/// Sets up the log. `RUST_LOG` selects what is logged, `info` by default. It has no effect on the audit log.
 pub fn init(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = filter.add_directive("audit=info".parse().expect("a valid directive"));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| OneLine(std::io::stderr()))

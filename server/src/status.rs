@@ -15,6 +15,8 @@ use crate::tls::TlsClient;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes of the answer that are read.
 const ANSWER_MAX: u64 = 4096;
+const NO_ANSWER: &str =
+    "a process accepts connections on the port, but gave no answer: see the log of the server";
 
 /// Prints the address and the mode of the server.
 ///
@@ -38,7 +40,7 @@ fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<String> {
     for address in (host, port).to_socket_addrs()? {
         connected = connected.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIMEOUT));
     }
-    let mut socket = connected?;
+    let mut socket = connected.with_context(|| format!("cannot connect to port {port} of {host}"))?;
     socket.set_read_timeout(Some(TIMEOUT))?;
     if !secure {
         return mode(socket);
@@ -53,7 +55,11 @@ fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<String> {
 
 fn mode(mut stream: impl Read + Write) -> anyhow::Result<String> {
     stream.write_all(b"srvr")?;
-    for line in BufReader::new(stream.take(ANSWER_MAX)).lines() {
+    let mut answer = BufReader::new(stream.take(ANSWER_MAX));
+    if answer.fill_buf().context(NO_ANSWER)?.is_empty() {
+        bail!(NO_ANSWER);
+    }
+    for line in answer.lines() {
         let line = line?;
         if line.starts_with("Mode: ") {
             return Ok(line);

@@ -15,7 +15,7 @@ zk-cli [-server host:port[,host:port...][/chroot]] [-timeout ms] [-r] [-waitforc
   -waitforconnection   end if there is no connection within the timeout, before any command
   -client-configuration FILE  upstream's properties of a client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.*,
                        zookeeper.ssl.keyStore.* and their kin; java.security.auth.login.config, whose section Client logs in,
-                       and java.security.krb5.conf for Kerberos
+                       and java.security.krb5.conf for Kerberos; jute.maxbuffer for answers above 64 MiB
   -Dproperty=value     one of them. CLIENT_JVMFLAGS in the environment may have them too
   --output json        one line of JSON a command, on standard output
   --version            print the version

@@ -1,4 +1,4 @@
-//! The TLS and SASL settings, from the same properties and files as the client of upstream.
+//! The TLS and SASL settings and `jute.maxbuffer`, from the same properties and files as the client of upstream.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -22,7 +22,7 @@ pub(crate) fn read(properties: Properties) -> Result<Security, String> {
     let tls = read.tls.as_ref().map(TlsClient::load).transpose();
     let tls = tls.map_err(|error| format!("zookeeper.{error:#}"))?;
     let login = read.login.map(|login| read_login(&login, read.krb5_config)).transpose()?;
-    Ok(Security { tls, login })
+    Ok(Security { tls, login, max_buffer: read.max_buffer })
 }
 
 fn read_login(config: &ClientLoginConfig, krb5_config: Option<String>) -> Result<Login, String> {

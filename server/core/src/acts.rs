@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use zk_jute::records::Id;
 use zk_jute::{ServerId, Zxid};
 
 use crate::config::{Membership, reconfig};
@@ -14,6 +15,10 @@ use crate::tree::DataTree;
 /// Why a member of an ensemble refuses [`Act::Restore`], and what to do instead.
 pub const NOT_IN_ENSEMBLE: &str = "an ensemble is restored by its files: stop all members, give each the snapshot as version-2/snapshot.N and nothing \
                                    else there, and start them; 0xN is the last_zxid in the head of the answer that brought the snapshot";
+
+/// Why a member refuses [`Act::Restore`] to its `caller`, and what to do instead.
+pub const NOT_REPLACEABLE: &str = "Not authorized: a restore would replace nodes on which this identity lacks a permission. Log in as the super \
+                                   user, or set admin.restore.enabled=true, with which the ACL of / alone decides";
 
 /// Number of one request. The adapter assigns it and never reuses it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -38,8 +43,8 @@ pub enum Act {
     /// Hand the leadership over to `successor`, or to the best follower, and stay in the ensemble.
     Resign { successor: Option<ServerId> },
     /// Make this image the whole history of a standalone server or a new member (upstream's admin command `restore`).
-    /// Its sessions end, unless `keep_sessions`.
-    Restore { image: Image, keep_sessions: bool },
+    /// Its sessions end, unless `keep_sessions`. With `caller`, the ACLs of all nodes must allow it to these identities.
+    Restore { image: Image, keep_sessions: bool, caller: Option<Vec<Id>> },
     /// Write a snapshot now (upstream's admin command `snapshot` without streaming).
     Snapshot,
     /// Change the members, as a client's `reconfig` does. Only the leader can.

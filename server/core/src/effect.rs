@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_jute::election::Notification;
+use zk_jute::image::Hold;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::request::{Response, WatcherEvent};
 use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 
 use crate::acts::{ActId, Done, Mark, Refusal};
+use crate::audit::Audited;
 use crate::config::{Configurations, Membership};
 use crate::ids::{ConnId, LinkId};
 use crate::role::Role;
 use crate::tree::DataTree;
+use crate::watch::{Burst, Delivery};
 
 pub use crate::ids::IoId;
 
@@ -104,7 +107,12 @@ pub enum Port {
 #[derive(Clone, Debug)]
 pub enum PersistOp {
     /// Read the whole data directory again, repairing a torn tail. Also clears a failed stream.
-    Load,
+    Load {
+        /// What has to stay out of the tree, beside the end of the log that always does.
+        hold: Option<Hold>,
+        /// Clients in read-only mode may need the tree of the snapshot.
+        readers: bool,
+    },
     /// Append one transaction to the log. Completes when it is fsynced; the adapter groups neighbours into one fsync.
     Append {
         zxid: Zxid,
@@ -153,8 +161,8 @@ pub enum Keep {
         /// A node or a committed zxid that proves the difference, if this synchronization shows one.
         differs_at: Option<Arc<str>>,
     },
-    /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: what is
-    /// logged between two snapshots.
+    /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: the
+    /// transactions that are in memory and not applied.
     Tail(Vec<(Zxid, Bytes)>),
 }
 
@@ -169,8 +177,19 @@ pub enum ClientMessage {
     Reply { xid: i32, zxid: Zxid, err: i32, response: Response },
     /// A watch fired at `zxid`. The connection puts it before any reply that saw `zxid` and after any that did not.
     Event { zxid: Zxid, event: WatcherEvent },
+    /// As [`Self::Event`], for the many events of one transaction.
+    Burst { zxid: Zxid, events: Box<Burst> },
     /// Close without an answer (session moved, expired or closed; or the server stops serving).
     Close,
+}
+
+impl ClientMessage {
+    pub(crate) fn of_events(zxid: Zxid, delivery: Delivery) -> Self {
+        match delivery {
+            Delivery::Single(event) => Self::Event { zxid, event },
+            Delivery::Burst(events) => Self::Burst { zxid, events },
+        }
+    }
 }
 
 /// How a learner gets the history that it lacks.
@@ -239,10 +258,13 @@ pub enum Observation {
         zxid: Zxid,
     },
     SessionExpired(SessionId),
-    /// The ephemeral nodes that were deleted with a session; only with [`crate::config::Rules::audit`].
-    EphemeralsDeleted {
-        session: SessionId,
-        paths: Vec<Arc<str>>,
+    /// Only with [`crate::config::Rules::audit`].
+    Audited(Box<Audited>),
+    /// The guard for memory has begun or ended to refuse writes that add data. The figures are counted bytes.
+    MemoryGuard {
+        full: bool,
+        data: usize,
+        data_max: usize,
     },
     /// A write was refused because of a quota; the first element of its path.
     QuotaExceeded {

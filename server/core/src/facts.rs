@@ -71,4 +71,8 @@ pub struct Facts {
     pub resync: Option<Resync>,
     /// What is wrong with the data on disk, while that cannot be used.
     pub unusable: Option<Arc<str>>,
+    /// The most counted bytes of the tree; at a leader, those of the smallest voter.
+    pub data_max: usize,
+    /// It orders the writes, and refuses those that add data because memory is full.
+    pub memory_full: bool,
 }

@@ -11,9 +11,12 @@ use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 
 use crate::acts::{Act, ActId};
 use crate::ids::IoId;
+use crate::replay::Replayed;
+use crate::space::Space;
 use crate::tree::DataTree;
 
 pub use crate::ids::{ConnId, LinkId};
+pub use crate::space::Room;
 
 /// One event. Inputs of one source arrive in their order.
 #[derive(Debug)]
@@ -38,17 +41,8 @@ pub enum Input {
     Act { id: ActId, act: Act },
     /// The room on the disk has changed.
     Room(Room),
-}
-
-/// Room on the disk that holds the data, as the configuration judges it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-pub enum Room {
-    #[default]
-    Enough,
-    /// Little: an administrator should look at the disk.
-    Low,
-    /// Hardly any: requests that add data are refused.
-    Critical,
+    /// The volumes were measured.
+    Space(Box<Space>),
 }
 
 /// The result of a disk operation.
@@ -62,10 +56,12 @@ pub enum Persisted {
 /// What is on disk, as far as the protocol needs it.
 #[derive(Debug)]
 pub struct Recovery {
-    /// The newest intact snapshot, or an empty tree. Holds only committed transactions if we wrote it.
+    /// The newest intact snapshot or an empty tree, and the transactions of `replayed`.
     pub tree: DataTree,
-    /// Logged transactions after the snapshot, without gaps. It is not known whether they are committed. Bound: what is
-    /// logged between two snapshots, at most `snapCount` transactions or 4 GiB, as upstream's replay.
+    /// The older part of a long log. It is not known whether it is committed (invariant 20).
+    pub replayed: Replayed,
+    /// The rest of the log, without gaps. It is not known whether it is committed. Bound: the setting of the store or
+    /// the `hold` of the load, and at least the last transaction.
     pub tail: Vec<LoggedTxn>,
     /// zxid of the last of `tail`, else of the snapshot.
     pub last_logged: Zxid,
@@ -99,7 +95,7 @@ pub enum DiskError {
     #[error("fsync failed: {0}")]
     SyncFailed(String),
     /// What is on disk cannot be used (a gap, a checksum, no usable snapshot).
-    #[error("corrupt data: {0}")]
+    #[error("unusable data: {0}")]
     Corrupt(String),
 }
 

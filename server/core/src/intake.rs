@@ -6,32 +6,21 @@
 
 use std::collections::VecDeque;
 
-use crate::Input;
-use crate::config::PeerConfig;
-use crate::input::ClientCommand;
-use crate::zab::journal::Journal;
+use zk_jute::quorum::PacketType;
+
+use crate::input::Input;
+use crate::input::{ClientCommand, LinkEvent};
 
 pub use crate::config::IntakeLimits;
 
 /// Which kinds of input a member accepts now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AcceptedInputs {
-    /// Commands of clients.
+    /// Commands of clients, and requests that learners forward.
     pub requests: bool,
     /// Events of links to other members. Not while this member's disk is too far behind, because their packets have to
     /// be logged. The time limits of the protocol apply to the wait.
     pub links: bool,
-}
-
-impl AcceptedInputs {
-    pub(crate) fn of(config: &PeerConfig, journal: &Journal, outstanding: u64) -> Self {
-        let limits = &config.intake;
-        Self {
-            requests: outstanding < limits.requests && journal.unapplied_bytes() < limits.unapplied_bytes,
-            links: journal.unlogged_count() < limits.unlogged
-                && journal.unlogged_bytes() < limits.unlogged_bytes,
-        }
-    }
 }
 
 /// The order in which waiting inputs are accepted.
@@ -41,7 +30,7 @@ pub enum Lane {
     First,
     /// Events of links to other members, closed links included.
     Links,
-    /// Commands of clients.
+    /// Commands of clients, and requests that learners forward. Later packets of a link may overtake these.
     Requests,
 }
 
@@ -52,14 +41,23 @@ impl Lane {
             // A session must not expire because its client's requests wait for their turn.
             Input::Client { command: ClientCommand::Touch { .. }, .. } => Self::First,
             Input::Client { .. } => Self::Requests,
-            Input::Link { .. } => Self::Links,
+            Input::Link { event, .. } => Self::of_link(event),
             Input::Persisted { .. }
             | Input::SnapshotDone { .. }
             | Input::Vote { .. }
             | Input::Tick
             | Input::Drain
             | Input::Act { .. }
+            | Input::Space(_)
             | Input::Room(_) => Self::First,
+        }
+    }
+
+    /// The lane of an event of a link.
+    pub const fn of_link(event: &LinkEvent) -> Self {
+        match event {
+            LinkEvent::Packet(packet) if matches!(packet.kind, PacketType::Request) => Self::Requests,
+            _ => Self::Links,
         }
     }
 }

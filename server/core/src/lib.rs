@@ -7,6 +7,8 @@
 //! source file imports one that leads back to it, so each can be read after those that it imports.
 
 pub mod acts;
+pub mod audit;
+pub mod backlog;
 pub mod client;
 pub mod config;
 pub mod effect;
@@ -19,10 +21,12 @@ pub mod mutants;
 pub mod peer;
 pub mod pipeline;
 mod plausible;
+pub mod replay;
 mod role;
 pub mod sasl;
 pub mod session;
 pub mod shared;
+pub mod space;
 pub mod time;
 pub mod tree;
 pub mod watch;

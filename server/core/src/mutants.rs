@@ -23,6 +23,11 @@ pub const ALL: &[(&str, &str)] = &[
         "apply_tail_at_load",
         "logged but uncommitted transactions enter the tree and its snapshots (ZOOKEEPER-1549)",
     ),
+    ("replay_is_committed", "the older part of a long log counts as committed at a start (invariant 20)"),
+    (
+        "tentative_image_to_all",
+        "a leader sends a tentative tree to learners that complete no quorum (invariant 20)",
+    ),
     ("keep_memory_after_failed_sync", "a broken synchronization keeps its memory (ZOOKEEPER-5094, 2845)"),
     (
         "observer_master_skips",
@@ -32,6 +37,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("empty_voter_votes", "a wiped member votes as if it had history (invariant 9)"),
     ("resyncing_votes", "a member that has set its data aside votes before it has a leader's"),
     ("epoch_after_image", "a crash can leave a wiped member with a leader's data and without its epoch"),
+    ("guard_of_leader_only", "a leader lets the data grow beyond the memory of a smaller voter"),
+    ("guard_ignores_outstanding", "writes in flight together take the data beyond its limit"),
     ("fence_forgotten", "a fenced member takes part again after a restart"),
     ("commit_without_quorum", "a proposal is committed one acknowledgement short of a quorum"),
     ("forward_gap", "one proposal is left out of a learner's stream (ZOOKEEPER-4925)"),

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::backlog::Backlog;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
 
@@ -26,6 +27,7 @@ pub enum Service {
 pub struct Shared {
     pub tree: RwLock<DataTree>,
     pub watches: Mutex<WatchManager>,
+    pub backlog: Arc<Backlog>,
     /// A [`Service`].
     service: AtomicU8,
 }

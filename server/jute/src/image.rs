@@ -1,10 +1,12 @@
 //! How a database image moves between the crate that holds it and the crates that store or send it.
 //!
-//! `core` implements both traits for its tree, `store` and the SNAP stream use them, and neither knows the other.
+//! `core` implements these traits for its tree, `store` and the SNAP stream use them, and neither knows the other.
 
 use std::ops::ControlFlow;
 
+use crate::Zxid;
 use crate::snapshot::{SnapshotHead, SnapshotNode, SnapshotTail};
+use crate::txn::LoggedTxn;
 
 /// A point-in-time database that can be serialized: it never changes while it is read.
 pub trait SnapshotSource {
@@ -23,4 +25,20 @@ pub trait SnapshotSink {
     fn head(&mut self, head: SnapshotHead);
     /// Called for every node in file order. An error text says what is wrong with the node (no parent, unknown ACL).
     fn node(&mut self, node: SnapshotNode) -> Result<(), String>;
+}
+
+/// A database that has its snapshot and takes the older part of the log after it.
+pub trait LogSink {
+    type Database;
+    /// Called for each transaction that does not stay in memory, in order.
+    fn txn(&mut self, txn: &LoggedTxn);
+    /// Called last, with the transactions that stay. An error text says why the snapshot is not what it claims.
+    fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String>;
+}
+
+/// Transactions that have to stay out of a [`LogSink`]: those after `after`, or the last `bytes` of them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Hold {
+    pub after: Zxid,
+    pub bytes: usize,
 }

@@ -84,6 +84,9 @@ pub struct Stat {
 }
 
 impl Stat {
+    /// Bytes of one record: six longs and five ints.
+    pub const ENCODED_LEN: usize = 6 * 8 + 5 * 4;
+
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             czxid: r.i64()?,

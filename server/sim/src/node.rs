@@ -17,6 +17,7 @@ use zk_jute::{Epoch, ServerId, Zxid};
 use crate::clock::{Nanos, NodeClock};
 use crate::disk::SimDisk;
 use crate::options::Options;
+use crate::oracle::memory::Guarded;
 use crate::storage::{Storage, member_files};
 
 /// A client connection as its server sees it.
@@ -38,6 +39,7 @@ pub struct Proc {
     pub storage: Storage,
     pub conns: BTreeMap<ConnId, ServerConn>,
     pub client_config: Arc<ClientConfig>,
+    pub guarded: Guarded,
     /// Where the image that follows on a link ends, from the SNAP packet before it.
     pub snap_zxid: BTreeMap<LinkId, Zxid>,
     /// Last processed zxid that the oracles were told of; none before the first load.
@@ -113,13 +115,18 @@ impl Node {
 impl Proc {
     /// A process around a peer that was just made.
     pub fn new(peer: Peer, shared: Arc<Shared>, storage: Storage, options: &Options) -> Self {
+        let mut client_config = ClientConfig::new(options.tick_ms, options.rules.clone());
+        if options.little_memory {
+            client_config.output_max = 24;
+        }
         Self {
             peer,
             lanes: Lanes::default(),
             shared,
             storage,
             conns: BTreeMap::new(),
-            client_config: Arc::new(ClientConfig::new(options.tick_ms, options.rules.clone())),
+            client_config: Arc::new(client_config),
+            guarded: Guarded::default(),
             snap_zxid: BTreeMap::new(),
             applied: None,
             leading: None,
@@ -191,6 +198,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         observer_master: options.observer_master,
         wait_unusable: options.wait_unusable,
         epoch_span: options.epoch_span,
+        memory: options.memory(id),
         intake: options.intake,
         seed: options.seed ^ ((id as u64) << 32) ^ boot,
         rules: options.rules.clone(),

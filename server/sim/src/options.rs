@@ -1,7 +1,7 @@
 //! What one run is made of, all of it drawn from the seed ("swarm": each run turns different faults on and off, because a run with
 //! every fault at once hides what a few of them do together).
 
-use zk_core::config::{EpochSpan, Rules};
+use zk_core::config::{EpochSpan, MemoryBudget, Rules};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::{MS, Nanos};
@@ -116,6 +116,10 @@ pub struct Options {
     pub concurrent_syncs: usize,
     /// Old snapshots and logs are removed after each new snapshot.
     pub purge: bool,
+    /// Bytes of each member's volume, if it is so small that the space decides about snapshots and purges.
+    pub volume: Option<u64>,
+    /// `preAllocSize` in bytes.
+    pub prealloc: u64,
     pub delays: Delays,
     /// Latency of one disk batch; nanoseconds.
     pub disk_least: Nanos,
@@ -154,6 +158,10 @@ pub struct Options {
     pub epoch_span: EpochSpan,
     /// How much input members accept while earlier work is pending.
     pub intake: IntakeLimits,
+    /// Bytes of the log that a load leaves out of the tree.
+    pub replay_bytes: usize,
+    /// The data soon fills the memory, and the buffers are tiny.
+    pub little_memory: bool,
     pub rules: Rules,
 }
 
@@ -172,6 +180,7 @@ impl Options {
         choose_local_sessions(seed, &mut rules);
         let more = choose_more(seed, &mut rules);
         let (acts, act_every) = choose_acts(seed, calm);
+        let (volume, prealloc) = choose_space(seed);
         Self {
             seed,
             voters,
@@ -188,6 +197,8 @@ impl Options {
             log_sync_factor: if Prng::new(seed, "logs").chance(500) { 3.0 } else { -1.0 },
             concurrent_syncs: if Prng::new(seed, "syncs").chance(300) { 1 } else { 10 },
             purge: prng.chance(700),
+            volume,
+            prealloc,
             delays: Delays { least, most: least + prng.between(0, 10 * MS) },
             disk_least,
             disk_most: disk_least + prng.between(0, 20 * MS),
@@ -209,6 +220,8 @@ impl Options {
             image_parts: choose_image_parts(seed),
             epoch_span: choose_epoch_span(seed),
             intake: choose_intake(seed),
+            replay_bytes: choose_replay_bytes(seed),
+            little_memory: seed % 16 == 1,
             rules,
         }
     }
@@ -216,6 +229,15 @@ impl Options {
     /// Ids of all machines: voters first, then observers, then those that are no members yet.
     pub fn machines(&self) -> impl Iterator<Item = i64> + use<> {
         1..=(self.voters + self.observers + self.spares) as i64
+    }
+
+    /// The budget of `node`. With little memory, members have room for five to nine znodes beside their sessions.
+    pub fn memory(&self, node: i64) -> MemoryBudget {
+        if !self.little_memory {
+            return MemoryBudget::default();
+        }
+        let data = 8_000 + 1_200 * ((self.seed / 16 + node as u64) % 3) as usize;
+        MemoryBudget { data, window: 3_000, image: 2_000, ..MemoryBudget::default() }
     }
 
     /// True if `node` votes at first.
@@ -265,6 +287,15 @@ fn choose_more(seed: u64, rules: &mut Rules) -> bool {
     more
 }
 
+/// One run in sixteen has small volumes. Another has so much padding that closed logs give it back.
+const fn choose_space(seed: u64) -> (Option<u64>, u64) {
+    match seed % 16 {
+        9 => (Some(32 << 10), 0),
+        10 => (None, 12 << 10),
+        _ => (None, 4096),
+    }
+}
+
 /// In one run of eight, an image takes longer than `initLimit`.
 fn choose_image_parts(seed: u64) -> (u64, Nanos) {
     if Prng::new(seed, "image").chance(125) { (6, 250 * MS) } else { (0, 0) }
@@ -292,6 +323,11 @@ fn choose_intake(seed: u64) -> IntakeLimits {
         unlogged: prng.between(1, 8) as usize,
         unlogged_bytes: prng.between(100, 2_000) as usize,
     }
+}
+
+/// In half of the runs, a load applies all but the last one to five transactions.
+fn choose_replay_bytes(seed: u64) -> usize {
+    *Prng::new(seed, "end of the log").pick(&[0, 0, 3_000, usize::MAX, usize::MAX, usize::MAX]).unwrap_or(&0)
 }
 
 /// Each fault is on in one run of three, with a weight.

@@ -119,6 +119,12 @@ fn settle(world: &mut World) {
             None => {}
             Some(number) => match world.history.operations()[number].outcome {
                 Outcome::Answered { err: 0, .. } => break,
+                // The refusal of the guard is a committed transaction too.
+                Outcome::Answered { err, .. }
+                    if world.options.little_memory && err == zk_jute::ErrorCode::SystemError as i32 =>
+                {
+                    break;
+                }
                 Outcome::Open => {}
                 Outcome::Answered { .. } | Outcome::Unknown { .. } => asked = None,
             },

@@ -11,8 +11,10 @@ use zk_core::acts::Mark;
 use zk_core::config::Membership;
 use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::replay::{Replay, Replayed};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
+use zk_jute::image::{Hold, LogSink};
 use zk_jute::txn::LoggedTxn;
 use zk_store::{MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError};
 
@@ -61,6 +63,25 @@ pub enum Job {
     Snapshot(Box<DataTree>),
 }
 
+/// A replay that shows the oracles what it applies.
+struct Watched {
+    replay: Replay,
+    applied: Vec<Entry>,
+}
+
+impl LogSink for Watched {
+    type Database = ((DataTree, Replayed), Vec<Entry>);
+
+    fn txn(&mut self, txn: &LoggedTxn) {
+        self.applied.push(Entry::new(txn.zxid(), &txn.bytes));
+        self.replay.txn(txn);
+    }
+
+    fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String> {
+        Ok((self.replay.finish(rest)?, self.applied))
+    }
+}
+
 /// Queue and store of one process.
 pub struct Storage {
     pub store: Store<SimDisk>,
@@ -78,15 +99,23 @@ pub struct Storage {
     pub snapshot: Option<Snapshotting>,
     /// Old files are removed after each snapshot.
     purge: bool,
+    /// The transactions that the last load applied.
+    pub replayed: Vec<Entry>,
 }
 
 impl Storage {
     /// The storage of a new process.
-    pub fn open(disk: &SimDisk, autocreate: bool, purge: bool) -> Self {
+    pub fn open(
+        disk: &SimDisk,
+        autocreate: bool,
+        purge: bool,
+        (replay_bytes, prealloc_bytes): (usize, u64),
+    ) -> Self {
         let config = StoreConfig {
-            prealloc_bytes: 4096,
+            prealloc_bytes,
             autocreate,
             reserve_bytes: 512,
+            replay_bytes,
             ..StoreConfig::new(DATA_DIR)
         };
         Self {
@@ -100,6 +129,7 @@ impl Storage {
             held: false,
             snapshot: None,
             purge,
+            replayed: Vec::new(),
         }
     }
 
@@ -110,7 +140,7 @@ impl Storage {
 
     /// Adds an operation; dropped if an earlier one failed.
     pub fn push(&mut self, io: IoId, op: PersistOp) {
-        if self.broken && !matches!(op, PersistOp::Load) {
+        if self.broken && !matches!(op, PersistOp::Load { .. }) {
             return;
         }
         self.broken = false;
@@ -186,8 +216,8 @@ impl Storage {
     /// Carries one operation out.
     pub fn carry_out(&mut self, op: &PersistOp) -> Result<Persisted, DiskError> {
         let done = match op {
-            PersistOp::Load => {
-                let loaded = self.load();
+            PersistOp::Load { hold, readers } => {
+                let loaded = self.load(*hold, *readers);
                 // Nothing waits behind a load, and a store that cannot be read takes an operator's marks only.
                 self.broken = false;
                 return loaded;
@@ -228,13 +258,17 @@ impl Storage {
         })
     }
 
-    fn load(&mut self) -> Result<Persisted, DiskError> {
-        let found = self.store.recover_as(TreeBuilder::new, TreeBuilder::restore).map_err(|error| {
+    fn load(&mut self, hold: Option<Hold>, readers: bool) -> Result<Persisted, DiskError> {
+        let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
+        let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
             self.fail();
             disk_error(&error)
         })?;
+        let ((tree, replayed), applied) = found.image;
+        self.replayed = applied;
         Ok(Persisted::Loaded(Box::new(Recovery {
-            tree: found.image,
+            tree,
+            replayed,
             tail: found.tail,
             last_logged: found.last_logged,
             committed: found.committed,
@@ -278,7 +312,7 @@ impl Storage {
 
     /// Drops all operations up to the next Load.
     fn fail(&mut self) {
-        let load = self.queue.iter().position(|job| matches!(job, Job::Op(_, PersistOp::Load)));
+        let load = self.queue.iter().position(|job| matches!(job, Job::Op(_, PersistOp::Load { .. })));
         let dropped = load.unwrap_or(self.queue.len());
         let mut at = 0;
         self.queue.retain(|job| {
@@ -298,6 +332,8 @@ pub fn disk_error(error: &StoreError) -> DiskError {
         StoreError::Access { .. } => DiskError::Corrupt(text),
         StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
         StoreError::Corrupt { .. }
+        | StoreError::Unreadable { .. }
+        | StoreError::Refused { .. }
         | StoreError::Gap { .. }
         | StoreError::TruncateImpossible { .. }
         | StoreError::Config { .. } => DiskError::Corrupt(text),

@@ -11,6 +11,7 @@ mod drive;
 mod effects;
 mod faults;
 mod operator;
+mod space;
 mod storage;
 
 use zk_core::input::{Input, LinkEvent, Room};
@@ -82,6 +83,9 @@ pub struct Counters {
     pub logged_diffs: u64,
     pub truncs: u64,
     pub snaps: u64,
+    /// Loads that applied a part of the log, and loads that had to leave more of it out of the tree.
+    pub long_logs: u64,
+    pub held_loads: u64,
     pub expired: u64,
     /// Changes of the members that came into force somewhere.
     pub reconfigs: u64,
@@ -98,6 +102,8 @@ impl std::ops::AddAssign for Counters {
             snapshots,
             diffs,
             logged_diffs,
+            long_logs,
+            held_loads,
             truncs,
             snaps,
             expired,
@@ -110,6 +116,8 @@ impl std::ops::AddAssign for Counters {
         self.snapshots += snapshots;
         self.diffs += diffs;
         self.logged_diffs += logged_diffs;
+        self.long_logs += long_logs;
+        self.held_loads += held_loads;
         self.truncs += truncs;
         self.snaps += snaps;
         self.expired += expired;

@@ -10,7 +10,7 @@ use rustix::fs::FlockOperation;
 use serde_json::Value;
 
 use super::Act;
-use super::socket::with_socket_path;
+use super::socket::{WITHOUT_SOCKET, with_socket_path};
 use crate::flock::flock_within;
 
 /// Why there is no answer to an act.
@@ -18,6 +18,11 @@ use crate::flock::flock_within;
 pub enum AskError {
     #[error("no answer from a server in {}: {error}", dir.display())]
     NoServer { dir: PathBuf, error: io::Error },
+    #[error(
+        "the server in {} has no control socket ({error}). If it is starting, try again. If its log says that it cannot create the socket, {WITHOUT_SOCKET}",
+        dir.display()
+    )]
+    NoSocket { dir: PathBuf, error: io::Error },
     #[error("the server in {} has not answered within {} s; it goes on with it", dir.display(), limit.as_secs())]
     NoAnswer { dir: PathBuf, limit: Duration },
     #[error("the server in {} ended without an answer", dir.display())]
@@ -49,6 +54,11 @@ pub fn ask(data_dir: &Path, act: &Act, limit: Duration) -> Result<Value, AskErro
     };
     let line: String = exchange().map_err(|error: io::Error| match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => AskError::NoAnswer { dir: dir(), limit },
+        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
+            if matches!(wait_for_end(data_dir, Duration::ZERO), Err(AskError::NotEnded { .. })) =>
+        {
+            AskError::NoSocket { dir: dir(), error }
+        }
         _ => AskError::NoServer { dir: dir(), error },
     })?;
     if line.is_empty() {

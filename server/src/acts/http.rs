@@ -25,6 +25,7 @@ use zk_http::Progress;
 use super::{Act, Failure, Fault, REQUEST_MAX};
 use crate::admin::context::Admin;
 use crate::lifecycle::ExitGuard;
+use crate::net::log_limit::LogLimit;
 
 /// Longest token, bytes.
 const TOKEN_MAX: u64 = 4096;
@@ -62,6 +63,14 @@ impl Caller {
     pub(crate) fn moved(&self) {
         self.progress.advance();
     }
+
+    /// Logs that `request` of this caller was refused, at a limited rate.
+    pub(crate) fn log_refusal(&self, request: &str, why: &str) {
+        static LINES: LogLimit = LogLimit::for_refusals();
+        if let Some(since_last_line) = LINES.admit(self.address.ip(), &format!("{request}: {why}")) {
+            warn!(request, caller = %self.address, error = why, since_last_line, "admin request refused");
+        }
+    }
 }
 
 /// The route of the acts.
@@ -77,7 +86,7 @@ async fn act(
     body: Body,
 ) -> Response {
     if let Err(refusal) = authorize(admin.config.admin.acts_token_file.as_ref(), &headers).await {
-        warn!(act = name, caller = %caller.address, error = refusal.1, "act refused");
+        caller.log_refusal(&format!("/acts/{name}"), &refusal.1);
         return refusal.into_response();
     }
     let act = match to_bytes(body, REQUEST_MAX).await {
@@ -136,10 +145,18 @@ fn answer(status: StatusCode, body: &Value) -> Response {
     (status, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
+/// Checks the operator's token.
+///
+/// # Errors
+/// The cause, for the log.
+pub(crate) async fn check_token(admin: &Admin, headers: &HeaderMap) -> Result<(), String> {
+    authorize(admin.config.admin.acts_token_file.as_ref(), headers).await.map_err(|refusal| refusal.1)
+}
+
 /// Whether the request shows the operator's token.
 pub(crate) async fn shows_token(admin: &Admin, headers: &HeaderMap) -> bool {
     headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"Bearer "))
-        && authorize(admin.config.admin.acts_token_file.as_ref(), headers).await.is_ok()
+        && check_token(admin, headers).await.is_ok()
 }
 
 /// Checks the token. The comparison takes the same time however much of the token is right.
@@ -149,8 +166,7 @@ async fn authorize(file: Option<&PathBuf>, headers: &HeaderMap) -> Result<(), Re
         return Err(Refused(StatusCode::FORBIDDEN, text));
     };
     let token = read_token(file).await.map_err(|error| {
-        warn!(file = %file.display(), %error, "cannot read admin.actsTokenFile");
-        Refused(StatusCode::FORBIDDEN, "the file of admin.actsTokenFile holds no token".to_owned())
+        Refused(StatusCode::FORBIDDEN, format!("the file of admin.actsTokenFile holds no token: {error}"))
     })?;
     let shown = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
     if shown.is_some_and(|shown| bool::from(shown.ct_eq(&token))) {

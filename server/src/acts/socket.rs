@@ -21,6 +21,8 @@ use super::{Act, Acts, Failure, Fault, REQUEST_MAX};
 const SOCKET: &str = "zk-server.sock";
 /// Longest path for a socket address, in bytes. The smallest limit of the supported systems is 103.
 const SOCKET_PATH_MAX: usize = 100;
+/// What a user can do if a server has no socket.
+pub(super) const WITHOUT_SOCKET: &str = "stop the server with SIGTERM, and send other acts to the admin port with the token of admin.actsTokenFile";
 
 /// The file of the socket, removed when dropped. Without the file, a client gets the error that there is no server.
 #[derive(Debug)]
@@ -48,11 +50,28 @@ pub(super) fn with_socket_path<T>(
     use_path(&Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string()).join(SOCKET))
 }
 
-/// Opens the socket. The data directory is locked by now, so an existing file belongs to a server that has ended.
-///
-/// # Errors
-/// The socket cannot be created in `data_dir`.
-pub fn listen(data_dir: &Path) -> io::Result<(UnixListener, SocketFile)> {
+/// Opens the socket and answers its requests until the process ends. Some file systems, such as network shares, cannot
+/// hold a socket. The server then runs without one, because clients do not need it.
+pub fn start(data_dir: &Path, acts: Arc<Acts>) -> Option<SocketFile> {
+    match listen(data_dir) {
+        Ok((listener, file)) => {
+            tokio::spawn(serve(listener, acts));
+            Some(file)
+        }
+        Err(error) => {
+            warn!(
+                path = %data_dir.join(SOCKET).display(),
+                %error,
+                remedy = WITHOUT_SOCKET,
+                "cannot create the control socket, so the commands drain, resign, fence, unfence, resync, initialize, purge and reconfig do not work"
+            );
+            None
+        }
+    }
+}
+
+/// The data directory is locked by now, so an existing file belongs to a server that has ended.
+fn listen(data_dir: &Path) -> io::Result<(UnixListener, SocketFile)> {
     let path = data_dir.join(SOCKET);
     match std::fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -64,8 +83,7 @@ pub fn listen(data_dir: &Path) -> io::Result<(UnixListener, SocketFile)> {
     Ok((listener, file))
 }
 
-/// Answers requests until the process ends.
-pub async fn serve(listener: UnixListener, acts: Arc<Acts>) {
+async fn serve(listener: UnixListener, acts: Arc<Acts>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {

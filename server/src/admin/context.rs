@@ -1,7 +1,6 @@
 //! The data that all reports and commands read.
 
 use std::hash::RandomState;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +12,6 @@ use zk_core::facts::{Facts, Role};
 use zk_core::tree::DataTree;
 
 use super::disk_view::{DiskPicture, DiskView};
-use super::session_names::SessionNames;
 use crate::acts::Acts;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -74,11 +72,6 @@ impl Admin {
         let config = self.config.clone();
         let look = self.disk.look(move || DiskPicture::read(&config.storage));
         tokio::join!(self.picture(), look).0
-    }
-
-    /// How reports name sessions for this caller. `trusted` if the caller has shown credentials.
-    pub(super) fn session_names(&self, caller: IpAddr, trusted: bool) -> SessionNames {
-        SessionNames::of(caller, trusted, &self.names_secret)
     }
 
     /// The certificates of the client ports, if one of them has TLS.

@@ -9,6 +9,7 @@ use zk_core::facts::Facts;
 
 use super::context::Admin;
 use super::monitor::{self, NamedSummary, Number};
+use super::viewer::Viewer;
 use super::{process, quota};
 
 /// Content type of the answer.
@@ -18,7 +19,7 @@ pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8"
 const CERTIFICATES: &str = "tls_certificate_expiry_timestamp_seconds";
 
 /// All metrics as text. Writing to a string cannot fail, so the results are ignored.
-pub(super) fn prometheus(admin: &Admin, facts: &Facts) -> String {
+pub(super) fn prometheus(admin: &Admin, facts: &Facts, viewer: &Viewer) -> String {
     let mut out = String::new();
     let own = monitor::own_gauges(admin, facts);
     for (name, value) in monitor::gauges(admin, facts).into_iter().chain(own) {
@@ -26,9 +27,9 @@ pub(super) fn prometheus(admin: &Admin, facts: &Facts) -> String {
     }
     certificates(&mut out, admin);
     for (name, values) in quota::by_namespace(&admin.tree()).sets() {
-        set(&mut out, "gauge", name, values);
+        set(&mut out, "gauge", name, values, viewer);
     }
-    set(&mut out, "counter", quota::EXCEEDED, &admin.metrics.over_quota());
+    set(&mut out, "counter", quota::EXCEEDED, &admin.metrics.over_quota(), viewer);
     for (name, value) in monitor::counters(admin).into_iter().chain(monitor::own_counters(admin)) {
         single(&mut out, "counter", name, Number::of(value));
     }
@@ -37,7 +38,7 @@ pub(super) fn prometheus(admin: &Admin, facts: &Facts) -> String {
     }
     for (name, set) in admin.metrics.sets() {
         header(&mut out, "summary", name);
-        for (key, summary) in set.all() {
+        for (key, summary) in set.all().into_iter().filter(|_| viewer.sees_metric(name)) {
             let named =
                 NamedSummary { name, advanced: name == monitor::ADVANCED_SET, summary: Some(&summary) };
             values(&mut out, &named, &format!("key=\"{}\"", escape(&key)));
@@ -68,9 +69,9 @@ fn single(out: &mut String, kind: &str, name: &str, value: Number) {
     let _ = writeln!(out, "{name} {}", value.text());
 }
 
-fn set(out: &mut String, kind: &str, name: &str, values: &BTreeMap<String, impl Display>) {
+fn set(out: &mut String, kind: &str, name: &str, values: &BTreeMap<String, impl Display>, viewer: &Viewer) {
     header(out, kind, name);
-    for (key, value) in values {
+    for (key, value) in values.iter().filter(|_| viewer.sees_metric(name)) {
         let _ = writeln!(out, "{name}{{key=\"{}\"}} {value}", escape(key));
     }
 }

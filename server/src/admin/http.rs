@@ -2,8 +2,9 @@
 //! [`crate::acts`].
 //!
 //! All but the acts, `restore` and `/operator/chroot` is read-only, except that some commands reset counters. Like
-//! upstream, the reports need no authentication.
+//! upstream, the reports need no authentication; [`super::viewer`] says what they leave out then.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,19 +16,21 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use serde_json::json;
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tracing::error;
 use zk_http::Limits;
 
+use super::authority::authority;
 use super::commands;
 use super::context::Admin;
 use super::json::{Arguments, pretty};
 use super::transfer::{self, Transfer, TransferRequest};
+use super::viewer::Viewer;
 use super::{exposition, health, operator};
 use crate::acts::http::{self as acts, Caller};
-use crate::net::stream::{Acceptor, Stream};
+use crate::net::listen::Listener;
+use crate::net::stream::{Acceptor, Stream, refused};
 
 /// Commands that run at a time: the answer of each may hold all watched paths of all sessions.
 static IN_FLIGHT: Semaphore = Semaphore::const_new(8);
@@ -37,20 +40,20 @@ static IN_FLIGHT: Semaphore = Semaphore::const_new(8);
 const CONNECTION_LIMIT: Duration = Duration::from_secs(120);
 
 /// Serves the admin port. Does not return.
-pub(crate) async fn serve_admin(listener: TcpListener, acceptor: Acceptor, admin: Arc<Admin>) {
+pub(crate) async fn serve_admin(listener: Listener, acceptor: Acceptor, admin: Arc<Admin>) {
     let commands = commands_router(&admin.config.admin.command_url).route("/metrics", get(metrics));
     let router = commands.merge(health::router()).merge(acts::router()).merge(operator::router());
     serve(listener, acceptor, router, admin, "admin port").await;
 }
 
 /// Serves a port of `metricsProvider.httpPort` or `httpsPort`. Does not return.
-pub(crate) async fn serve_metrics(listener: TcpListener, acceptor: Acceptor, admin: Arc<Admin>) {
+pub(crate) async fn serve_metrics(listener: Listener, acceptor: Acceptor, admin: Arc<Admin>) {
     let router = Router::new().route("/metrics", get(metrics));
     serve(listener, acceptor, router, admin, "metrics port").await;
 }
 
 async fn serve(
-    listener: TcpListener,
+    listener: Listener,
     acceptor: Acceptor,
     router: Router<Arc<Admin>>,
     admin: Arc<Admin>,
@@ -61,14 +64,19 @@ async fn serve(
     let open = |socket, address, progress| {
         let (acceptor, metrics) = (acceptor.clone(), admin.metrics.clone());
         async move {
-            let stream = acceptor.accept(socket, Vec::new).await?;
+            let stream = acceptor.accept(socket, Vec::new).await.inspect_err(|error: &io::Error| {
+                if error.kind() == ErrorKind::PermissionDenied {
+                    refused(what, address, error);
+                }
+            })?;
             let insecure = matches!((&acceptor, &stream), (Acceptor::PlainOrTls(_), Stream::Plain(_)));
             metrics.insecure_admin.add(u64::from(insecure));
             let caller = Caller::new(address, stream.peer_certificates().into(), progress);
             Ok((stream, caller))
         }
     };
-    zk_http::serve(what, listener, router.with_state(admin.clone()), limits, open).await;
+    let router = router.with_state(admin.clone());
+    listener.serve(|socket| zk_http::serve(what, socket, router.clone(), limits, open)).await;
 }
 
 /// The commands below `admin.commandURL`, and the page that links to them.
@@ -102,13 +110,13 @@ async fn command(
         let request = TransferRequest { caller, name, method, headers, arguments };
         return transfer::run(&admin, transfer, request, body).await;
     }
-    let trusted = transfer::is_trusted(&admin, &caller, &headers).await;
-    let sessions = admin.session_names(caller.address().ip(), trusted);
+    let proven = authority(&admin, &caller, &headers).await.ok();
     let _turn = IN_FLIGHT.acquire().await;
     let picture = commands::prepare(&admin, &name).await;
     // Not on the admin thread: a long report must not delay other requests.
     let answer = spawn_blocking(move || {
-        let (status, value) = commands::run(&admin, &picture, &name, &arguments, &sessions);
+        let viewer = Viewer::new(&admin, caller.address().ip(), proven.as_ref());
+        let (status, value) = commands::run(&admin, &picture, &name, &arguments, &viewer);
         (status, pretty(&value))
     });
     let (status, text) = answer.await.unwrap_or_else(|failure| {
@@ -120,9 +128,15 @@ async fn command(
 }
 
 /// Does not count towards the commands that run at a time, so metrics are always available.
-async fn metrics(State(admin): State<Arc<Admin>>) -> impl IntoResponse {
+async fn metrics(
+    State(admin): State<Arc<Admin>>,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+) -> impl IntoResponse {
+    let proven = authority(&admin, &caller, &headers).await.ok();
     let facts = admin.picture().await.facts;
-    let text = spawn_blocking(move || exposition::prometheus(&admin, &facts)).await;
+    let viewer = Viewer::new(&admin, caller.address().ip(), proven.as_ref());
+    let text = spawn_blocking(move || exposition::prometheus(&admin, &facts, &viewer)).await;
     let status = if text.is_ok() { StatusCode::OK } else { StatusCode::INTERNAL_SERVER_ERROR };
     (status, [(CONTENT_TYPE, exposition::CONTENT_TYPE)], text.unwrap_or_default())
 }

@@ -81,7 +81,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
             Room::Critical => DiskState::Critical,
         },
         disk_reserve: disk.reserve,
-        memory: None,
+        memory: Some(memory(admin, facts)),
         self_check: Some(admin.storage.self_check().map(self_check).unwrap_or_default()),
         draining: facts.draining,
         fenced: facts.fence.is_some(),
@@ -98,6 +98,15 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         outstanding: facts.outstanding,
     };
     serde_json::to_value(member).unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
+}
+
+pub(super) fn memory(admin: &Admin, facts: &Facts) -> api::MemoryFacts {
+    api::MemoryFacts {
+        limit_bytes: admin.config.peer.memory.limit as u64,
+        data_bytes: admin.shared.tree.read().footprint() as u64,
+        data_max_bytes: facts.data_max as u64,
+        full: facts.memory_full,
+    }
 }
 
 const fn role(facts: &Facts) -> api::Role {

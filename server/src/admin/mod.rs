@@ -6,6 +6,7 @@
 //! [`context`] holds what all reports are made of. `server` and the client port import this folder, and `acts` imports
 //! [`context`]. The other folders import none of it, except for the name of the process's user in the audit log.
 
+mod authority;
 mod catalog;
 mod commands;
 pub(crate) mod context;
@@ -15,6 +16,7 @@ mod expiry;
 mod exposition;
 mod health;
 pub(crate) mod http;
+mod image_room;
 mod java_text;
 mod json;
 mod member;
@@ -26,6 +28,7 @@ mod session_names;
 pub(crate) mod thread;
 mod trace_mask;
 mod transfer;
+mod viewer;
 pub mod words;
 
 use self::context::Admin;

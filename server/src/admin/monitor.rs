@@ -82,9 +82,11 @@ pub(super) fn gauges(admin: &Admin, facts: &Facts) -> Vec<(&'static str, Number)
 }
 
 /// Gauges that upstream does not have. `mntr` leaves them out, because its readers expect the names of upstream.
-pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 5] {
+pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 12] {
     let resyncing = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Done);
     let faults = admin.storage.self_check().map_or(0, |check| check.faults.len());
+    let memory = super::member::memory(admin, facts);
+    let watches = admin.shared.watches.lock();
     [
         ("member_fenced", Number::Whole(facts.fence.is_some().into())),
         ("member_no_history", Number::Whole(facts.no_history.into())),
@@ -92,6 +94,13 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         // 0: enough, 1: low, 2: critical.
         ("disk_room_state", Number::Whole(admin.storage.room() as i64)),
         ("self_check_faults", Number::of(faults)),
+        ("memory_limit_bytes", Number::of(memory.limit_bytes)),
+        ("memory_data_bytes", Number::of(memory.data_bytes)),
+        ("memory_data_max_bytes", Number::of(memory.data_max_bytes)),
+        ("memory_full", Number::Whole(memory.full.into())),
+        ("memory_backlog_bytes", Number::of(admin.shared.backlog.bytes())),
+        ("memory_watch_bytes", Number::of(watches.footprint())),
+        ("watches_refused", Number::of(watches.refused())),
     ]
 }
 

@@ -7,6 +7,7 @@ use std::thread;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Handle};
 
+use crate::net::listen::Listener;
 use crate::net::stream::Stream;
 
 /// A handle to the thread, which lives as long as the process. Long work must run on other threads.
@@ -36,10 +37,10 @@ impl AdminThread {
     ///
     /// # Errors
     /// The socket cannot be registered with the runtime of the thread.
-    pub fn take_listener(&self, listener: TcpListener) -> io::Result<TcpListener> {
-        let listener = listener.into_std()?;
+    pub fn take_listener(&self, listener: Listener) -> io::Result<Listener> {
         let _entered = self.0.enter();
-        TcpListener::from_std(listener)
+        let moved = listener.0.into_iter().map(|socket| TcpListener::from_std(socket.into_std()?));
+        moved.collect::<io::Result<_>>().map(Listener)
     }
 
     /// Moves a connection to the thread. One with TLS stays registered with the runtime that accepted it.

@@ -1,18 +1,17 @@
 //! The admin commands `snapshot` and `restore`, which download and upload a database (upstream `SnapshotCommand`,
 //! `RestoreCommand`).
 //!
-//! The caller must authenticate with `Authorization: digest user:password`, `ip` or `x509`, as an identity that has
-//! every permission on the root node, or show the token of `admin.actsTokenFile`. A snapshot is streamed from memory and
-//! needs no space on the disk. An uploaded one is checked completely before it is used.
+//! The caller needs an [`Authority`]. Unless the settings switch a command on explicitly, the ACL of every node counts
+//! too. A snapshot is streamed from memory and needs no space on the disk. An uploaded one is checked completely before
+//! it is used.
 
-use std::io::{self, ErrorKind, Read};
-use std::net::IpAddr;
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::{Buf, Bytes};
@@ -23,19 +22,22 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
-use zk_core::acts::{Act, Done, Image, NOT_IN_ENSEMBLE};
-use zk_core::pipeline::auth::{authenticate, certificate_ids, suffices};
-use zk_core::tree::{DataTree, TreeBuilder, check_acl};
-use zk_jute::consts::perms;
-use zk_jute::records::{Acl, Id};
+use zk_core::acts::{Act, Done, Image, NOT_IN_ENSEMBLE, NOT_REPLACEABLE};
+use zk_core::config::Rules;
+use zk_core::tree::DataTree;
+use zk_jute::records::Id;
 use zk_store::{read_snapshot, stream_snapshot};
 
+use super::authority::{Authority, authority};
 use super::context::Admin;
+use super::image_room::{BoundedBuilder, ImageRoom};
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, pretty};
-use crate::acts::http::{Caller, shows_token};
+use crate::acts::http::Caller;
 use crate::metrics::Counter;
-use crate::tls::names::subject;
+
+const NOT_READABLE: &str = "Not authorized: the snapshot has nodes or ACLs that this identity may not read. Log in as the super user, or set \
+                            admin.snapshot.enabled=true, with which the ACL of / alone decides";
 
 /// Pieces between the database and the connection, each of 256 KiB or one node.
 const PIECES_MAX: usize = 4;
@@ -92,13 +94,13 @@ pub(super) async fn run(
     request: TransferRequest,
     body: Body,
 ) -> Response {
-    let (name, caller) = (request.name.clone(), request.caller.address());
+    let (name, caller) = (request.name.clone(), request.caller.clone());
     let done = match transfer {
         Transfer::Snapshot => snapshot(admin, request).await,
         Transfer::Restore => restore(admin, request, body).await,
     };
     done.unwrap_or_else(|Refused(status, why)| {
-        warn!(command = name, %caller, error = why, "admin command refused");
+        caller.log_refusal(&name, &why);
         answer(status, &json!({ "command": name, "error": why }))
     })
 }
@@ -107,13 +109,21 @@ fn answer(status: StatusCode, value: &Value) -> Response {
     (status, [(CONTENT_TYPE, "application/json")], pretty(value)).into_response()
 }
 
-/// Checks that the command is enabled and that the caller may use it. With the operator's token, it is always enabled.
+/// A request that may go on.
+struct Admitted {
+    has_token: bool,
+    /// The identities that the ACL of every node must allow the command; `None` if those ACLs do not count.
+    restricted_to: Option<Vec<Id>>,
+}
+
+/// Checks that the caller may use the command, and that `setting` does not disable it. With the operator's token, it is
+/// always enabled.
 async fn admit(
     admin: &Admin,
     request: &TransferRequest,
     method: &Method,
-    enabled: bool,
-) -> Result<(), Refused> {
+    (setting, enabled): (&str, Option<bool>),
+) -> Result<Admitted, Refused> {
     if request.method != *method {
         return Err(Refused::new(
             StatusCode::METHOD_NOT_ALLOWED,
@@ -123,19 +133,33 @@ async fn admit(
     if !admin.picture().await.facts.serving {
         return Err(Refused::new(StatusCode::OK, NOT_SERVING));
     }
-    if shows_token(admin, &request.headers).await {
-        return Ok(());
+    let proven = authority(admin, &request.caller, &request.headers).await;
+    match (proven.map_err(|(status, why)| Refused::new(status, why))?, enabled) {
+        (Authority::Token, _) => Ok(Admitted { has_token: true, restricted_to: None }),
+        (_, Some(false)) => Err(Refused::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("the command is disabled: set {setting}=true"),
+        )),
+        (Authority::Root(ids), None) => Ok(Admitted { has_token: false, restricted_to: Some(ids) }),
+        _ => Ok(Admitted { has_token: false, restricted_to: None }),
     }
-    authorize(admin, &request.caller, &request.headers).await?;
-    if !enabled {
-        return Err(Refused::new(StatusCode::SERVICE_UNAVAILABLE, "the command is disabled"));
-    }
-    Ok(())
 }
 
-/// True if the request shows credentials that give access to the whole database.
-pub(super) async fn is_trusted(admin: &Admin, caller: &Caller, headers: &HeaderMap) -> bool {
-    headers.contains_key(AUTHORIZATION) && authorize(admin, caller, headers).await.is_ok()
+/// Refuses with `why` unless the ACLs of `tree` allow the command to `ids`.
+async fn require_acls(
+    admin: &Admin,
+    tree: &DataTree,
+    ids: Option<Vec<Id>>,
+    allows: fn(&DataTree, &[Id], &Rules) -> bool,
+    why: &str,
+) -> Result<(), Refused> {
+    let Some(ids) = ids else { return Ok(()) };
+    let (tree, config) = (tree.clone(), admin.config.clone());
+    let allowed = spawn_blocking(move || allows(&tree, &ids, &config.peer.rules)).await;
+    allowed
+        .map_err(|e| Refused::failed(&e))?
+        .then_some(())
+        .ok_or_else(|| Refused::new(StatusCode::FORBIDDEN, why))
 }
 
 /// Checks that the last command of this kind is long enough ago. Returns its time, which the caller must put back if
@@ -154,76 +178,21 @@ fn take_turn(
     Ok(last.replace(Instant::now()))
 }
 
-/// Checks that the caller has every permission on the root node. The request must prove an identity that clients may
-/// have and that the ACL names. An entry for `world` is not enough: it opens the root, but every other node has its
-/// own ACL. Upstream requires less.
-async fn authorize(admin: &Admin, caller: &Caller, headers: &HeaderMap) -> Result<(), Refused> {
-    let missing = || Refused::new(StatusCode::UNAUTHORIZED, "Auth info is missing for the command");
-    let shown = headers.get(AUTHORIZATION).ok_or_else(missing)?;
-    let (scheme, auth) = {
-        let text = shown.as_bytes();
-        let end = text.iter().position(|byte| *byte == b' ').unwrap_or(text.len());
-        (String::from_utf8_lossy(&text[..end]), text[end..].trim_ascii())
-    };
-    let rules = &admin.config.peer.rules;
-    let ids = match &*scheme {
-        "x509" => certified(admin, caller).await,
-        _ => address(admin, caller, headers).and_then(|ip| authenticate(&scheme, auth, ip, rules).ok()),
-    };
-    let ids = ids.ok_or_else(|| Refused::new(StatusCode::UNAUTHORIZED, "Not authenticated"))?;
-    let tree = admin.shared.tree.read();
-    let root = tree.node("/").ok_or_else(|| Refused::failed(&"there is no root"))?;
-    let named: Vec<Acl> =
-        tree.acl(root).iter().filter(|entry| &*entry.id.scheme != "world").cloned().collect();
-    let all = [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
-    // `check_acl` permits everything for an empty list.
-    let is_named = !named.is_empty() && all.iter().all(|perm| check_acl(&named, *perm, &ids, rules).is_ok());
-    let is_super = ids.iter().any(|id| &*id.scheme == "super");
-    if suffices(&ids, rules) && (is_super || is_named || rules.skip_acl) {
-        return Ok(());
-    }
-    Err(Refused::new(
-        StatusCode::FORBIDDEN,
-        "Not authorized: the ACL of / must give all permissions to this identity by name, not to world:anyone; or log in as the super user",
-    ))
-}
-
-/// The address for the scheme `ip`. `None` if a proxy is trusted and its header is malformed.
-fn address(admin: &Admin, caller: &Caller, headers: &HeaderMap) -> Option<IpAddr> {
-    match headers.get("x-forwarded-for").filter(|_| admin.config.admin.forwarded_for) {
-        Some(hops) => hops.to_str().ok()?.split(',').next()?.trim().parse().ok(),
-        None => Some(caller.address().ip()),
-    }
-}
-
-/// The identities in the certificate of the caller (`admin.needClientAuth`). The admin port accepts certificates that
-/// members trust, and does not check revocation. ACLs mean certificates that `ssl.*` accepts, so the certificate must
-/// pass those checks too.
-async fn certified(admin: &Admin, caller: &Caller) -> Option<Vec<Id>> {
-    let rules = &admin.config.peer.rules;
-    let shown = caller.certificates();
-    let checked = match admin.client_tls().filter(|_| rules.x509) {
-        Some(clients) => clients.check_shown(shown).await,
-        None => Err(io::Error::other("this server does not authenticate clients by certificates")),
-    };
-    if let Err(why) = checked {
-        warn!(caller = %caller.address(), error = %why, "x509 login refused");
-        return None;
-    }
-    Some(certificate_ids(&subject(shown.first()?).ok()?, rules))
-}
-
 async fn snapshot(admin: &Arc<Admin>, request: TransferRequest) -> Result<Response, Refused> {
     let metrics = &admin.metrics;
-    admit(admin, &request, &Method::GET, admin.config.admin.snapshot_enabled).await?;
+    let setting = ("admin.snapshot.enabled", admin.config.admin.snapshot_enabled);
+    let Admitted { has_token, restricted_to } = admit(admin, &request, &Method::GET, setting).await?;
     let streaming = request.arguments.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
     // The limit must not delay a backup, or its next attempt.
-    if streaming && shows_token(admin, &request.headers).await {
-        return stream_out(admin, &request.caller).await;
+    if streaming && has_token {
+        return stream_out(admin, &request.caller, None).await;
     }
     let previous = take_turn(admin, &admin.transfers.snapshot, &metrics.snapshots_rate_limited)?;
-    let done =
-        if streaming { stream_out(admin, &request.caller).await } else { save(admin, &request.name).await };
+    let done = if streaming {
+        stream_out(admin, &request.caller, restricted_to).await
+    } else {
+        save(admin, &request.name).await
+    };
     if done.is_err() {
         *admin.transfers.snapshot.lock() = previous;
         metrics.snapshot_errors.add(1);
@@ -245,8 +214,9 @@ async fn save(admin: &Admin, name: &str) -> Result<Response, Refused> {
 
 /// Streams a snapshot to the caller. A first pass computes its length, so that the client notices a transfer that was
 /// cut.
-async fn stream_out(admin: &Admin, caller: &Caller) -> Result<Response, Refused> {
+async fn stream_out(admin: &Admin, caller: &Caller, ids: Option<Vec<Id>>) -> Result<Response, Refused> {
     let image = Arc::new(admin.tree());
+    require_acls(admin, &image, ids, DataTree::is_readable_by, NOT_READABLE).await?;
     let zxid = image.last_processed();
     let measured = image.clone();
     let size = spawn_blocking(move || stream_snapshot(&*measured, zxid, &mut |_| Ok(())))
@@ -255,13 +225,10 @@ async fn stream_out(admin: &Admin, caller: &Caller) -> Result<Response, Refused>
         .map_err(|e| Refused::failed(&e))?;
     info!(%zxid, bytes = size, caller = %caller.address(), "sending a snapshot");
     let (sender, receiver) = mpsc::channel::<Bytes>(PIECES_MAX);
-    let metrics = admin.metrics.clone();
+    let (metrics, room) = (admin.metrics.clone(), ImageRoom::of(admin));
     spawn_blocking(move || {
         let began = Instant::now();
-        let send = |piece: Option<Bytes>| {
-            let sent = piece.map_or(Ok(()), |piece| sender.blocking_send(piece));
-            sent.map_err(|_| io::Error::from(ErrorKind::BrokenPipe))
-        };
+        let send = |piece: Option<Bytes>| piece.map_or(Ok(()), |piece| room.send(&image, &sender, piece));
         let mut last = None;
         let written =
             stream_snapshot(&*image, zxid, &mut |bytes| send(last.replace(Bytes::copy_from_slice(bytes))));
@@ -291,14 +258,15 @@ async fn stream_out(admin: &Admin, caller: &Caller) -> Result<Response, Refused>
 
 async fn restore(admin: &Arc<Admin>, request: TransferRequest, body: Body) -> Result<Response, Refused> {
     let metrics = &admin.metrics;
-    admit(admin, &request, &Method::POST, admin.config.admin.restore_enabled).await?;
+    let setting = ("admin.restore.enabled", admin.config.admin.restore_enabled);
+    let Admitted { restricted_to, .. } = admit(admin, &request, &Method::POST, setting).await?;
     // The core would refuse this too, but only after the whole upload.
     if admin.members.committed().is_some() {
         return Err(Refused::new(StatusCode::CONFLICT, NOT_IN_ENSEMBLE));
     }
     let previous = take_turn(admin, &admin.transfers.restore, &metrics.restores_rate_limited)?;
     let began = Instant::now();
-    let done = take_in(admin, &request.caller, body).await;
+    let done = take_in(admin, &request.caller, restricted_to, body).await;
     match &done {
         Ok(_) => metrics.restore_time.record_time(began.elapsed()),
         Err(_) => {
@@ -311,9 +279,10 @@ async fn restore(admin: &Arc<Admin>, request: TransferRequest, body: Body) -> Re
 }
 
 /// Reads and checks an uploaded snapshot.
-pub(super) async fn receive(caller: &Caller, body: Body) -> Result<DataTree, String> {
+pub(super) async fn receive(admin: &Admin, caller: &Caller, body: Body) -> Result<DataTree, String> {
     let (sender, receiver) = mpsc::channel::<io::Result<Bytes>>(PIECES_MAX);
-    let reading = spawn_blocking(move || read_image(Incoming { receiver, piece: Bytes::new() }));
+    let builder = ImageRoom::of(admin).builder();
+    let reading = spawn_blocking(move || read_image(Incoming { receiver, piece: Bytes::new() }, builder));
     let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
         caller.moved();
@@ -327,12 +296,15 @@ pub(super) async fn receive(caller: &Caller, body: Body) -> Result<DataTree, Str
 }
 
 /// Makes the snapshot the history of this server. Returns its zxid.
-async fn take_in(admin: &Admin, caller: &Caller, body: Body) -> Result<i64, Refused> {
-    let image = receive(caller, body).await.map_err(|why| Refused::failed(&why))?;
+async fn take_in(admin: &Admin, caller: &Caller, ids: Option<Vec<Id>>, body: Body) -> Result<i64, Refused> {
+    // This saves the upload. The core decides, because clients can create nodes until then.
+    let replaceable = |tree: &DataTree, ids: &[Id], rules: &Rules| tree.is_replaceable_by(tree, ids, rules);
+    require_acls(admin, &admin.tree(), ids.clone(), replaceable, NOT_REPLACEABLE).await?;
+    let image = receive(admin, caller, body).await.map_err(|why| Refused::failed(&why))?;
     let (zxid, nodes) = (image.last_processed(), image.node_count());
     info!(%zxid, nodes, caller = %caller.address(), "restoring a snapshot");
     let keep_sessions = admin.config.admin.restore_keeps_sessions;
-    let restore = Act::Restore { image: Image(Arc::new(image)), keep_sessions };
+    let restore = Act::Restore { image: Image(Arc::new(image)), keep_sessions, caller: ids };
     match admin.acts.ask_core(restore).await {
         Ok(Done::Restored(zxid)) => {
             // The client continues as soon as it has the answer, so the server must serve by then.
@@ -343,14 +315,17 @@ async fn take_in(admin: &Admin, caller: &Caller, body: Body) -> Result<i64, Refu
             Ok(zxid.0)
         }
         Ok(other) => Err(Refused::failed(&format!("the core gave an unexpected answer: {other:?}"))),
+        Err(failure) if failure.error == NOT_REPLACEABLE => {
+            Err(Refused::new(StatusCode::FORBIDDEN, failure.error))
+        }
         Err(failure) => Err(Refused::failed(&failure.error)),
     }
 }
 
-fn read_image(from: Incoming) -> Result<DataTree, String> {
-    let mut builder = TreeBuilder::new();
-    let tail =
-        read_snapshot(from, Path::new("the request's body"), &mut builder).map_err(|e| e.to_string())?;
+fn read_image(from: Incoming, mut builder: BoundedBuilder) -> Result<DataTree, String> {
+    let read = read_snapshot(from, Path::new("the request's body"), &mut builder);
+    let builder = builder.into_inner()?;
+    let tail = read.map_err(|e| e.to_string())?;
     let zxid = tail.last_processed.ok_or(
         "the snapshot has no zxid: a server before 3.9 wrote it, or one with serializeLastProcessedZxid.enabled=false",
     )?;

@@ -11,9 +11,10 @@ use zk_core::facts::{Facts, Role};
 use zk_core::watch::{by_path, by_session};
 
 use super::environment::environment;
-use super::session_names::SessionNames;
+use super::viewer::Viewer;
 use super::{Admin, FULL_VERSION, NOT_SERVING, disk_view, expiry, java_double, monitor, trace_mask};
 use crate::net::connections::ConnView;
+use crate::net::stream::is_tls;
 use zk_plain::Plain;
 
 /// What telnet sends when it closes; answered by closing, not by a log line about a malformed frame.
@@ -25,6 +26,8 @@ pub enum First {
     /// A word; `stmk` is followed by eight bytes.
     Word(&'static str),
     TelnetClose,
+    /// Another protocol, with the cause and the remedy for the log.
+    Foreign(&'static str),
     /// The length of a frame.
     Frame,
 }
@@ -34,7 +37,25 @@ pub fn classify(bytes: [u8; 4]) -> First {
     if bytes == TELNET_CLOSE {
         return First::TelnetClose;
     }
-    is_four_letter_word(&bytes).map_or(First::Frame, First::Word)
+    let word = is_four_letter_word(&bytes).map(First::Word);
+    word.or_else(|| foreign(bytes).map(First::Foreign)).unwrap_or(First::Frame)
+}
+
+/// As a length, each of these beginnings would exceed 150 MB. The first frame of a client has about 45 bytes.
+fn foreign(bytes: [u8; 4]) -> Option<&'static str> {
+    Some(match &bytes {
+        _ if is_tls(&bytes) => {
+            "it uses TLS, which this port does not: connect to secureClientPort, or set client.portUnification=true"
+        }
+        b"GET " | b"HEAD" | b"POST" | b"PUT " | b"DELE" | b"OPTI" | b"PATC" | b"CONN" | b"TRAC" | b"PRI " => {
+            "it sent an HTTP request to a port for ZooKeeper clients: send HTTP to admin.serverPort or metricsProvider.httpPort"
+        }
+        b"PROX" | b"\r\n\r\n" => "it uses the PROXY protocol: turn that off in the load balancer",
+        _ if bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace()) => {
+            "it sent text that is no four-letter word: send a word such as ruok in lower case, or use a ZooKeeper client"
+        }
+        _ => return None,
+    })
 }
 
 /// Long answers in the making or on their way: each may hold as much as all watched paths of all sessions.
@@ -78,22 +99,22 @@ pub async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: I
         };
     }
     let admin = admin.clone();
-    let names = admin.session_names(caller, false);
     let report = move || {
+        let viewer = Viewer::new(&admin, caller, None);
         let mut out = String::new();
-        run(&admin, word, &facts, &names, &mut out).map_or_else(|_| String::new(), |()| out)
+        run(&admin, word, &facts, &viewer, &mut out).map_or_else(|_| String::new(), |()| out)
     };
     let _thread = REPORTS.acquire().await;
     // A defect there is in the log; the connection is closed without an answer.
     spawn_blocking(report).await.unwrap_or_default()
 }
 
-fn run(admin: &Admin, word: &str, facts: &Facts, names: &SessionNames, out: &mut String) -> std::fmt::Result {
+fn run(admin: &Admin, word: &str, facts: &Facts, viewer: &Viewer, out: &mut String) -> std::fmt::Result {
     match word {
         "conf" => conf(admin, out),
         "cons" => {
             for conn in admin.connections.all() {
-                connection(&conn, Some(names), out)?;
+                connection(&conn, Some(viewer), out)?;
                 out.push('\n');
             }
             out.push('\n');
@@ -109,7 +130,7 @@ fn run(admin: &Admin, word: &str, facts: &Facts, names: &SessionNames, out: &mut
             writeln!(out, "logdir_size: {}", disk.log_dir_size)?;
             if disk.stale { writeln!(out, "{}", disk_view::STALE) } else { Ok(()) }
         }
-        "dump" => expiry::text(admin, facts, names, out),
+        "dump" => expiry::text(admin, facts, viewer, out),
         "hash" => {
             for (zxid, digest) in admin.shared.tree.read().digest_log().iter() {
                 writeln!(out, "{:x}: {digest}", zxid.0)?;
@@ -117,7 +138,7 @@ fn run(admin: &Admin, word: &str, facts: &Facts, names: &SessionNames, out: &mut
             Ok(())
         }
         "isro" => write!(out, "{}", if facts.read_only { "ro" } else { "rw" }),
-        "mntr" => mntr(admin, facts, out),
+        "mntr" => mntr(admin, facts, viewer, out),
         "srst" => {
             admin.reset_server_stats();
             writeln!(out, "Server stats reset.")
@@ -128,8 +149,8 @@ fn run(admin: &Admin, word: &str, facts: &Facts, names: &SessionNames, out: &mut
             writeln!(out, "{} connections watching {} paths", summary.connections, summary.paths)?;
             writeln!(out, "Total watches:{}", summary.total)
         }
-        "wchc" => watches_by_session(admin, names, out),
-        "wchp" => watches_by_path(admin, names, out),
+        "wchc" => watches_by_session(admin, viewer, out),
+        "wchp" => watches_by_path(admin, viewer, out),
         other => unreachable!("{other} is in the list of words"),
     }
 }
@@ -180,16 +201,16 @@ fn conf(admin: &Admin, out: &mut String) -> std::fmt::Result {
     write!(out, "{}", members.to_text())
 }
 
-/// One connection as `cons` shows it, or, without `names` for sessions, `stat`; without the end of the line.
-fn connection(conn: &ConnView, names: Option<&SessionNames>, out: &mut String) -> std::fmt::Result {
+/// One connection as `cons` shows it, or, without a `viewer`, `stat`; without the end of the line.
+fn connection(conn: &ConnView, viewer: Option<&Viewer>, out: &mut String) -> std::fmt::Result {
     let Some(info) = conn.info() else {
         return write!(out, " /{}[0](queued=0,recved=1,sent=0)", conn.remote);
     };
     // 1 is what upstream shows for a connection that is being read.
     write!(out, " /{}[1](queued={},recved={}", conn.remote, info.queued, info.packets_received)?;
     write!(out, ",sent={}", info.packets_sent)?;
-    if let Some(names) = names.filter(|_| info.session.0 != 0) {
-        write!(out, ",sid=0x{:x},lop={}", names.name(info.session), info.last_op)?;
+    if let Some(viewer) = viewer.filter(|_| info.session.0 != 0) {
+        write!(out, ",sid=0x{:x},lop={}", viewer.session(info.session), info.last_op)?;
         write!(out, ",est={},to={}", info.established_ms, info.timeout_ms)?;
         if info.last_cxid >= 0 {
             write!(out, ",lcxid=0x{:x}", info.last_cxid)?;
@@ -201,11 +222,11 @@ fn connection(conn: &ConnView, names: Option<&SessionNames>, out: &mut String) -
     write!(out, ")")
 }
 
-fn mntr(admin: &Admin, facts: &Facts, out: &mut String) -> std::fmt::Result {
+fn mntr(admin: &Admin, facts: &Facts, viewer: &Viewer, out: &mut String) -> std::fmt::Result {
     for (name, value) in monitor::texts(admin, facts) {
         writeln!(out, "zk_{name}\t{}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))?;
     }
-    for (name, value) in monitor::all(admin, facts) {
+    for (name, value) in monitor::all(admin, facts).into_iter().filter(|(name, _)| viewer.sees_metric(name)) {
         writeln!(out, "zk_{name}\t{}", value.text())?;
     }
     Ok(())
@@ -238,24 +259,24 @@ fn stat(admin: &Admin, facts: &Facts, with_clients: bool, out: &mut String) -> s
     Ok(())
 }
 
-fn watches_by_session(admin: &Admin, names: &SessionNames, out: &mut String) -> std::fmt::Result {
+fn watches_by_session(admin: &Admin, viewer: &Viewer, out: &mut String) -> std::fmt::Result {
     let report = by_session(&admin.shared.watches);
     for (session, paths) in report {
-        writeln!(out, "0x{:x}", names.name(session))?;
-        for path in paths {
-            writeln!(out, "\t{}", Plain(&path))?;
+        writeln!(out, "0x{:x}", viewer.session(session))?;
+        for path in paths.iter().filter(|path| viewer.sees(path)) {
+            writeln!(out, "\t{}", Plain(path))?;
         }
     }
     out.push('\n');
     Ok(())
 }
 
-fn watches_by_path(admin: &Admin, names: &SessionNames, out: &mut String) -> std::fmt::Result {
+fn watches_by_path(admin: &Admin, viewer: &Viewer, out: &mut String) -> std::fmt::Result {
     let report = by_path(&admin.shared.watches);
-    for (path, sessions) in report {
+    for (path, sessions) in report.into_iter().filter(|(path, _)| viewer.sees(path)) {
         writeln!(out, "{}", Plain(&path))?;
         for session in sessions {
-            writeln!(out, "\t0x{:x}", names.name(session))?;
+            writeln!(out, "\t0x{:x}", viewer.session(session))?;
         }
     }
     out.push('\n');

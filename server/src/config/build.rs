@@ -13,6 +13,7 @@ use super::ensemble::{
     belongs_to_another_server, check_membership, is_distributed, read_members, read_my_id, recall_members,
 };
 use super::environment::Sources;
+use super::memory::read_memory;
 use super::metrics::read_metrics;
 use super::pauses::read_pauses;
 use super::properties::{self, Origin, Property};
@@ -471,6 +472,7 @@ fn read_peer(
         observer_master: read_observer_master_port(settings).is_some(),
         wait_unusable: read_wait_unusable(settings),
         epoch_span: EpochSpan::default(),
+        memory: read_memory(settings),
         intake: IntakeLimits::default(),
         seed: rand_seed(my_id),
         rules: read_rules(settings, client),
@@ -506,8 +508,8 @@ fn read_admin(settings: &mut Settings) -> AdminConfig {
         idle_timeout: Duration::from_millis(
             settings.number("admin.idleTimeout", 30_000, 1..=3_600_000).unsigned_abs(),
         ),
-        snapshot_enabled: settings.flag("admin.snapshot.enabled", true),
-        restore_enabled: settings.flag("admin.restore.enabled", true),
+        snapshot_enabled: settings.flag_if_set("admin.snapshot.enabled"),
+        restore_enabled: settings.flag_if_set("admin.restore.enabled"),
         restore_keeps_sessions: settings.choice(
             "admin.restore.sessions",
             false,

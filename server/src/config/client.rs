@@ -22,6 +22,8 @@ pub struct ClientSecurity {
     pub login: Option<ClientLoginConfig>,
     /// `java.security.krb5.conf`, if the environment variable `KRB5_CONFIG` does not name the same file.
     pub krb5_config: Option<String>,
+    /// `jute.maxbuffer`; 0 if it is not set.
+    pub max_buffer: usize,
 }
 
 /// The `ssl.*` settings of a client.
@@ -58,8 +60,10 @@ pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurit
     let tls = if settings.flag("client.secure", false) { read_tls(&mut settings) } else { None };
     let login = read_client_login(&mut settings);
     let krb5_config = other_krb5_config(&mut settings);
+    let max_buffer =
+        usize::try_from(settings.number("jute.maxbuffer", 0, 0..=i64::from(i32::MAX))).unwrap_or(0);
     if settings.errors.is_empty() {
-        Ok(ClientSecurity { tls, login, krb5_config })
+        Ok(ClientSecurity { tls, login, krb5_config, max_buffer })
     } else {
         Err(settings.errors)
     }

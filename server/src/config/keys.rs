@@ -113,6 +113,8 @@ const USED: &[&str] = &[
     "maxClientCnxns",
     "maxCnxns",
     "maxSessionTimeout",
+    "memory.dataMaxBytes",
+    "memory.limitBytes",
     "metricsProvider.className",
     "metricsProvider.httpHost",
     "metricsProvider.httpPort",

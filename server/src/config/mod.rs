@@ -15,6 +15,7 @@ mod follow;
 mod jaas;
 pub mod keys;
 mod members;
+mod memory;
 pub mod metrics;
 mod pauses;
 pub mod principal;

@@ -23,8 +23,8 @@ pub fn without_secrets(properties: &BTreeMap<String, String>) -> BTreeMap<String
     properties.iter().map(|(key, value)| (key.clone(), shown(key, value).to_owned())).collect()
 }
 
-/// The text of a configuration file with its secrets hidden, in whatever syntax they are written. Upstream shows
-/// them.
+/// The text of a configuration file with its secrets hidden, in whatever syntax they are written. It has no comments,
+/// because people keep old passwords there. Upstream shows all.
 pub fn text_without_secrets(text: &str) -> String {
     let secret: BTreeMap<usize, String> = properties::parse("", text)
         .into_iter()
@@ -34,18 +34,17 @@ pub fn text_without_secrets(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut lines = text.lines().enumerate();
     while let Some((index, line)) = lines.next() {
-        let Some(key) = secret.get(&(index + 1)) else {
-            out.push_str(line);
-            out.push('\n');
+        if line.trim_start().starts_with(['#', '!']) {
             continue;
-        };
-        out.push_str(&format!("{key}={HIDDEN}\n"));
-        let mut last = line;
+        }
+        let (mut whole, mut last) = (format!("{line}\n"), line);
         while properties::is_continued(last)
             && let Some((_, next)) = lines.next()
         {
+            whole.extend([next, "\n"]);
             last = next;
         }
+        out.push_str(&secret.get(&(index + 1)).map_or(whole, |key| format!("{key}={HIDDEN}\n")));
     }
     out
 }
@@ -62,9 +61,15 @@ mod tests {
         let shown = text_without_secrets(text);
         assert_eq!(
             shown,
-            "# a comment\ntickTime=2000\nssl.keyStore.password=********\nssl.trustStore.password=********\n\
+            "tickTime=2000\nssl.keyStore.password=********\nssl.trustStore.password=********\n\
              ssl.quorum.keyStore.password=********\nssl.quorum.trustStore.password=********\n\
              DigestAuthenticationProvider.superDigest=********\nclientPort=2181\n"
         );
+    }
+
+    #[test]
+    fn comments_are_left_out_but_not_the_second_line_of_a_value() {
+        let text = "#ssl.keyStore.password=old\n  ! it was hunter2 \\\ndataDir=/data/\\\n#1\n";
+        assert_eq!(text_without_secrets(text), "dataDir=/data/\\\n#1\n");
     }
 }

@@ -83,7 +83,7 @@ pub struct StorageConfig {
     /// Limit for one transaction or snapshot record read from disk or from another member, in bytes:
     /// `jute.maxbuffer` + `jute.maxbuffer.extrasize`.
     pub max_record: usize,
-    /// `disk.lowBytes`: with less free space, the server removes old files. `None`: a tenth of the disk, at most 2
+    /// `disk.lowBytes`: with less free space, the server warns. It removes old files before that. `None`: a tenth of the disk, at most 2
     /// GiB.
     pub disk_low: Option<u64>,
     /// `disk.criticalBytes`: with less free space, the server refuses requests that add data, and a leader hands
@@ -168,9 +168,9 @@ pub struct AdminConfig {
     pub acts_token_file: Option<PathBuf>,
     /// `admin.idleTimeout`, 30 s by default: how long a connection may wait before it sends a request.
     pub idle_timeout: Duration,
-    /// `admin.snapshot.enabled` and `admin.restore.enabled`.
-    pub snapshot_enabled: bool,
-    pub restore_enabled: bool,
+    /// `admin.snapshot.enabled` and `admin.restore.enabled`. `None`: the command is on, and the ACL of each node counts.
+    pub snapshot_enabled: Option<bool>,
+    pub restore_enabled: Option<bool>,
     /// `admin.restore.sessions`: `keep` keeps the sessions of a restored snapshot, as upstream does; `end` ends them.
     pub restore_keeps_sessions: bool,
     /// `admin.rateLimiterIntervalInMS`, 5 minutes by default: how long after one of these commands the server refuses

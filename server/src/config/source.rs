@@ -338,6 +338,11 @@ impl Settings {
         instead.unwrap_or(default)
     }
 
+    /// As [`Self::flag`]; `None` if the key is not set.
+    pub fn flag_if_set(&mut self, key: &str) -> Option<bool> {
+        self.raw(key).is_some().then(|| self.flag(key, false))
+    }
+
     /// For keys that disable a protection. Returns true only for the exact `word` that upstream accepts, in lower
     /// case. Any other value leaves the protection on, and gives a warning unless it is the value `usual`.
     pub fn disables_protection(&mut self, key: &str, word: &str, usual: &str) -> bool {

@@ -24,9 +24,10 @@ impl Storage {
             Ok(writer) => writer,
             Err(error) => return self.own.send(Message::Written { zxid, began, result: Err(error) }),
         };
-        let own = self.own.clone();
+        let (own, tight) =
+            (self.own.clone(), self.monitor.is_tight() || self.memory.may_wait_for_image(image.footprint()));
         let write = move || {
-            yield_to_requests();
+            yield_to_requests(tight);
             own.send(Message::Written { zxid, began, result: writer.write(&*image, zxid) });
         };
         let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(write);
@@ -58,7 +59,18 @@ impl Storage {
                 Err(disk_error(failure))
             }
         };
+        // First, because held appends go on when the core learns of the end.
+        self.make_room();
         self.driver.input(Input::SnapshotDone { zxid, result });
+    }
+
+    /// Removes the oldest files if the space is short, and tells the core how much is free.
+    pub(super) fn make_room(&mut self) {
+        let is_usable = self.store.claims().is_some();
+        if is_usable && self.monitor.measure().wants_purge() {
+            self.verify_for_purge();
+        }
+        self.monitor.report();
     }
 
     pub(super) fn start_purge_timer(&self) {
@@ -73,19 +85,26 @@ impl Storage {
         }
     }
 
-    /// Verifies the snapshots that a purge keeps, on a thread of its own: reading a large snapshot takes longer than
-    /// a write may wait.
+    /// Starts a purge of all files that `autopurge.snapRetainCount` does not keep.
     pub(super) fn start_purge(&mut self) {
+        self.purges_all = true;
+        self.verify_for_purge();
+    }
+
+    /// Verifies the snapshots that a purge keeps, on a thread of its own if any must be read: reading a large snapshot
+    /// takes longer than a write may wait.
+    fn verify_for_purge(&mut self) {
         if self.purging {
             return;
         }
         let check = match self.store.begin_purge(self.config.snap_retain_count) {
+            Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),
         };
-        let own = self.own.clone();
+        let (own, tight) = (self.own.clone(), self.monitor.is_tight());
         let verify = move || {
-            yield_to_requests();
+            yield_to_requests(tight);
             own.send(Message::Verified(check.verify()));
         };
         match thread::Builder::new().name("purge-verify".to_owned()).spawn(verify) {
@@ -95,20 +114,28 @@ impl Storage {
     }
 
     pub(super) fn purge(&mut self, plan: Result<PurgePlan, StoreError>) {
-        let removed = plan.and_then(|plan| self.store.finish_purge(plan));
+        let removed = plan.and_then(|plan| {
+            if self.purges_all {
+                return self.store.finish_purge(plan);
+            }
+            let before = self.monitor.measure();
+            self.store.finish_purge_until(plan, &|| self.monitor.measure().relieves(&before))
+        });
         self.purged(removed);
         self.store.ensure_reserve();
+        self.monitor.wake();
     }
 
     /// Reports the end of a purge.
     fn purged(&mut self, removed: Result<Vec<PathBuf>, StoreError>) {
+        let cause = if std::mem::take(&mut self.purges_all) { "request" } else { "space" };
         for reply in self.purge_replies.drain(..) {
             // The receiver is gone if the caller stopped waiting.
             drop(reply.send(removed.as_ref().map(Clone::clone).map_err(ToString::to_string)));
         }
         match removed {
             Ok(removed) if removed.is_empty() => {}
-            Ok(removed) => info!(?removed, "purge done"),
+            Ok(removed) => info!(cause, ?removed, "purge done"),
             Err(failure) => {
                 warn!(error = %failure, "purge failed");
                 // A failed fsync must end the process, whatever it was for. The core learns of it as of a failed
@@ -123,9 +150,12 @@ impl Storage {
 }
 
 /// Gives the calling thread the lowest priority, so that it does not slow down requests. If the system does not allow
-/// that, the thread keeps its priority.
-fn yield_to_requests() {
+/// that, the thread keeps its priority. It also does if space or memory is `tight`, because writes may wait for the thread then.
+fn yield_to_requests(tight: bool) {
     const LOWEST: i32 = 19;
+    if tight {
+        return;
+    }
     // On Linux this sets the priority of the calling thread alone.
     let _ = rustix::process::setpriority_process(None, LOWEST);
 }

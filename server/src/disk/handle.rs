@@ -28,6 +28,8 @@ pub(super) enum Message {
     },
     /// Remove old logs and snapshots, and send the list of removed files to the receiver, if there is one.
     Purge(Option<PurgeReply>),
+    /// Remove the oldest logs and snapshots if the space is short.
+    MakeRoom,
     /// Allocate the reserved space again if the disk has room for it.
     Reserve,
     /// Asks which files and transactions should be on disk.

@@ -24,11 +24,13 @@ use std::time::Instant;
 
 use tracing::{error, info, warn};
 use zk_core::Input;
-use zk_core::config::{Membership, static_file};
+use zk_core::config::{Membership, MemoryBudget, static_file};
 use zk_core::effect::{IoId, PersistOp};
 use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::replay::Replay;
 use zk_core::tree::TreeBuilder;
 use zk_jute::Zxid;
+use zk_jute::image::Hold;
 use zk_jute::snapshot::SnapshotTail;
 use zk_store::{FileDisk, Store, StoreError};
 
@@ -61,11 +63,13 @@ struct Group {
 pub struct Storage {
     store: Store<FileDisk>,
     config: StorageConfig,
+    memory: MemoryBudget,
     receiver: Receiver<Message>,
     own: StorageHandle,
     driver: Handle,
     metrics: Arc<Metrics>,
     status: Arc<StorageStatus>,
+    monitor: Arc<DiskMonitor>,
     group: Group,
     /// When the present operations were queued.
     queued: Instant,
@@ -76,6 +80,8 @@ pub struct Storage {
     loaded: bool,
     /// A thread is verifying snapshots for a purge. There is only one at a time.
     purging: bool,
+    /// A user or the timer asked for that purge. Otherwise it removes only as much as the space requires.
+    purges_all: bool,
     /// Receivers of the result of that purge.
     purge_replies: Vec<PurgeReply>,
 }
@@ -84,6 +90,7 @@ impl Storage {
     /// The thread's state, and a handle to it.
     pub fn new(
         config: StorageConfig,
+        memory: MemoryBudget,
         driver: Handle,
         metrics: Arc<Metrics>,
         status: Arc<StorageStatus>,
@@ -92,8 +99,10 @@ impl Storage {
         let store = Store::open(FileDisk, store_config(&config));
         let group = Group::default();
         let storage = Self {
+            monitor: DiskMonitor::new(config.clone(), own.clone(), driver.clone(), status.clone()),
             store,
             config,
+            memory,
             receiver,
             own: own.clone(),
             driver,
@@ -105,6 +114,7 @@ impl Storage {
             failed: false,
             loaded: false,
             purging: false,
+            purges_all: false,
             purge_replies: Vec::new(),
         };
         (storage, own)
@@ -112,8 +122,7 @@ impl Storage {
 
     /// Runs for ever.
     pub fn run(mut self) {
-        let (config, storage) = (self.config.clone(), self.own.clone());
-        DiskMonitor { config, storage, driver: self.driver.clone(), status: self.status.clone() }.start();
+        self.monitor.start();
         loop {
             let message = if self.group.count == 0 {
                 self.receiver.recv().ok()
@@ -152,6 +161,10 @@ impl Storage {
                 self.purge_replies.extend(reply);
                 self.start_purge();
             }
+            Message::MakeRoom => {
+                self.commit();
+                self.make_room();
+            }
             Message::Reserve => {
                 self.store.ensure_reserve();
             }
@@ -168,25 +181,26 @@ impl Storage {
     }
 
     fn op(&mut self, io: IoId, op: PersistOp) {
-        if self.failed && !matches!(op, PersistOp::Load) {
+        if self.failed && !matches!(op, PersistOp::Load { .. }) {
             return;
         }
         if let PersistOp::Append { zxid, bytes } = op {
             return self.append(io, zxid, &bytes);
         }
         self.commit();
-        if self.failed && !matches!(op, PersistOp::Load) {
+        if self.failed && !matches!(op, PersistOp::Load { .. }) {
             return;
         }
-        let load = matches!(op, PersistOp::Load);
+        let load = matches!(op, PersistOp::Load { .. });
         let result = match op {
-            PersistOp::Load => {
+            PersistOp::Load { hold, readers } => {
                 self.failed = false;
-                let loaded = self.load().map(|recovery| Persisted::Loaded(Box::new(recovery)));
+                let loaded = self.load(hold, readers).map(|recovery| Persisted::Loaded(Box::new(recovery)));
                 if loaded.is_ok() && !std::mem::replace(&mut self.loaded, true) {
                     self.start_purge_timer();
                     self.remind_of_kept();
                 }
+                self.make_room();
                 loaded
             }
             PersistOp::Append { .. } => unreachable!("appends are grouped"),
@@ -280,6 +294,9 @@ impl Storage {
                 self.metrics.transaction_latency.flushed(group.zxid);
                 self.report(group.last, Ok(Persisted::Done));
                 self.roll_if_large();
+                if self.store.take_log_extended() {
+                    self.monitor.wake();
+                }
             }
             Err(error) => self.report(first, Err(error)),
         }
@@ -309,13 +326,12 @@ impl Storage {
         self.driver.input(Input::Persisted { io, result });
     }
 
-    fn load(&mut self) -> Result<Recovery, StoreError> {
+    fn load(&mut self, hold: Option<Hold>, readers: bool) -> Result<Recovery, StoreError> {
         let began = Instant::now();
         let compare = self.config.digest_enabled;
-        let recovered = self.store.recover_as(TreeBuilder::new, |builder, at, log| {
+        let recovered = self.store.recover_as(hold, TreeBuilder::new, |image, at| {
             let at = at.map(|(zxid, tail)| (zxid, if compare { tail } else { undigested(tail) }));
-            let hint = "digest.enabled=false loads it without comparing";
-            builder.restore(at, log).map_err(|what| format!("{what} ({hint})"))
+            Replay::new(image, at, readers)
         })?;
         for repair in &recovered.repairs {
             warn!(%repair, "recovery repaired the data directory");
@@ -323,7 +339,8 @@ impl Storage {
         if let Some(zxid) = recovered.snapshot_zxid {
             *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
         }
-        let tree = recovered.image;
+        let (tree, replayed) = recovered.image;
+        let transactions = replayed.count + recovered.tail.len() as u64;
         if recovered.snapshot_zxid.is_none() && recovered.tail.is_empty() && !recovered.no_history {
             // Upstream writes this file for a new database. Without it, a Java server could not start on this
             // directory.
@@ -331,19 +348,20 @@ impl Storage {
         }
         let took = began.elapsed();
         self.metrics.db_init_time.record(millis(took));
-        self.metrics.startup_txns_loaded.record(recovered.tail.len() as u64);
+        self.metrics.startup_txns_loaded.record(transactions);
         self.metrics.startup_snap_load_time.record(millis(recovered.snapshot_took));
         self.metrics.startup_txns_load_time.record(millis(recovered.log_took));
         info!(
             nodes = tree.node_count(),
-            snapshot_zxid = %tree.last_processed(),
-            transactions = recovered.tail.len(),
+            snapshot_zxid = %replayed.from,
+            transactions,
             zxid = %recovered.last_logged,
             took_ms = took.as_millis() as u64,
             "data loaded"
         );
         Ok(Recovery {
             tree,
+            replayed,
             tail: recovered.tail,
             last_logged: recovered.last_logged,
             committed: recovered.committed,
@@ -363,15 +381,18 @@ fn undigested(tail: SnapshotTail) -> SnapshotTail {
 
 fn disk_error(error: StoreError) -> DiskError {
     let text = error.to_string();
+    let remedy = error.remedy().map(|remedy| format!(". {remedy}")).unwrap_or_default();
     match error {
-        StoreError::Access { file, .. } => DiskError::Corrupt(format!("{text}{}", owner(&file))),
+        StoreError::Access { file, .. } => DiskError::Corrupt(format!("{text}{}{remedy}", owner(&file))),
         StoreError::NoSpace { .. } => DiskError::NoSpace(text),
         StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
         StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
         StoreError::Corrupt { .. }
+        | StoreError::Unreadable { .. }
+        | StoreError::Refused { .. }
         | StoreError::Gap { .. }
         | StoreError::TruncateImpossible { .. }
-        | StoreError::Config { .. } => DiskError::Corrupt(text),
+        | StoreError::Config { .. } => DiskError::Corrupt(text + &remedy),
     }
 }
 

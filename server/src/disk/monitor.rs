@@ -1,60 +1,120 @@
 //! Watches the disk on a thread of its own: the free space, and at intervals whether the disk still holds what the
 //! member relies on. A disk that hangs blocks only this thread.
 
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::thread;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tracing::{error, info, warn};
 use zk_core::Input;
-use zk_core::input::Room;
-use zk_store::{Claims, FileDisk};
+use zk_core::space::{Room, Space, Volume};
+use zk_store::{Claims, Disk, FileDisk, footprint};
 
 use super::handle::{Message, StorageHandle};
-use super::status::{SelfCheck, StorageStatus, Usage};
+use super::status::{SelfCheck, StorageStatus};
+use super::store_config::store_config;
 use crate::config::StorageConfig;
 use crate::driver::handle::Handle;
 
-/// Pause between two checks of the free space. While space is short, the pause is shorter, to notice sooner that
-/// there is enough again.
+/// Pause between two checks of the free space, unless the log is extended. While space is short, the pause is shorter,
+/// to notice sooner that there is enough again.
 const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_SHORT: Duration = Duration::from_millis(200);
-/// Pause between two purges while space is short.
+/// The least pause: with a small `preAllocSize`, nearly every write extends the log.
+const PAUSE_LEAST: Duration = Duration::from_millis(20);
+/// Pause between two purges while space is short. Each snapshot starts one too.
 const PURGE_PAUSE: Duration = Duration::from_secs(60);
 /// How long the storage thread may take to answer which data should be on disk.
 const CLAIMS_LIMIT: Duration = Duration::from_secs(30);
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const LOOKS: usize = 3;
 
-/// The thread's state.
+/// The thread's state. The storage thread shares it.
 pub(super) struct DiskMonitor {
-    pub(super) config: StorageConfig,
-    pub(super) storage: StorageHandle,
-    pub(super) driver: Handle,
-    pub(super) status: Arc<StorageStatus>,
+    config: StorageConfig,
+    storage: StorageHandle,
+    driver: Handle,
+    status: Arc<StorageStatus>,
+    thread: OnceLock<Thread>,
+    /// Held from a measurement to its report, so that the core gets the newest one last.
+    reporting: Mutex<()>,
+    tight: AtomicBool,
 }
 
 impl DiskMonitor {
+    pub(super) fn new(
+        config: StorageConfig,
+        storage: StorageHandle,
+        driver: Handle,
+        status: Arc<StorageStatus>,
+    ) -> Arc<Self> {
+        let (thread, reporting, tight) = Default::default();
+        Arc::new(Self { config, storage, driver, status, thread, reporting, tight })
+    }
+
     /// Starts the thread, which ends with the process.
-    pub(super) fn start(self) {
-        if let Err(failure) = thread::Builder::new().name("disk-watch".to_owned()).spawn(move || self.run()) {
-            error!(error = %failure, "no thread to watch the disk");
+    pub(super) fn start(self: &Arc<Self>) {
+        let monitor = Arc::clone(self);
+        match thread::Builder::new().name("disk-watch".to_owned()).spawn(move || monitor.run()) {
+            Ok(started) => drop(self.thread.set(started.thread().clone())),
+            Err(failure) => error!(error = %failure, "no thread to watch the disk"),
         }
     }
 
-    fn run(self) {
-        let (mut room, mut purged, mut checked) = (Room::Enough, None::<Instant>, None::<Instant>);
+    /// Makes the thread measure now.
+    pub(super) fn wake(&self) {
+        self.thread.get().into_iter().for_each(Thread::unpark);
+    }
+
+    /// [`Space::is_tight`] of the last report.
+    pub(super) fn is_tight(&self) -> bool {
+        self.tight.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn measure(&self) -> Space {
+        let volume = |dir: &Path| match FileDisk.usage(dir) {
+            Ok(usage) if usage.total > 0 => Volume { total: usage.total, free: usage.free },
+            _ => Volume::UNKNOWN,
+        };
+        let files = footprint(&FileDisk, &store_config(&self.config));
+        Space {
+            logs: volume(&self.config.data_log_dir),
+            snapshots: volume(&self.config.data_dir),
+            log_bytes: files.logs,
+            snapshot_bytes: files.snapshots,
+            newest_snapshot_bytes: files.newest_snapshot,
+            snapshot_count: files.snapshot_count,
+            low: self.config.disk_low,
+            critical: self.config.disk_critical,
+            retain: self.config.snap_retain_count as u64,
+        }
+    }
+
+    /// Measures the space, and tells the core.
+    pub(super) fn report(&self) -> Space {
+        let _turn = self.reporting.lock();
+        let (space, before) = (self.measure(), self.status.room());
+        self.tight.store(space.is_tight(), Ordering::Relaxed);
+        self.driver.input(Input::Space(Box::new(space)));
+        let room = space.room(before);
+        if room != before {
+            self.announce(room, &space);
+        }
+        space
+    }
+
+    fn run(&self) {
+        let (mut purged, mut checked) = (None::<Instant>, None::<Instant>);
         loop {
-            let usage = StorageStatus::usage(&self.config);
-            let now = judge(&self.config, &usage, room);
-            if now != room {
-                room = now;
-                self.announce(room, &usage);
-            }
-            if room != Room::Enough && purged.is_none_or(|at| at.elapsed() >= PURGE_PAUSE) {
+            if !self.report().wants_purge() {
+                purged = None;
+            } else if purged.is_none_or(|at| at.elapsed() >= PURGE_PAUSE) {
                 purged = Some(Instant::now());
-                self.storage.send(Message::Purge(None));
+                self.storage.send(Message::MakeRoom);
             }
             let interval = self.config.self_check_interval;
             if interval.is_some_and(|interval| checked.is_none_or(|at| at.elapsed() >= interval))
@@ -63,14 +123,17 @@ impl DiskMonitor {
                 checked = Some(Instant::now());
                 self.conclude(faults);
             }
-            let calm = room == Room::Enough && checked.is_some() == interval.is_some();
+            let calm = self.status.room() == Room::Enough && checked.is_some() == interval.is_some();
             let pause = if calm { PAUSE } else { PAUSE_SHORT };
-            thread::sleep(interval.map_or(pause, |interval| pause.min(interval)));
+            thread::sleep(PAUSE_LEAST);
+            thread::park_timeout(interval.map_or(pause, |interval| pause.min(interval)));
         }
     }
 
-    fn announce(&self, room: Room, usage: &Usage) {
-        let Usage { free, total, .. } = usage;
+    fn announce(&self, room: Room, space: &Space) {
+        let logs_alone = Space { snapshots: Volume::UNKNOWN, ..*space };
+        let Volume { free, total } =
+            if logs_alone.room(Room::Enough) == room { space.logs } else { space.snapshots };
         match room {
             Room::Enough => info!(free_bytes = free, total_bytes = total, "the disk has enough space again"),
             Room::Low => {
@@ -132,71 +195,5 @@ impl DiskMonitor {
             }
         }
         *last = Some(SelfCheck { at: Instant::now(), faults });
-    }
-}
-
-/// Judges the free space. A state improves only when the free space is a quarter above its limit, so that the state
-/// does not change with every write.
-fn judge(config: &StorageConfig, usage: &Usage, before: Room) -> Room {
-    if usage.total == 0 {
-        // The system does not report the size.
-        return Room::Enough;
-    }
-    let limit = |configured: Option<u64>, share: u64, most: u64| {
-        configured.unwrap_or_else(|| (usage.total / share).min(most))
-    };
-    let within = |limit: u64, room: Room| {
-        let limit = if before >= room { limit.saturating_add(limit / 4) } else { limit };
-        usage.free < limit
-    };
-    if within(limit(config.disk_critical, CRITICAL_SHARE, CRITICAL_MOST), Room::Critical) {
-        Room::Critical
-    } else if within(limit(config.disk_low, LOW_SHARE, LOW_MOST), Room::Low) {
-        Room::Low
-    } else {
-        Room::Enough
-    }
-}
-
-/// The default limit for low space: a tenth of the disk, and at most 2 GiB.
-const LOW_SHARE: u64 = 10;
-const LOW_MOST: u64 = 2 << 30;
-/// The default limit for critical space: a fortieth of the disk, and at most 256 MiB, which is several extensions of
-/// the log.
-const CRITICAL_SHARE: u64 = 40;
-const CRITICAL_MOST: u64 = 256 << 20;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::{Sources, load};
-
-    #[test]
-    fn room_is_judged_by_share_or_by_setting_and_not_given_back_at_once() {
-        let dir = tempfile::tempdir().expect("directory");
-        let config = |extra: &str| {
-            let file = dir.path().join("zoo.cfg");
-            let text = format!("dataDir={}\nclientPort=1\n{extra}", dir.path().display());
-            std::fs::write(&file, text).expect("write");
-            load(&Sources { file: Some(file), ..Sources::default() }).expect("valid").config.storage
-        };
-        let judged = |config: &StorageConfig, free: u64, total: u64, before| {
-            judge(config, &Usage { total, free, inodes_free: 1 }, before)
-        };
-        let default = config("");
-        for (free, room) in [(99, Room::Low), (100, Room::Enough), (24, Room::Critical), (25, Room::Low)] {
-            assert_eq!(judged(&default, free, 1000, Room::Enough), room, "{free} of 1000");
-        }
-        assert_eq!(judged(&default, 30, 1000, Room::Critical), Room::Critical, "just above the limit");
-        assert_eq!(judged(&default, 32, 1000, Room::Critical), Room::Low);
-        assert_eq!(
-            judged(&default, 3 << 30, 1 << 50, Room::Enough),
-            Room::Enough,
-            "much is enough on any disk"
-        );
-        assert_eq!(judged(&default, 0, 0, Room::Enough), Room::Enough, "the system does not tell");
-        let set = config("disk.lowBytes=500\ndisk.criticalBytes=300");
-        assert_eq!(judged(&set, 400, 1000, Room::Enough), Room::Low);
-        assert_eq!(judged(&set, 299, 1000, Room::Enough), Room::Critical);
     }
 }

@@ -61,7 +61,8 @@ impl Message {
             Self::Input(input) => (Lane::of(input), 1),
             Self::Requests { inputs, .. } => (Lane::Requests, inputs.len()),
             Self::ClientOpened { .. } => (Lane::Requests, 0),
-            Self::LinkOpened { .. } | Self::Link { .. } | Self::LinkEnded { .. } => (Lane::Links, 0),
+            Self::Link { event, .. } => (Lane::of_link(event), 1),
+            Self::LinkOpened { .. } | Self::LinkEnded { .. } => (Lane::Links, 0),
             Self::Facts(_) | Self::Expiries(_) | Self::Act(..) => (Lane::First, 0),
         }
     }

@@ -6,28 +6,21 @@ use tokio::sync::Notify;
 use zk_core::client::Inbox;
 use zk_core::effect::ClientMessage;
 
-use crate::audit::Trail;
-
 /// The messages of the driver for one client connection.
 #[derive(Debug)]
 pub struct Mailbox {
     inbox: Arc<Inbox>,
     notify: Notify,
-    /// Present with `audit.enable`.
-    pub(crate) trail: Option<Trail>,
 }
 
 impl Mailbox {
     /// A mailbox around the `inbox` of a connection.
-    pub(crate) fn new(inbox: Arc<Inbox>, trail: Option<Trail>) -> Self {
-        Self { inbox, notify: Notify::new(), trail }
+    pub(crate) fn new(inbox: Arc<Inbox>) -> Self {
+        Self { inbox, notify: Notify::new() }
     }
 
     /// Adds a message. The connection sees it at once. If this returns true, the caller must call [`Self::wake`].
     pub fn push(&self, message: ClientMessage) -> bool {
-        if let Some(trail) = &self.trail {
-            trail.answer(&message);
-        }
         self.inbox.push(message)
     }
 

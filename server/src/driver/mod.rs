@@ -11,6 +11,7 @@
 //! imports the rest of the folder.
 
 pub mod handle;
+mod laggards;
 pub mod mailbox;
 pub mod sink;
 
@@ -36,6 +37,9 @@ use crate::metrics::Metrics;
 const BATCH: usize = 256;
 /// Longest sleep, so that a clock that was set back cannot stall timers.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+/// Longest sleep while requests wait for a follower. Its writer does not report progress.
+const SLEEP_FOR_LAGGARDS: Duration = Duration::from_millis(2);
 
 /// The thread's state.
 pub struct Driver {
@@ -71,6 +75,11 @@ impl Driver {
     pub fn run(mut self) -> HaltReason {
         loop {
             self.gather();
+            if self.sink.has_laggards() {
+                self.sink.check_laggards();
+                self.handle(self.clock.now(), Input::Tick);
+                self.sink.flush();
+            }
             let next = self.next().or_else(|| self.wait());
             next.into_iter().for_each(|first| self.batch(first));
             self.tick_if_due();
@@ -88,7 +97,8 @@ impl Driver {
 
     fn time_to_deadline(&self) -> Duration {
         let deadline = self.peer.next_deadline();
-        deadline.map_or(SLEEP_MAX, |deadline| deadline.until(self.clock.now().mono)).min(SLEEP_MAX)
+        let most = if self.sink.has_laggards() { SLEEP_FOR_LAGGARDS } else { SLEEP_MAX };
+        deadline.map_or(most, |deadline| deadline.until(self.clock.now().mono)).min(most)
     }
 
     /// Moves the received messages to their lanes, so that a message that ends work does not wait behind one that
@@ -106,7 +116,12 @@ impl Driver {
 
     /// The next message that the peer takes in now.
     fn next(&mut self) -> Option<Message> {
-        self.lanes.pop(self.peer.accepted_inputs())
+        let mut accepted = self.peer.accepted_inputs();
+        // A learner with more memory can fill its link with requests. The acknowledgements that would make room for them
+        // are behind them.
+        accepted.requests = accepted.requests || accepted.links && self.sink.is_learner_blocked();
+        accepted.requests &= !self.sink.has_laggards();
+        self.lanes.pop(accepted)
     }
 
     /// Waits for a message, or until the next deadline of the peer.
@@ -154,8 +169,11 @@ impl Driver {
             }
             Message::Link { id, event, cost } => {
                 // The core has closed a link that is not known here. Its packets are dropped.
-                if self.sink.received(id, cost) {
+                if self.sink.link(id).is_some() {
                     self.packet(now, id, event);
+                }
+                if let Some(link) = self.sink.link(id) {
+                    link.release(cost);
                 }
             }
             Message::LinkEnded { id, reason } => {
@@ -204,6 +222,7 @@ impl Driver {
         if let Input::Client { conn, command: zk_core::input::ClientCommand::Disconnected } = &input {
             self.sink.remove_client(*conn);
         }
+        self.sink.set_lag_max(self.peer.lag_max());
         self.peer.handle(now, input, &mut self.sink);
         // Links that failed while effects were carried out: the core takes this input only between two calls.
         while let Some((id, reason)) = self.sink.take_failed_link() {

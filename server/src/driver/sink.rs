@@ -2,25 +2,31 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
+use zk_core::audit::Audited;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink};
 use zk_core::facts::Role;
 use zk_core::input::{ConnId, LinkId};
 use zk_core::watch::EventKind;
-use zk_jute::quorum::QuorumPacket;
+use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
 
+use super::laggards::Laggards;
 use super::mailbox::Mailbox;
 use crate::audit;
 use crate::disk::handle::StorageHandle;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::election_port::ElectionPort;
-use crate::net::link::Link;
+use crate::net::link::{Link, Pushed};
 use crate::net::quorum_port::QuorumPort;
+
+/// Bytes that may wait for the leader. The limits of this member's clients and observers keep them far below.
+const FORWARDED_MAX: usize = 512 << 20;
 
 /// Client connections by their number.
 type Clients = HashMap<ConnId, Arc<Mailbox>, foldhash::fast::FixedState>;
@@ -36,10 +42,14 @@ pub struct DriverSink {
     metrics: Arc<Metrics>,
     /// Operations of this batch; they go to the storage thread together, so that it can group them.
     persist: Vec<(IoId, PersistOp)>,
+    /// Reports of this batch. Their lines are written when the tree is not locked.
+    audited: Vec<Audited>,
     wake_clients: Vec<Arc<Mailbox>>,
     /// The watch event that is being delivered, and the number of connections that have it.
     notified: Option<(WatcherEvent, u64)>,
     wake_links: Vec<LinkId>,
+    lag_max: usize,
+    laggards: Laggards,
     failed_links: VecDeque<(LinkId, String)>,
     /// Receivers of the outcome of an act. At most one: [`crate::acts::Acts`] admits one act at a time.
     acts: HashMap<ActId, oneshot::Sender<Result<Done, Refusal>>>,
@@ -63,9 +73,12 @@ impl DriverSink {
             members,
             metrics,
             persist: Vec::new(),
+            audited: Vec::new(),
             wake_clients: Vec::new(),
             notified: None,
             wake_links: Vec::new(),
+            lag_max: 0,
+            laggards: Laggards::default(),
             failed_links: VecDeque::new(),
             acts: HashMap::new(),
             last_act: 0,
@@ -94,11 +107,19 @@ impl DriverSink {
         self.links.remove(&id).is_some()
     }
 
-    /// Gives a link the budget of a received packet back. Returns false if the link is closed.
-    pub fn received(&self, id: LinkId, cost: u32) -> bool {
-        let Some(link) = self.links.get(&id) else { return false };
-        link.received_budget.add_permits(usize::try_from(cost).unwrap_or(0));
-        true
+    /// The link, unless this side has closed it.
+    pub fn link(&self, id: LinkId) -> Option<&Link> {
+        self.links.get(&id).map(|link| &**link)
+    }
+
+    /// True if a learner cannot send more until its waiting packets are handled.
+    pub fn is_learner_blocked(&self) -> bool {
+        self.links.iter().any(|(id, link)| id.0 & LinkId::ACCEPTED != 0 && link.is_blocked())
+    }
+
+    /// Sets how many bytes may wait for a learner. What the core appends until the next call comes on top.
+    pub const fn set_lag_max(&mut self, bytes: usize) {
+        self.lag_max = bytes;
     }
 
     /// Registers the receiver for the outcome of an act, and returns the number of the act.
@@ -135,6 +156,7 @@ impl DriverSink {
                 link.flush();
             }
         }
+        self.audited.drain(..).for_each(|audited| audit::write(&audited));
         for mailbox in self.wake_clients.drain(..) {
             mailbox.wake();
         }
@@ -173,18 +195,46 @@ impl DriverSink {
 
     fn send(&mut self, id: LinkId, packet: QuorumPacket) {
         let Some(link) = self.links.get(&id) else { return };
-        match link.push(packet) {
-            Ok(true) => self.wake_links.push(id),
-            Ok(false) => {}
-            Err(overflow) => {
-                link.close();
-                self.links.remove(&id);
-                self.failed_links.push_back((id, overflow.to_string()));
-            }
+        let kind = packet.kind;
+        let Pushed { needs_flush, behind } = link.push(packet);
+        if needs_flush {
+            self.wake_links.push(id);
+        }
+        let to_learner = id.0 & LinkId::ACCEPTED != 0;
+        let most = if to_learner { self.lag_max } else { FORWARDED_MAX };
+        if behind <= most {
+            return;
+        }
+        // Writes never wait for an observer, which gets INFORM. Ends of sessions wait for no member.
+        if !to_learner || kind == PacketType::Inform || behind > 3 * most {
+            self.abort_link(id);
+        } else if kind != PacketType::Ping {
+            self.laggards.add(id, most, Instant::now());
         }
     }
 
-    fn observe(&self, observation: Observation) {
+    fn abort_link(&mut self, id: LinkId) {
+        let Some(link) = self.links.remove(&id) else { return };
+        link.abort();
+        let why = format!(
+            "the other member is {} MiB behind, and memory has no room for more",
+            link.queued_bytes() >> 20
+        );
+        self.failed_links.push_back((id, why));
+    }
+
+    /// True while requests wait for a follower that lags.
+    pub fn has_laggards(&self) -> bool {
+        !self.laggards.is_empty()
+    }
+
+    /// Ends the wait for followers that have caught up, and closes the links of those that are too slow.
+    pub fn check_laggards(&mut self) {
+        let queued = |id| self.links.get(&id).map_or(0, |link| link.queued_bytes());
+        self.laggards.overdue(Instant::now(), queued).into_iter().for_each(|id| self.abort_link(id));
+    }
+
+    fn observe(&mut self, observation: Observation) {
         self.metrics.observe(&observation);
         match observation {
             Observation::RoleChanged { role, epoch } => {
@@ -215,13 +265,21 @@ impl DriverSink {
             Observation::DiskFault(why) => error!(error = why, "disk fault"),
             Observation::SnapshotStarted { zxid } => info!(%zxid, "snapshot started"),
             Observation::SessionExpired(session) => info!(%session, "session expired"),
-            Observation::EphemeralsDeleted { session, paths } => audit::ephemerals_deleted(session, &paths),
+            Observation::Audited(audited) => self.audited.push(*audited),
             Observation::Configured { members } => {
                 info!(
                     version = format!("{:#x}", members.version),
                     members = members.to_file(false).replace('\n', ", "),
                     "members changed"
                 );
+            }
+            Observation::MemoryGuard { full: true, data, data_max } => error!(
+                data_bytes = data,
+                data_max_bytes = data_max,
+                "memory is full: refusing writes that add data. Delete znodes, or give each voter more memory"
+            ),
+            Observation::MemoryGuard { full: false, data, data_max } => {
+                info!(data_bytes = data, data_max_bytes = data_max, "memory has room for more data again");
             }
             Observation::QuotaExceeded { namespace } => debug!(%namespace, "a quota refused a write"),
             Observation::Committed { zxid } => debug!(%zxid, "committed"),
@@ -240,6 +298,7 @@ impl Sink for DriverSink {
             Effect::Persist { io, op } => {
                 if let PersistOp::Append { bytes, .. } = &op {
                     self.metrics.appended(bytes);
+                    self.lag_max += bytes.len();
                 }
                 self.persist.push((io, op));
             }
@@ -259,9 +318,7 @@ impl Sink for DriverSink {
             }
             Effect::Connect { link: id, to, port } => {
                 if let Some(quorum) = &self.quorum {
-                    let link = Link::new();
-                    self.links.insert(id, link.clone());
-                    quorum.connect(id, link, to, port);
+                    self.links.insert(id, quorum.connect(id, to, port));
                 }
             }
             Effect::Send { link, packet } => self.send(link, packet),

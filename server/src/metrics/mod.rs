@@ -185,7 +185,8 @@ impl Metrics {
             | Observation::DiskFault(_)
             | Observation::SnapshotStarted { .. }
             | Observation::Configured { .. }
-            | Observation::EphemeralsDeleted { .. }
+            | Observation::Audited(_)
+            | Observation::MemoryGuard { .. }
             | Observation::Note(_) => {}
         }
     }

@@ -23,13 +23,14 @@ use zk_core::pipeline::auth::certificate_ids;
 use zk_core::time::Now;
 use zk_core::{Input, Shared};
 
+use super::beyond_limit::BeyondLimit;
 use super::connections::{Admission, Connections};
 use super::dial;
+use super::request_budget::{RequestBudget, Share};
 use super::stream::{Acceptor, Stream};
 use crate::admin::context::Admin;
 use crate::admin::thread::AdminThread;
 use crate::admin::words::{self, First};
-use crate::audit::Trail;
 use crate::clock::Clock;
 use crate::driver::handle::{Handle, Message};
 use crate::driver::mailbox::Mailbox;
@@ -41,23 +42,23 @@ use crate::tls::names::subject;
 const READ_CHUNK: usize = 64 << 10;
 /// Bytes read at once from any other client: thousands of idle connections must not hold thousands of large buffers.
 const READ_LITTLE: usize = 4 << 10;
-/// Rounds of answers before other connections get the thread. A round is a megabyte or one large answer. Without
+/// Rounds of answers before other connections get the thread. A round fills the output once. Without
 /// this, a client that reads as fast as it is answered would keep the thread.
 const ROUNDS_AT_ONCE: usize = 8;
 /// Unsent bytes that the system may buffer for a client (`TCP_NOTSENT_LOWAT`); its default is megabytes. What the
 /// system buffers hides whether a slow client still reads its answers. A client that reads 16 KiB a second takes this
 /// much within the shortest session timeout.
 const UNSENT_MAX: u32 = 64 << 10;
-/// Bytes of requests in flight at which connections that have any stop reading, whatever the number of requests. This
-/// is the default of upstream's `largeRequestMaxBytes`, and well below what a follower's link to its leader holds
-/// (256 MiB).
-const OUTSTANDING_BYTES_LIMIT: usize = 100 << 20;
+/// A request of this size goes to the driver alone, so that the core can pause after it.
+const LARGE_REQUEST: usize = 64 << 10;
 /// How long a closing connection waits for a client that does not read.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a closing connection may stay open.
 const CLOSE_LIMIT: Duration = Duration::from_secs(30);
 /// How long a four-letter word may take, from its first bytes to the end of its answer.
 const WORD_LIMIT: Duration = Duration::from_secs(30);
+const TOO_MANY_HANDSHAKES: &str =
+    "too many TLS handshakes are in progress: raise netty.server.outstandingHandshake.limit";
 
 /// The client port. One for the process.
 #[derive(Debug)]
@@ -80,6 +81,7 @@ pub struct ClientPort {
     pub outstanding_limit: usize,
     /// Wakes a connection that waits because `request_throttle_max_requests` are in flight.
     pub request_slot_freed: Notify,
+    pub request_budget: RequestBudget,
 }
 
 impl ClientPort {
@@ -89,6 +91,7 @@ impl ClientPort {
         if let Err(error) = SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_MAX) {
             warn!(%error, "client port: a client that reads slowly may count as silent");
         }
+        let mut beyond_limit = BeyondLimit::default();
         loop {
             let (stream, remote) = dial::accept(&listener, "client port").await;
             match self.connections.admit(canonical(remote), matches!(acceptor, Acceptor::Tls(_))) {
@@ -96,8 +99,8 @@ impl ClientPort {
                     tokio::spawn(self.clone().connection(stream, acceptor.clone(), admission));
                 }
                 Err(why) => {
-                    self.metrics.connection_rejected.add(1);
-                    self.connections.log_refusal(remote, &why);
+                    let connection = self.clone().word_only(stream, acceptor.clone(), canonical(remote), why);
+                    beyond_limit.spawn(connection).await;
                 }
             }
         }
@@ -114,10 +117,9 @@ impl ClientPort {
         let (stream, first) = match timeout(Duration::from_millis(limit_ms), begin).await {
             Ok(Ok(begun)) => begun,
             Ok(Err(error)) => {
-                // Logged at info, because operators need to see rejected certificates. A client that closed the
-                // connection is no problem.
+                // A client that closed the connection before its first byte is a probe.
                 if error.kind() == io::ErrorKind::PermissionDenied {
-                    info!(%remote, %error, "client refused");
+                    self.connections.log_refusal(remote, &error.to_string());
                 }
                 return self.ended(remote, &CloseReason::PeerClosed(error.to_string()));
             }
@@ -127,21 +129,24 @@ impl ClientPort {
         match words::classify(first) {
             First::TelnetClose => {}
             First::Word(word) => match self.admin_thread.take_stream(stream) {
-                Ok(stream) => self.admin_thread.spawn(self.clone().word(stream, admission, input, word)),
+                Ok(stream) => self.admin_thread.clone().spawn(async move {
+                    self.word(stream, remote, input, word).await;
+                    drop(admission);
+                }),
                 Err(error) => debug!(%remote, %word, %error, "four-letter word failed"),
             },
+            First::Foreign(why) => self.connections.log_refusal(remote, why),
             First::Frame => self.session(stream, admission, input).await,
         }
     }
 
-    async fn word(
-        self: Arc<Self>,
+    pub(super) async fn word(
+        &self,
         mut stream: Stream,
-        admission: Admission,
+        remote: SocketAddr,
         input: BytesMut,
         word: &'static str,
     ) {
-        let remote = admission.view.remote;
         self.metrics.packets_received.add(1);
         debug!(%remote, %word, "four-letter word");
         match timeout(WORD_LIMIT, self.answer_word(&mut stream, remote, input, word)).await {
@@ -185,8 +190,7 @@ impl ClientPort {
         if let Err(error) = self.introduce(&mut conn, &stream) {
             return warn!(remote = %admission.view.remote, error = format!("{error:#}"), "client refused");
         }
-        let trail = self.config.rules.audit.then(Trail::default);
-        let mailbox = Arc::new(Mailbox::new(conn.inbox(), trail));
+        let mailbox = Arc::new(Mailbox::new(conn.inbox()));
         let published = conn.info();
         let mut session = Session {
             port: self,
@@ -195,6 +199,7 @@ impl ClientPort {
             mailbox,
             admission,
             input,
+            share: Share::of(&self.request_budget),
             read_size: READ_LITTLE,
             registered: false,
             socket_full: false,
@@ -211,7 +216,7 @@ impl ClientPort {
             Acceptor::Plain => None,
             Acceptor::Tls(_) | Acceptor::PlainOrTls(_) => {
                 match self.metrics.handshakes.begin(self.handshakes_max) {
-                    None => return Err(io::Error::other("too many TLS handshakes are in progress")),
+                    None => return Err(io::Error::new(io::ErrorKind::PermissionDenied, TOO_MANY_HANDSHAKES)),
                     handshake => handshake,
                 }
             }
@@ -249,8 +254,7 @@ impl ClientPort {
     /// Upstream's `shouldThrottle`: true if too many requests are in flight in all. Connections that have some of
     /// them then stop reading.
     fn is_overloaded(&self) -> bool {
-        let outstanding = self.connections.outstanding();
-        outstanding.requests > self.outstanding_limit || outstanding.bytes > OUTSTANDING_BYTES_LIMIT
+        self.connections.outstanding() > self.outstanding_limit
     }
 
     /// Counts and logs the end of a connection.
@@ -271,7 +275,11 @@ fn canonical(remote: SocketAddr) -> SocketAddr {
     SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }
 
-async fn first_bytes(stream: &mut Stream, input: &mut BytesMut) -> io::Result<[u8; 4]> {
+fn is_large(input: &Input) -> bool {
+    matches!(input, Input::Client { command: ClientCommand::Request(request), .. } if request.body.len() >= LARGE_REQUEST)
+}
+
+pub(super) async fn first_bytes(stream: &mut Stream, input: &mut BytesMut) -> io::Result<[u8; 4]> {
     loop {
         if let Some(first) = input.first_chunk() {
             return Ok(*first);
@@ -289,9 +297,9 @@ struct Session<'a> {
     conn: ClientConn,
     mailbox: Arc<Mailbox>,
     admission: Admission,
-    /// Received and not parsed. Bound: one frame of `jute.maxbuffer` and one chunk, because the task reads nothing
-    /// while a complete frame waits.
+    /// Received and not parsed. Bound: the request that `share` has room for, and one chunk.
     input: BytesMut,
+    share: Share<'a>,
     /// Bytes to read next.
     read_size: usize,
     /// The driver knows the mailbox.
@@ -335,6 +343,7 @@ impl Session<'_> {
                     }
                 }
                 () = self.mailbox.woken() => {}
+                bytes = self.share.granted() => self.conn.grant_credit(bytes),
                 () = self.port.request_slot_freed.notified(), if self.conn.waits_for_place() => {}
                 () = deadline.as_mut() => self.conn.on_tick(self.port.clock.now()),
             }
@@ -351,6 +360,7 @@ impl Session<'_> {
             }
             self.conn.set_overloaded(self.port.is_overloaded());
             self.conn.drive(now, &mut self.input);
+            self.share.settle(&mut self.conn);
             self.port.wake_waiting_connection();
             self.pass_commands();
             self.publish();
@@ -392,14 +402,6 @@ impl Session<'_> {
             .partition(|input| Lane::of(input) == Lane::First);
         // Sent separately, because they do not wait behind requests.
         touches.into_iter().for_each(|touch| self.port.driver.input(touch));
-        if let Some(trail) = &self.mailbox.trail {
-            inputs.iter().for_each(|input| {
-                if let Input::Client { command: ClientCommand::Request(request), .. } = input {
-                    trail.ask(request);
-                }
-            });
-            trail.tell();
-        }
         if inputs.is_empty() {
             return;
         }
@@ -408,7 +410,14 @@ impl Session<'_> {
             self.port.driver.send(Message::ClientOpened { conn, mailbox: self.mailbox.clone() });
         }
         self.port.metrics.core_queue.enter(inputs.len());
-        self.port.driver.send(Message::Requests { queued: self.port.clock.now().mono, inputs });
+        let queued = self.port.clock.now().mono;
+        if inputs.len() > 1 && inputs.iter().any(is_large) {
+            inputs
+                .into_iter()
+                .for_each(|input| self.port.driver.send(Message::Requests { queued, inputs: vec![input] }));
+        } else {
+            self.port.driver.send(Message::Requests { queued, inputs });
+        }
     }
 
     /// Sends the output. Returns true if any was sent.
@@ -445,12 +454,22 @@ impl Session<'_> {
         if self.input.is_empty() && self.read_size == READ_LITTLE && self.input.capacity() > 2 * READ_LITTLE {
             self.input = BytesMut::new();
         }
-        self.input.reserve(self.read_size);
+        // A large request gets one buffer of its size, which ends with it.
+        let missing = (4 + self.conn.admitted_len()).saturating_sub(self.input.len());
+        if self.conn.admitted_len() < READ_CHUNK {
+            self.input.reserve(self.read_size);
+        } else if self.input.capacity() - self.input.len() < missing {
+            let mut whole = BytesMut::with_capacity(self.input.len() + missing);
+            whole.extend_from_slice(&self.input);
+            self.input = whole;
+        }
         match self.stream.try_read_buf(&mut self.input) {
             Ok(0) => self.conn.close(CloseReason::PeerClosed("end of stream".to_owned())),
             Ok(bytes) => {
                 self.port.metrics.bytes_received.add(bytes as u64);
-                let more = bytes >= self.read_size;
+                let more = bytes >= self.read_size
+                    && self.conn.admitted_len() < READ_CHUNK
+                    && self.port.request_budget.has_room();
                 self.read_size = if more { READ_CHUNK.min(2 * self.read_size) } else { READ_LITTLE };
                 self.conn.on_progress(self.port.clock.now());
             }
@@ -478,7 +497,7 @@ impl Session<'_> {
                 summary.record_round(sizes);
             }
         });
-        self.admission.set_outstanding(self.conn.outstanding());
+        self.admission.set_outstanding(self.conn.outstanding().requests);
         let info = self.conn.info();
         if info != self.published {
             self.admission.view.publish(info.clone());

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::warn;
-use zk_core::client::{ConnInfo, Outstanding};
+use zk_core::client::ConnInfo;
 use zk_core::input::ConnId;
+
+use super::log_limit::LogLimit;
 
 /// One connection as reports see it. The task of the connection publishes its state here after each round of work.
 #[derive(Debug)]
@@ -61,22 +62,10 @@ pub struct Connections {
     state: Mutex<State>,
     max_per_ip: usize,
     max_total: usize,
-    /// Requests of all connections that are in flight, and their bytes.
+    /// Requests of all connections that are in flight.
     requests: AtomicUsize,
-    bytes: AtomicUsize,
-    refusals: Mutex<Refusals>,
+    refusals: LogLimit,
 }
-
-/// Connections refused since the last log line about them. The count replaces a line for each, which a client that
-/// retries would fill the log with.
-#[derive(Debug, Default)]
-struct Refusals {
-    logged: Option<Instant>,
-    since: u64,
-}
-
-/// Time between two lines about refused connections.
-const REFUSALS_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct State {
@@ -92,30 +81,23 @@ pub struct Admission {
     pub conn: ConnId,
     pub view: Arc<ConnView>,
     /// The part of this connection in [`Connections::outstanding`].
-    outstanding: Outstanding,
+    outstanding: usize,
 }
 
 impl Admission {
-    /// Sets the requests and bytes of this connection that are in flight.
-    pub fn set_outstanding(&mut self, outstanding: Outstanding) {
-        let before = std::mem::replace(&mut self.outstanding, outstanding);
-        change(&self.connections.requests, before.requests, outstanding.requests);
-        change(&self.connections.bytes, before.bytes, outstanding.bytes);
-    }
-}
-
-/// Changes `total` by the difference between `before` and `now`.
-fn change(total: &AtomicUsize, before: usize, now: usize) {
-    if now > before {
-        total.fetch_add(now - before, Ordering::Relaxed);
-    } else if now < before {
-        total.fetch_sub(before - now, Ordering::Relaxed);
+    /// Sets how many requests of this connection are in flight.
+    pub fn set_outstanding(&mut self, requests: usize) {
+        let before = std::mem::replace(&mut self.outstanding, requests);
+        if requests != before {
+            // The counter wraps, so a difference below 0 subtracts.
+            self.connections.requests.fetch_add(requests.wrapping_sub(before), Ordering::Relaxed);
+        }
     }
 }
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        self.set_outstanding(Outstanding::default());
+        self.set_outstanding(0);
         let mut state = self.connections.state.lock();
         state.open.remove(&self.conn);
         let ip = self.view.remote.ip();
@@ -136,8 +118,7 @@ impl Connections {
             max_per_ip,
             max_total,
             requests: AtomicUsize::new(0),
-            bytes: AtomicUsize::new(0),
-            refusals: Mutex::default(),
+            refusals: LogLimit::for_refusals(),
         })
     }
 
@@ -145,7 +126,10 @@ impl Connections {
     pub fn admit(self: &Arc<Self>, remote: SocketAddr, secure: bool) -> Result<Admission, String> {
         let mut state = self.state.lock();
         if self.max_total > 0 && state.open.len() >= self.max_total {
-            return Err(format!("too many connections, the limit is maxCnxns={}", self.max_total));
+            return Err(format!(
+                "too many connections, the limit is maxCnxns={}: raise it, and the limit of open files (ulimit -n)",
+                self.max_total
+            ));
         }
         let count = state.per_ip.entry(remote.ip()).or_default();
         if self.max_per_ip > 0 && *count >= self.max_per_ip {
@@ -161,7 +145,7 @@ impl Connections {
             Arc::new(ConnView { remote, secure, state: Mutex::default(), reset: AtomicBool::new(false) });
         state.open.insert(conn, view.clone());
         drop(state);
-        Ok(Admission { connections: self.clone(), conn, view, outstanding: Outstanding::default() })
+        Ok(Admission { connections: self.clone(), conn, view, outstanding: 0 })
     }
 
     /// An id for a session of the server itself, which has no socket and counts for no limit.
@@ -180,25 +164,16 @@ impl Connections {
         self.state.lock().open.values().cloned().collect()
     }
 
-    /// The requests of all connections that are in flight, and their bytes.
-    pub fn outstanding(&self) -> Outstanding {
-        Outstanding {
-            requests: self.requests.load(Ordering::Relaxed),
-            bytes: self.bytes.load(Ordering::Relaxed),
-        }
+    /// The requests of all connections that are in flight.
+    pub fn outstanding(&self) -> usize {
+        self.requests.load(Ordering::Relaxed)
     }
 
-    /// Logs a refused connection: the first one, and then one line in ten seconds for all.
+    /// Logs a refused connection, at a limited rate.
     pub fn log_refusal(&self, remote: SocketAddr, why: &str) {
-        let mut refusals = self.refusals.lock();
-        refusals.since += 1;
-        if refusals.logged.is_some_and(|logged| logged.elapsed() < REFUSALS_EVERY) {
-            return;
+        if let Some(since_last_line) = self.refusals.admit(remote.ip(), why) {
+            warn!(%remote, error = %why, since_last_line, "client refused");
         }
-        let count = std::mem::take(&mut refusals.since);
-        refusals.logged = Some(Instant::now());
-        drop(refusals);
-        warn!(%remote, error = %why, since_last_line = count, "client refused");
     }
 }
 
@@ -220,14 +195,11 @@ mod tests {
         );
         let _other = connections.admit(at("2.2.2.2:1"), false).expect("another address");
         assert!(connections.admit(at("3.3.3.3:1"), false).expect_err("fourth in all").contains("maxCnxns=3"));
-        first.set_outstanding(Outstanding { requests: 5, bytes: 100 });
-        first.set_outstanding(Outstanding { requests: 3, bytes: 200 });
-        assert_eq!(connections.outstanding(), Outstanding { requests: 3, bytes: 200 });
+        first.set_outstanding(5);
+        first.set_outstanding(3);
+        assert_eq!(connections.outstanding(), 3);
         drop(first);
         let again = connections.admit(at("1.1.1.1:4"), false).expect("a place is free again");
-        assert_eq!(
-            (connections.count(), connections.outstanding(), again.conn),
-            (3, Outstanding::default(), ConnId(4))
-        );
+        assert_eq!((connections.count(), connections.outstanding(), again.conn), (3, 0, ConnId(4)));
     }
 }

@@ -26,7 +26,7 @@ use zk_jute::election::{
 };
 use zk_jute::{ServerId, Writer};
 
-use super::stream::{ReadHalf, Stream, WriteHalf, refused};
+use super::stream::{ReadHalf, Stream, WriteHalf, is_tls, refused};
 use super::{MemberTransport, dial, sasl};
 use crate::config::{HostPort, NetConfig, server_line};
 use crate::driver::handle::Handle;
@@ -197,6 +197,9 @@ impl ElectionPort {
         let mut received = BytesMut::with_capacity(256);
         let message = match timeout(INITIAL_MESSAGE_LIMIT, read_initial(&mut stream, &mut received)).await {
             Ok(Ok(message)) => message,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return refused("election port", from, &error);
+            }
             Ok(Err(error)) => return debug!(remote = %from, %error, "election port: handshake failed"),
             Err(_) => return debug!(remote = %from, "election port: no initial message"),
         };
@@ -328,6 +331,10 @@ fn replaced() -> io::Error {
 
 async fn read_initial(stream: &mut Stream, received: &mut BytesMut) -> io::Result<InitialMessage> {
     loop {
+        if is_tls(received) {
+            let why = "it uses TLS, which this port does not: set sslQuorum=true or portUnification=true";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+        }
         if let Some((message, len)) = InitialMessage::try_decode(received).map_err(invalid)? {
             received.advance(len);
             return Ok(message);

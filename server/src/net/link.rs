@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
@@ -10,19 +11,14 @@ use zk_core::tree::DataTree;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 
-/// Bytes that may wait for one learner. If there are more, the link is closed and the learner synchronizes again,
-/// which costs less than the memory. For all members together this is 256 MiB times their number (5 voters and 4
-/// observers: 2 GiB), but the queues share the data itself.
-const QUEUE_BYTES_MAX: usize = 256 << 20;
 /// What one packet costs apart from its data: the slot in the queue and the header on the wire.
 const PACKET_OVERHEAD: usize = 96;
-/// Received bytes of one link that the driver has not handled yet.
-const RECEIVED_BYTES_MAX: usize = 64 << 20;
 
 /// One thing to send.
 #[derive(Debug)]
 pub(super) enum Item {
-    Packet(QuorumPacket),
+    /// With the bytes that it counts in the queue.
+    Packet(QuorumPacket, usize),
     Snapshot(Box<DataTree>),
 }
 
@@ -34,12 +30,16 @@ pub struct Link {
     /// Tells the reader to end.
     closed: Notify,
     /// One permit for each byte that may be received before the driver must handle some.
-    pub received_budget: Semaphore,
+    received_budget: Semaphore,
+    received_max: u32,
+    /// The reader waits for permits.
+    blocked: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
     items: VecDeque<Item>,
+    /// Of `items`, and of those that the writer has taken and not sent.
     bytes: usize,
     /// True between DIFF, TRUNC or SNAP and NEWLEADER. The history that is queued then is in memory anyway and shared
     /// with it. It does not count towards the limit, or a learner that lacks much could never synchronize.
@@ -47,30 +47,59 @@ struct Queue {
     /// Something was queued since the last flush.
     dirty: bool,
     closing: bool,
+    /// A snapshot is not sent yet, or the queue is too long.
+    holds_memory: bool,
 }
 
-/// The queue is full; the link must be closed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the learner is more than {} MiB behind", QUEUE_BYTES_MAX >> 20)]
-pub struct Overflow;
+/// What [`Link::push`] has done.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Pushed {
+    /// The caller must call [`Link::flush`] to wake the writer.
+    pub needs_flush: bool,
+    /// Bytes that waited before this packet.
+    pub behind: usize,
+}
 
 impl Link {
-    pub fn new() -> Arc<Self> {
+    /// `received_max`: bytes that may be received and not handled.
+    pub fn new(received_max: usize) -> Arc<Self> {
+        let received_max = u32::try_from(received_max).unwrap_or(u32::MAX);
         Arc::new(Self {
             queue: Mutex::default(),
             wake: Notify::new(),
             closed: Notify::new(),
-            received_budget: Semaphore::new(RECEIVED_BYTES_MAX),
+            received_budget: Semaphore::new(received_max as usize),
+            received_max,
+            blocked: AtomicBool::new(false),
         })
     }
 
-    /// The permits that a received packet of `bytes` takes, at most all that exist.
-    pub fn cost(bytes: usize) -> u32 {
-        u32::try_from(bytes.min(RECEIVED_BYTES_MAX)).unwrap_or(u32::MAX)
+    /// Waits until a received packet of `bytes` has room, and returns its cost. Calls `blocked` before it has to wait.
+    pub(super) async fn reserve(&self, bytes: usize, blocked: impl FnOnce()) -> u32 {
+        let cost = u32::try_from(bytes).map_or(self.received_max, |bytes| bytes.min(self.received_max));
+        if let Ok(permit) = self.received_budget.try_acquire_many(cost) {
+            permit.forget();
+            return cost;
+        }
+        self.blocked.store(true, Ordering::SeqCst);
+        blocked();
+        self.received_budget.acquire_many(cost).await.expect("the budget is never closed").forget();
+        self.blocked.store(false, Ordering::SeqCst);
+        cost
     }
 
-    /// Queues a packet. If this returns true, the caller must call [`Self::flush`] to wake the writer.
-    pub fn push(&self, packet: QuorumPacket) -> Result<bool, Overflow> {
+    /// The driver has handled a packet of this cost.
+    pub fn release(&self, cost: u32) {
+        self.received_budget.add_permits(cost as usize);
+    }
+
+    /// True while nothing is read until the driver handles a packet.
+    pub fn is_blocked(&self) -> bool {
+        self.blocked.load(Ordering::SeqCst)
+    }
+
+    /// Queues a packet. The caller bounds the queue.
+    pub fn push(&self, packet: QuorumPacket) -> Pushed {
         let identities: usize = packet.auth_info.iter().flatten().map(Id::text_len).sum();
         let cost = packet.data.as_ref().map_or(0, bytes::Bytes::len) + identities + PACKET_OVERHEAD;
         let mut queue = self.queue.lock();
@@ -79,20 +108,38 @@ impl Link {
             PacketType::NewLeader => queue.synchronizing = false,
             _ => {}
         }
-        if !queue.synchronizing {
-            queue.bytes += cost;
-        }
-        if queue.bytes > QUEUE_BYTES_MAX {
-            return Err(Overflow);
-        }
-        queue.items.push_back(Item::Packet(packet));
-        Ok(!std::mem::replace(&mut queue.dirty, true))
+        let behind = queue.bytes;
+        let cost = if queue.synchronizing { 0 } else { cost };
+        queue.bytes += cost;
+        queue.items.push_back(Item::Packet(packet, cost));
+        Pushed { needs_flush: !std::mem::replace(&mut queue.dirty, true), behind }
     }
 
-    /// Queues a snapshot behind the packets so far. It shares its nodes with the tree, so it needs no memory of its
-    /// own.
+    pub fn queued_bytes(&self) -> usize {
+        self.queue.lock().bytes
+    }
+
+    /// Queues a snapshot behind the packets so far. It holds the nodes that change until it is sent. Each such
+    /// change waits behind it, so the bound of the queue also limits those.
     pub fn push_snapshot(&self, image: Box<DataTree>) {
-        self.queue.lock().items.push_back(Item::Snapshot(image));
+        let mut queue = self.queue.lock();
+        queue.items.push_back(Item::Snapshot(image));
+        queue.holds_memory = true;
+    }
+
+    pub(super) fn snapshot_sent(&self) {
+        self.queue.lock().holds_memory = false;
+    }
+
+    /// Closes the link, and frees its queue at once.
+    pub fn abort(&self) {
+        self.queue.lock().holds_memory = true;
+        self.close();
+    }
+
+    /// True if a closed link may still send what was queued.
+    pub(super) fn may_linger(&self) -> bool {
+        !self.queue.lock().holds_memory
     }
 
     /// Wakes the writer.
@@ -121,7 +168,11 @@ impl Link {
     /// Takes what is queued, and tells whether the link is closing.
     pub(super) fn take(&self) -> (VecDeque<Item>, bool) {
         let mut queue = self.queue.lock();
-        queue.bytes = 0;
         (std::mem::take(&mut queue.items), queue.closing)
+    }
+
+    /// Packets of this cost have left.
+    pub(super) fn sent(&self, cost: usize) {
+        self.queue.lock().bytes -= cost;
     }
 }

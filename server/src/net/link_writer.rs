@@ -24,13 +24,12 @@ const SNAPSHOT_CHUNKS_AHEAD: usize = 4;
 /// Sends what is queued on `link` until the link is closed or fails.
 ///
 /// A peer that does not read can block this without end, also after [`Link::close`], so the caller must give it up after a
-/// while. The byte count of the queue covers only the packets that are not taken yet; at most as many bytes again are
-/// being written.
+/// while.
 ///
 /// # Errors
 /// The socket failed.
 pub(super) async fn run(link: &Link, socket: WriteHalf, progress: Progress) -> io::Result<()> {
-    let mut out = Output { socket, buffer: Vec::with_capacity(WRITE_CHUNK), progress };
+    let mut out = Output { link, socket, buffer: Vec::with_capacity(WRITE_CHUNK), cost: 0, progress };
     loop {
         let (items, closing) = link.take();
         if items.is_empty() && !closing {
@@ -71,20 +70,27 @@ impl Progress {
 }
 
 /// The socket with its write buffer.
-struct Output {
+struct Output<'a> {
+    link: &'a Link,
     socket: WriteHalf,
     buffer: Vec<u8>,
+    /// What the packets in `buffer` count in the queue.
+    cost: usize,
     progress: Progress,
 }
 
-impl Output {
+impl Output<'_> {
     async fn write_items(&mut self, items: VecDeque<Item>) -> io::Result<()> {
         for item in items {
             match item {
-                Item::Packet(packet) => packet.encode(&mut Writer::new(&mut self.buffer)),
+                Item::Packet(packet, cost) => {
+                    packet.encode(&mut Writer::new(&mut self.buffer));
+                    self.cost += cost;
+                }
                 Item::Snapshot(image) => {
                     self.flush().await?;
                     self.stream_snapshot(image).await?;
+                    self.link.snapshot_sent();
                 }
             }
             if self.buffer.len() >= WRITE_CHUNK {
@@ -99,6 +105,7 @@ impl Output {
         self.socket.write_all(&self.buffer).await?;
         self.socket.flush().await?;
         self.buffer.clear();
+        self.link.sent(std::mem::take(&mut self.cost));
         // Frees the memory of a huge transaction.
         self.buffer.shrink_to(2 * WRITE_CHUNK);
         Ok(())

@@ -15,6 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
+use zk_core::Input;
 use zk_core::effect::Port;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::tree::TreeBuilder;
@@ -41,6 +42,8 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 const ACCEPTED_MAX: usize = 512;
 /// Bytes read at once.
 const READ_CHUNK: usize = 64 << 10;
+/// Bytes of a received packet beside its data, while it waits for the driver.
+const PARSED_PACKET: usize = 256;
 /// How long a closed link may take to send what was queued.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
@@ -110,14 +113,17 @@ impl QuorumPort {
             return refused("quorum port", from, &error);
         }
         let id = LinkId(LinkId::ACCEPTED | self.next_accepted.fetch_add(1, Ordering::Relaxed));
-        let link = Link::new();
+        // The requests of a learner's clients wait here until the core has room for them.
+        let link = Link::new(2 * self.config.peer.memory.requests);
         let event = if observers { LinkEvent::AcceptedObserver } else { LinkEvent::Accepted };
         self.driver.send(Message::LinkOpened { id, link: link.clone(), event });
         self.run(id, link, (stream, received), false).await;
     }
 
     /// Opens link `id` to `to`. Reports all events to the driver.
-    pub fn connect(self: &Arc<Self>, id: LinkId, link: Arc<Link>, to: ServerId, port: Port) {
+    pub fn connect(self: &Arc<Self>, id: LinkId, to: ServerId, port: Port) -> Arc<Link> {
+        let link = Link::new(self.config.peer.memory.received);
+        let opening = link.clone();
         let this = self.clone();
         self.runtime.spawn(async move {
             let opened = tokio::select! {
@@ -137,6 +143,7 @@ impl QuorumPort {
                 }
             }
         });
+        opening
     }
 
     /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on meanwhile.
@@ -228,7 +235,9 @@ impl QuorumPort {
             () = link.wait_closed() => {
                 // The driver closed the link. What it queued before may still be sent, within a limit. A writer that
                 // is blocked ends here.
-                drop(timeout(CLOSE_LIMIT, &mut writer).await);
+                if link.may_linger() {
+                    drop(timeout(CLOSE_LIMIT, &mut writer).await);
+                }
                 "closed".to_owned()
             }
         };
@@ -256,7 +265,7 @@ impl LinkReader {
             {
                 self.received.advance(len);
                 let (kind, zxid) = (packet.kind, packet.zxid);
-                self.report(LinkEvent::Packet(packet), len).await?;
+                self.report(LinkEvent::Packet(packet), len + PARSED_PACKET).await;
                 if kind == PacketType::Snap {
                     self.read_snapshot(zxid).await?;
                 }
@@ -274,17 +283,20 @@ impl LinkReader {
     }
 
     /// Sends an event to the driver when the budget of the link allows it.
-    async fn report(&self, event: LinkEvent, bytes: usize) -> io::Result<()> {
-        let cost = Link::cost(bytes);
-        self.link.received_budget.acquire_many(cost).await.map_err(io::Error::other)?.forget();
+    async fn report(&self, event: LinkEvent, bytes: usize) {
+        let cost = self.link.reserve(bytes, || self.driver.input(Input::Tick)).await;
         self.driver.send(Message::Link { id: self.id, event, cost });
-        Ok(())
     }
 
     /// Reads the snapshot that follows SNAP, record by record, and its signature.
     async fn read_snapshot(&mut self, zxid: Zxid) -> io::Result<()> {
         if !self.may_receive_snapshot {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a learner sent SNAP"));
+        }
+        // The core takes an event after SNAP only when its own tree is freed. Each of these reports takes the whole
+        // budget, so the second waits until the core has handled the first.
+        for _ in 0..2 {
+            self.report(LinkEvent::Progress, usize::MAX).await;
         }
         let mut decoder = SnapshotDecoder::with_limit(self.limit);
         let mut builder = TreeBuilder::new();
@@ -305,7 +317,8 @@ impl LinkReader {
         self.received.extend_from_slice(&decoder.take_rest());
         self.read_signature().await?;
         let tree = builder.finish(SnapshotTail::default(), zxid).map_err(io::Error::other)?;
-        self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await
+        self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await;
+        Ok(())
     }
 
     async fn read_signature(&mut self) -> io::Result<()> {

@@ -15,6 +15,7 @@ use tokio_rustls::TlsStream;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::{debug, warn};
 
+use super::log_limit::LogLimit;
 use crate::tls::{Tls, peer_certificates};
 
 /// The first byte of a TLS connection: the record type of a handshake. No other protocol on these ports begins with
@@ -42,7 +43,8 @@ impl Acceptor {
     /// Accepts a connection. `hosts` are the names that the certificate of a client may have, if names are checked.
     ///
     /// # Errors
-    /// The client does not use TLS on a port that requires it, or the handshake fails or takes too long.
+    /// `PermissionDenied` if the client does not use TLS on a port that requires it, or if the handshake fails or takes too
+    /// long. Other kinds if the client has sent nothing.
     pub async fn accept(&self, socket: TcpStream, hosts: impl FnOnce() -> Vec<String>) -> io::Result<Stream> {
         let (tls, plain_too) = match self {
             Self::Plain => return Ok(socket.into()),
@@ -58,7 +60,8 @@ impl Acceptor {
             [TLS_HANDSHAKE] => {
                 let hosts = hosts();
                 let accepted = tls.accept(socket, &hosts);
-                Ok(within(HANDSHAKE_LIMIT, "the TLS handshake did not finish", accepted).await?.into())
+                let accepted = within(HANDSHAKE_LIMIT, "it did not finish", accepted).await;
+                accepted.map(Stream::from).map_err(|error| tls.handshake_failed(error))
             }
             _ if plain_too => Ok(socket.into()),
             _ => Err(io::Error::new(
@@ -69,12 +72,18 @@ impl Acceptor {
     }
 }
 
-/// Logs why a connection was refused. A connection that was closed without a byte is a probe.
+/// True if the first bytes of a connection begin a TLS handshake.
+pub fn is_tls(first: &[u8]) -> bool {
+    first.starts_with(&[TLS_HANDSHAKE, 3])
+}
+
+/// Logs why a connection was refused, at a limited rate. A connection that was closed without a byte is a probe.
 pub fn refused(port: &str, from: SocketAddr, error: &io::Error) {
+    static LINES: LogLimit = LogLimit::for_refusals();
     if error.kind() == io::ErrorKind::UnexpectedEof {
         debug!(port, remote = %from, "connection closed before its first byte");
-    } else {
-        warn!(port, remote = %from, %error, "connection refused by this member");
+    } else if let Some(since_last_line) = LINES.admit(from.ip(), &format!("{port}: {error}")) {
+        warn!(port, remote = %from, %error, since_last_line, "connection refused by this member");
     }
 }
 

@@ -19,7 +19,7 @@ use zk_jute::{ServerId, Writer, Zxid};
 use super::MemberTransport;
 use super::dial::MemberDialer;
 use super::election_port::ElectionPort;
-use super::link::{Link, Overflow};
+use super::link::Link;
 use super::link_writer::{self, Progress};
 use super::quorum_port::QuorumPort;
 use super::stream::{Acceptor, Stream};
@@ -39,34 +39,25 @@ async fn pair() -> (TcpStream, TcpStream) {
     (near.expect("near"), far.expect("far").0)
 }
 
-#[test]
-fn a_learner_too_far_behind_overflows_its_queue_and_no_more_is_kept_for_it() {
-    let link = Link::new();
-    let megabyte = Bytes::from(vec![0; 1 << 20]);
-    let pushed = (0..1000)
-        .take_while(|zxid| link.push(packet(PacketType::Proposal, *zxid, &megabyte)).is_ok())
-        .count();
-    assert_eq!(pushed, 255, "256 MiB less what each packet costs beside its data");
-    assert_eq!(link.push(packet(PacketType::Commit, 1, &Bytes::new())), Err(Overflow));
-}
+const MOST: usize = 16 << 20;
 
 #[test]
 fn only_the_first_packet_since_a_flush_asks_for_one() {
-    let link = Link::new();
+    let link = Link::new(MOST);
     let ping = || packet(PacketType::Ping, 1, &Bytes::new());
-    assert_eq!((link.push(ping()), link.push(ping())), (Ok(true), Ok(false)));
+    assert_eq!((link.push(ping()).needs_flush, link.push(ping()).needs_flush), (true, false));
     link.flush();
-    assert_eq!(link.push(ping()), Ok(true));
+    assert!(link.push(ping()).needs_flush);
 }
 
 #[tokio::test]
 async fn a_snapshot_leaves_between_the_packets_around_it_and_last_words_leave_before_the_close() {
     let (near, mut far) = pair().await;
-    let link = Link::new();
+    let link = Link::new(MOST);
     let data = Bytes::from_static(b"data");
-    link.push(packet(PacketType::Snap, 7, &data)).expect("room");
+    link.push(packet(PacketType::Snap, 7, &data));
     link.push_snapshot(Box::new(DataTree::new()));
-    link.push(packet(PacketType::NewLeader, 8, &data)).expect("room");
+    link.push(packet(PacketType::NewLeader, 8, &data));
     link.close();
     let (_read, write) = Stream::from(near).into_split();
     let (driver, _receiver) = Handle::new();
@@ -344,7 +335,7 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
     let (Message::LinkOpened { link, .. }, inputs) = next(inputs).await else { panic!("no link") };
     let megabyte = Bytes::from(vec![0; 1 << 20]);
     for zxid in 0..64 {
-        link.push(packet(PacketType::Proposal, zxid, &megabyte)).expect("room");
+        link.push(packet(PacketType::Proposal, zxid, &megabyte));
     }
     link.flush();
     // All tasks run on this thread, so the writer takes the whole queue and blocks before the link is closed.

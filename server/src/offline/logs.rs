@@ -104,7 +104,7 @@ fn each_record(logs: &[LogFacts], visit: &mut dyn FnMut(&Path, u64, &LoggedTxn))
     for log in logs {
         match dump_log(&FileDisk, &log.file, &mut |offset, txn| visit(&log.file, offset, txn)) {
             // The report contains the damage already.
-            Ok(_) | Err(StoreError::Corrupt { .. }) => {}
+            Ok(_) | Err(StoreError::Corrupt { .. } | StoreError::Unreadable { .. }) => {}
             Err(error) => return Err(error),
         }
     }

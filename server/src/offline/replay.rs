@@ -98,17 +98,21 @@ impl Replay {
             Err(what) => return Ok(Err(what)),
         };
         if tree.fuzzy_until().is_some() {
-            let mut log = Vec::new();
+            let (mut trial, mut refuted) = (tree.clone(), None);
             let read = for_each_txn(&FileDisk, config, zxid, &mut |txn| {
-                log.push(txn);
+                if refuted.is_none() && trial.fuzzy_until().is_some() {
+                    refuted = trial.replay(&txn).err();
+                }
                 Ok(())
             });
             match read {
                 // The replay reports what ends the log early.
-                Ok(_) | Err(StoreError::Corrupt { .. } | StoreError::Gap { .. }) => {}
+                Ok(_)
+                | Err(StoreError::Corrupt { .. } | StoreError::Unreadable { .. } | StoreError::Gap { .. }) => {
+                }
                 Err(error) => return Err(error),
             }
-            if let Err(what) = tree.confirm(&log) {
+            if let Some(what) = refuted.or_else(|| trial.unproven()) {
                 return Ok(Err(what));
             }
         }

@@ -12,7 +12,7 @@ use zk_core::tree::DataTree;
 use zk_jute::consts::perms;
 use zk_jute::{Epoch, Zxid};
 use zk_store::check::{CheckReport, Problem, Severity};
-use zk_store::{StoreConfig, StoreError};
+use zk_store::{StoreConfig, StoreError, without_snapshot};
 
 use super::format::printable;
 use super::logs::{Place, Scan, zxid_in_report};
@@ -133,27 +133,29 @@ fn load(config: &StoreConfig, report: &mut CheckReport) -> Result<Option<Replay>
             Err(error) => return Err(error),
         }
     }
-    let first = report.logs.iter().find_map(|log| Some((log.file.clone(), log.first.clone()?)));
+    let first =
+        report.logs.iter().find_map(|log| Some((log.file.clone(), zxid_in_report(log.first.as_deref()?)?)));
     let Some((file, first)) = first else { return Ok(None) };
-    if begins_at(config, zxid_in_report(&first)) {
+    if begins_at(config, first) {
         return Ok(Some(Replay::from_nothing()));
     }
-    let what = format!("history begins with {first}: there is no intact snapshot of what came before");
-    add(report, Severity::Error, &file, None, what);
+    add(report, Severity::Error, &file, None, without_snapshot(first));
     Ok(None)
 }
 
 /// True if `first` is the first transaction of all, or this member recorded it as the first one that it logged.
-fn begins_at(config: &StoreConfig, first: Option<Zxid>) -> bool {
+fn begins_at(config: &StoreConfig, first: Zxid) -> bool {
     let origin = std::fs::read_to_string(config.data_dir.join(VERSION_DIR).join("origin"));
     let origin = origin.ok().and_then(|text| i64::from_str_radix(text.trim(), 16).ok()).map(Zxid);
-    first == Some(Zxid::new(Epoch::ZERO, 1)) || (first.is_some() && first == origin)
+    first == Zxid::new(Epoch::ZERO, 1) || Some(first) == origin
 }
 
 /// Reports what ended the replay before the end of the logs.
 fn stopped(error: StoreError, report: &mut CheckReport) -> Result<(), StoreError> {
     let (file, offset, what) = match error {
-        StoreError::Corrupt { file, offset, what } => (file, Some(offset), what),
+        StoreError::Corrupt { file, offset, what } | StoreError::Unreadable { file, offset, what } => {
+            (file, Some(offset), what)
+        }
         StoreError::Gap { after, found: Some(found), file } => {
             (file, None, format!("{found} comes after {after}, and what was between is missing"))
         }

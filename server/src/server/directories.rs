@@ -68,8 +68,11 @@ fn identity(dir: &File, path: &Path) -> anyhow::Result<(u64, u64)> {
 }
 
 fn lock(dir: File, path: &Path) -> anyhow::Result<()> {
-    flock_within(&dir, FlockOperation::NonBlockingLockExclusive, LOCK_PATIENCE)
-        .with_context(|| format!("{} is used by another server", path.display()))?;
+    match flock_within(&dir, FlockOperation::NonBlockingLockExclusive, LOCK_PATIENCE) {
+        Ok(()) => {}
+        Err(Errno::WOULDBLOCK) => bail!("{} is used by another server", path.display()),
+        Err(error) => bail!("cannot lock {}: {error}: use a file system that supports flock", path.display()),
+    }
     // Never closed: a free lock must mean that the process has ended with all its threads.
     let _ = dir.into_raw_fd();
     Ok(())

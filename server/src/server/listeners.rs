@@ -40,7 +40,7 @@ impl Servers {
         let servers = self.clone();
         tokio::spawn(async move {
             match listener.await {
-                Ok(listener) => servers.accept(kind, listener).await,
+                Ok(listener) => listener.serve(|socket| servers.accept(kind, socket)).await,
                 Err(failure) => error!(
                     error = format!("{failure:#}"),
                     "cannot listen on one address of a port; the others are open"
@@ -144,7 +144,7 @@ impl Port {
                     closed = %old,
                     "clients cannot connect until the new address is free"
                 );
-                let await_one = |address| await_client(&self.config, address, kind.name());
+                let await_one = |address| await_client(&self.config, kind, address);
                 let listeners = wanted.iter().map(await_one).collect();
                 self.replace(wanted, listeners).await;
             }

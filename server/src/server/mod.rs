@@ -59,14 +59,14 @@ use crate::net::client_port::ClientPort;
 use crate::net::connections::{ConnView, Connections};
 use crate::net::election_port::ElectionPort;
 use crate::net::quorum_port::QuorumPort;
+use crate::net::request_budget::{self, RequestBudget};
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
+/// Huge pages make the allocator hold about 30 MiB more. A process with a lower limit than this does without them.
+const HUGE_PAGES_FROM: usize = 2 << 30;
 /// Bytes of answers that may wait for one client's socket.
-const CLIENT_OUTPUT_MAX: usize = 1 << 20;
-
-const CORRUPT_REMEDY: &str = "`zk-server check DATADIR` lists all faults. If the other members have a leader, move version-2 \
-                              away and start again. Otherwise restore a backup, or repair a log with `zk-server recover`";
+const CLIENT_OUTPUT_MAX: usize = 256 << 10;
 
 /// Why a server could not start, with the exit code.
 #[derive(Debug)]
@@ -134,12 +134,11 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
             return Ok(Exit::Clean);
         }
     };
-    let (control, _socket_file) = socket::listen(&config.storage.data_dir).context("control socket")?;
     let (lifecycle, announce) = Lifecycle::new();
     let audited = config.peer.rules.audit;
     let server = Server::build(config, security, &lifecycle, announce)?;
     let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
-    tokio::spawn(socket::serve(control, server.admin.acts.clone()));
+    let _socket_file = socket::start(&server.admin.config.storage.data_dir, server.admin.acts.clone());
     server.serve(ports).context("admin and metrics ports")?;
     if audited {
         audit::server("serverStart", Outcome::Success);
@@ -177,6 +176,10 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity, Ports),
             .map_err(|exit| StartError { exit, error: anyhow::anyhow!("the configuration is refused") })?;
         if config.peer.rules.old_ttls {
             understand_old_ttls();
+        }
+        if config.peer.memory.limit < HUGE_PAGES_FROM {
+            // Without the call, the server only has less memory to spare.
+            let _ = rustix::thread::disable_transparent_huge_pages(true);
         }
         let security =
             PortSecurity::load(&config).map_err(|error| StartError { exit: Exit::Usage, error })?;
@@ -256,7 +259,7 @@ fn exit_of(reason: &HaltReason) -> Exit {
             Exit::DiskFull
         }
         HaltReason::CorruptData(why) => {
-            error!(error = %why, remedy = CORRUPT_REMEDY, "the data is corrupt");
+            error!(error = %why, "the data cannot be used");
             Exit::CorruptData
         }
     }
@@ -285,8 +288,13 @@ impl Server {
         let connections = connections(&config);
         let runtime = tokio::runtime::Handle::current();
         let (driver, receiver) = Handle::new();
-        let (storage, storage_handle) =
-            Storage::new(config.storage.clone(), driver.clone(), metrics.clone(), storage_status.clone());
+        let (storage, storage_handle) = Storage::new(
+            config.storage.clone(),
+            config.peer.memory,
+            driver.clone(),
+            metrics.clone(),
+            storage_status.clone(),
+        );
         let members = Members::new(&config);
         let distributed = config.ensemble.is_some();
         let transport = || security.members.clone();
@@ -327,6 +335,7 @@ impl Server {
         let client = Arc::new(ClientPort {
             config: Arc::new(client_config(&config, limits)),
             request_slot_freed: tokio::sync::Notify::new(),
+            request_budget: RequestBudget::new(config.peer.memory.requests, config.peer.rules.max_buffer),
             shared,
             driver,
             connections,
@@ -395,6 +404,7 @@ fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
         passwords: config.client.session_passwords.clone(),
         outstanding_max: config.client.outstanding_limit,
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
+        request_allowance: request_budget::ALLOWANCE,
         output_max: CLIENT_OUTPUT_MAX,
         rules: config.peer.rules.clone(),
     }

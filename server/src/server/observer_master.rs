@@ -57,7 +57,7 @@ async fn accept(config: &Config, addresses: &[HostPort], quorum: &Arc<QuorumPort
             info!(port = NAME, "port open, because this member follows");
             let serving = listeners.into_iter().map(|listener| async {
                 match listener.await {
-                    Ok(listener) => quorum.clone().serve(listener, true).await,
+                    Ok(listener) => listener.serve(|socket| quorum.clone().serve(socket, true)).await,
                     Err(failure) => error!(
                         error = format!("{failure:#}"),
                         "cannot listen on one address of a port; the others are open"

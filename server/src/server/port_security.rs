@@ -74,10 +74,13 @@ impl PortSecurity {
         acceptor(self.metrics.clone().filter(|_| protocol != Protocol::Http), protocol == Protocol::Both)
     }
 
-    /// Starts to watch the files that may change. Must be called within the runtime.
+    /// Starts to watch the certificates, which may change or expire. Must be called within the runtime.
     pub(super) fn follow_files(&self) {
-        for (_, tls) in self.tls.iter().filter(|(_, tls)| tls.config.reload) {
-            tokio::spawn(tls.clone().follow_files());
+        for (port, tls) in &self.tls {
+            tokio::spawn(tls.clone().warn_of_expiry(port));
+            if tls.config.reload {
+                tokio::spawn(tls.clone().follow_files());
+            }
         }
     }
 }

@@ -6,23 +6,22 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::FutureExt;
 use futures::future::{self, BoxFuture};
-use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tracing::error;
 
 use super::port_kind::Kind;
 use crate::config::metrics::Protocol;
 use crate::config::{AdminConfig, Config, HostPort};
-use crate::net::dial::Listen;
+use crate::net::listen::{Listen, Listener};
 
 /// How long the name of the admin address may take to resolve.
 const ADMIN_LIMIT: Duration = Duration::from_secs(5);
 
 /// A listener, or a future for one that can be opened only later. Of several addresses of a port, one is enough to
 /// start.
-pub(super) type PendingListener = BoxFuture<'static, anyhow::Result<TcpListener>>;
+pub(super) type PendingListener = BoxFuture<'static, anyhow::Result<Listener>>;
 
-pub(super) fn ready_listener(listener: TcpListener) -> PendingListener {
+pub(super) fn ready_listener(listener: Listener) -> PendingListener {
     future::ready(Ok(listener)).boxed()
 }
 
@@ -30,8 +29,8 @@ pub(super) fn ready_listener(listener: TcpListener) -> PendingListener {
 pub(super) struct Ports {
     /// The ports for members and clients, with their addresses.
     pub(super) open: Vec<(Kind, Vec<HostPort>, Vec<PendingListener>)>,
-    pub(super) admin: Option<TcpListener>,
-    pub(super) metrics: Vec<(TcpListener, Protocol)>,
+    pub(super) admin: Option<Listener>,
+    pub(super) metrics: Vec<(Listener, Protocol)>,
 }
 
 impl Ports {
@@ -43,7 +42,10 @@ impl Ports {
     pub(super) async fn open(config: &Config) -> anyhow::Result<Self> {
         let mut ports = Self { open: Vec::new(), admin: None, metrics: Vec::new() };
         for (address, protocol) in config.metrics.iter().flat_map(|metrics| &metrics.ports) {
-            ports.metrics.push((listen(&once(address), "metrics port").await?, *protocol));
+            ports.metrics.push((
+                listen(&once(address, "metricsProvider.httpHost=0.0.0.0"), "metrics port").await?,
+                *protocol,
+            ));
         }
         for kind in Kind::ALL {
             let addresses = match kind {
@@ -72,30 +74,30 @@ pub(super) async fn open(
     match (kind, addresses.first()) {
         (_, None) => Ok(Vec::new()),
         (Kind::Client | Kind::SecureClient, Some(address)) => {
-            Ok(vec![ready_listener(open_client(config, address, kind.name()).await?)])
+            Ok(vec![ready_listener(listen(&for_clients(config, kind, address), kind.name()).await?)])
         }
         _ => open_between_members(config, addresses, kind.name(), config.net.bind_retries).await,
     }
 }
 
-/// Opens a port for clients.
-async fn open_client(config: &Config, address: &HostPort, what: &str) -> anyhow::Result<TcpListener> {
-    listen(&for_clients(config, address), what).await
+/// Opens a port for clients. Retries a port that is in use until it is free.
+pub(super) fn await_client(config: &Config, kind: Kind, address: &HostPort) -> PendingListener {
+    let listener = Listen { retries: None, ..for_clients(config, kind, address) };
+    async move { listen(&listener, kind.name()).await }.boxed()
 }
 
-/// As [`open_client`], but retries a port that is in use until it is free.
-pub(super) fn await_client(config: &Config, address: &HostPort, what: &'static str) -> PendingListener {
-    let listener = Listen { retries: None, ..for_clients(config, address) };
-    async move { listen(&listener, what).await }.boxed()
-}
-
-fn for_clients(config: &Config, address: &HostPort) -> Listen {
-    Listen { backlog: config.client.backlog, keep_alive: config.client.keep_alive, ..once(address) }
+fn for_clients(config: &Config, kind: Kind, address: &HostPort) -> Listen {
+    let setting = match kind {
+        Kind::SecureClient => "secureClientPortAddress=0.0.0.0",
+        _ => "clientPortAddress, or the client address in the line of this member, to 0.0.0.0",
+    };
+    Listen { backlog: config.client.backlog, keep_alive: config.client.keep_alive, ..once(address, setting) }
 }
 
 /// As upstream, a member starts without its admin port if that port cannot be opened.
-async fn open_admin(admin: &AdminConfig) -> Option<TcpListener> {
-    let opened = timeout(ADMIN_LIMIT, listen(&once(&admin.address), "admin port")).await;
+async fn open_admin(admin: &AdminConfig) -> Option<Listener> {
+    let settings = once(&admin.address, "admin.serverAddress=0.0.0.0");
+    let opened = timeout(ADMIN_LIMIT, listen(&settings, "admin port")).await;
     let failure = match opened {
         Ok(Ok(listener)) => return Some(listener),
         Ok(Err(failure)) => failure,
@@ -111,17 +113,18 @@ async fn open_admin(admin: &AdminConfig) -> Option<TcpListener> {
 }
 
 /// Settings without retries: a port in use is an error.
-fn once(address: &HostPort) -> Listen {
+fn once(address: &HostPort, wildcard_setting: &'static str) -> Listen {
     Listen {
         address: address.clone(),
         all_interfaces: false,
+        wildcard_setting,
         backlog: None,
         retries: Some(0),
         keep_alive: false,
     }
 }
 
-async fn listen(listen: &Listen, what: &str) -> anyhow::Result<TcpListener> {
+async fn listen(listen: &Listen, what: &str) -> anyhow::Result<Listener> {
     listen.open(what).await.with_context(|| format!("{what} {}", listen.address))
 }
 
@@ -129,6 +132,7 @@ fn between_members(config: &Config, address: &HostPort) -> Listen {
     Listen {
         address: address.clone(),
         all_interfaces: config.net.listen_on_all_ips,
+        wildcard_setting: "quorumListenOnAllIPs=true",
         backlog: None,
         retries: config.net.bind_retries,
         keep_alive: config.net.keep_alive,
@@ -139,7 +143,7 @@ fn between_members(config: &Config, address: &HostPort) -> Listen {
 pub(super) async fn resolved(config: &Config, kind: Kind, addresses: &[HostPort]) {
     let waits = addresses.iter().map(|address| {
         let listen = match kind {
-            Kind::Client | Kind::SecureClient => for_clients(config, address),
+            Kind::Client | Kind::SecureClient => for_clients(config, kind, address),
             Kind::Election | Kind::Quorum => between_members(config, address),
         };
         async move { listen.resolved(kind.name()).await }.boxed()

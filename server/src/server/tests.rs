@@ -25,6 +25,7 @@ async fn serve(dir: &std::path::Path) -> (Handle, Lifecycle, std::net::SocketAdd
     let mut ports = Ports::open(&config).await.expect("ports");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
     let address = listener.local_addr().expect("address");
+    let listener = crate::net::listen::Listener(vec![listener]);
     ports.open.push((port_kind::Kind::Client, Vec::new(), vec![ports::ready_listener(listener)]));
     let (lifecycle, announce) = Lifecycle::new();
     let security = PortSecurity::load(&config).expect("no certificates");

@@ -8,6 +8,7 @@
 
 mod client;
 mod expiry;
+mod failure;
 mod jks;
 mod keys;
 pub mod names;
@@ -39,7 +40,7 @@ use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier as _;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 use webpki::KeyUsage;
 
 pub use self::client::TlsClient;
@@ -49,7 +50,7 @@ use self::stores::{Identity, read_identity, read_trusted};
 use self::trust::Trust;
 use crate::config::tls::{ClientAuth, StoreConfig, TlsConfig};
 
-/// Pause between two checks for changed files.
+/// Pause between two checks for changed files, and for expired certificates.
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
 
 /// The TLS contexts of one side. New connections use the newest certificates; open connections keep theirs.
@@ -109,6 +110,12 @@ impl Tls {
         }
         self.check_revocation(trust, shown, KeyUsage::client_auth()).await?;
         Ok(stream)
+    }
+
+    /// Turns an error of [`Self::accept`] into a refusal that names the cause.
+    pub fn handshake_failed(&self, error: io::Error) -> io::Error {
+        let cause = failure::cause(&error, self.config.side.prefix());
+        io::Error::new(io::ErrorKind::PermissionDenied, format!("the TLS handshake failed: {cause}"))
     }
 
     /// Checks certificates that a client showed on another port as if it had shown them here, except for their names.
@@ -188,6 +195,24 @@ impl Tls {
             io::ErrorKind::PermissionDenied,
             format!("the certificate of {subject:?} is not {whom} ({key} asks for that)"),
         )
+    }
+
+    /// Warns once for each key store whose certificate has expired, also if that happens later. Does not return.
+    pub async fn warn_of_expiry(self: Arc<Self>, port: &'static str) {
+        let mut told = None;
+        loop {
+            let expired = self.expires().filter(|end| *end <= UnixTime::now().as_secs());
+            if let Some(end) = expired.filter(|_| expired != told) {
+                warn!(
+                    port,
+                    expired = %jiff::Timestamp::from_second(end.cast_signed()).unwrap_or_default(),
+                    remedy = format!("renew the certificates in {}keyStore.location", self.config.side.prefix()),
+                    "a certificate of this server has expired, so TLS handshakes can fail"
+                );
+            }
+            told = expired;
+            sleep(RELOAD_EVERY).await;
+        }
     }
 
     /// Reloads the files whenever they change. Does not return.

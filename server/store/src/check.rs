@@ -18,8 +18,9 @@ use crate::dump::{LogFileEnd, dump_log};
 use crate::error::StoreError;
 use crate::files::{self, Marker};
 use crate::log_chain::nothing_lost;
+use crate::log_volume;
 use crate::names::{self, ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, INSTALLING, Layout, Named};
-use crate::recovery::{check_not_mixed, is_restored};
+use crate::recovery::{check_not_mixed, ends_before_stop, is_restored};
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::snapshot_reader::load_within;
 
@@ -101,7 +102,7 @@ impl CheckReport {
     /// Records an error as a problem, unless the file could not be read at all.
     fn absorb(&mut self, error: StoreError) -> Result<(), StoreError> {
         match error {
-            StoreError::Corrupt { file, offset, what } => {
+            StoreError::Corrupt { file, offset, what } | StoreError::Unreadable { file, offset, what } => {
                 self.add(Severity::Error, &file, Some(offset), what);
                 Ok(())
             }
@@ -168,7 +169,19 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     let last = logged.max(snapshots);
     report.last_zxid = last.map(|zxid| zxid.to_string());
     check_epochs(disk, &layout, last, &mut report)?;
-    check_markers(disk, &layout, last, &mut report)?;
+    let stop_explains_end = check_markers(disk, &layout, last, &mut report)?;
+    match log_volume::check(disk, &layout) {
+        Err(StoreError::Refused { .. }) if stop_explains_end => {}
+        Err(StoreError::Refused { file, what }) => {
+            report.add(
+                Severity::Error,
+                &file,
+                None,
+                format!("{what}. This command takes dataLogDir as --log-dir"),
+            );
+        }
+        other => other?,
+    }
     Ok(report)
 }
 
@@ -331,8 +344,12 @@ fn check_epochs<D: Disk>(
     last: Option<Zxid>,
     report: &mut CheckReport,
 ) -> Result<(), StoreError> {
-    report.accepted_epoch = check_epoch(disk, layout, ACCEPTED_EPOCH, last.is_some(), report)?;
-    report.current_epoch = check_epoch(disk, layout, CURRENT_EPOCH, last.is_some(), report)?;
+    let exists = |name| !matches!(read_epoch(disk, layout.in_snap_dir(name)), Ok(EpochFile::Missing));
+    // A standalone server writes no epoch files while it is in epoch 0.
+    let expected =
+        last.is_some_and(|last| last.epoch().get() > 0 || exists(ACCEPTED_EPOCH) || exists(CURRENT_EPOCH));
+    report.accepted_epoch = check_epoch(disk, layout, ACCEPTED_EPOCH, expected, report)?;
+    report.current_epoch = check_epoch(disk, layout, CURRENT_EPOCH, expected, report)?;
     let Some(accepted) = report.accepted_epoch else { return Ok(()) };
     let path = layout.in_snap_dir(ACCEPTED_EPOCH);
     if let Some(current) = report.current_epoch.filter(|current| *current > accepted) {
@@ -354,13 +371,13 @@ fn check_epoch<D: Disk>(
     disk: &D,
     layout: &Layout,
     name: &str,
-    has_history: bool,
+    expected: bool,
     report: &mut CheckReport,
 ) -> Result<Option<u32>, StoreError> {
     let path = layout.in_snap_dir(name);
     match read_epoch(disk, path.clone())? {
         EpochFile::Holds(epoch) => return Ok(Some(epoch.get())),
-        EpochFile::Missing if has_history => {
+        EpochFile::Missing if expected => {
             report.add(Severity::Warning, &path, None, "the file is missing");
         }
         EpochFile::Missing => {}
@@ -371,21 +388,25 @@ fn check_epoch<D: Disk>(
     Ok(None)
 }
 
+/// Returns true if the history ends at the last orderly stop, or is a backup that replaced it.
 fn check_markers<D: Disk>(
     disk: &D,
     layout: &Layout,
     last: Option<Zxid>,
     report: &mut CheckReport,
-) -> Result<(), StoreError> {
-    let path = layout.in_snap_dir(CLEAN);
+) -> Result<bool, StoreError> {
+    let (path, last) = (layout.in_snap_dir(CLEAN), last.unwrap_or(Zxid::ZERO));
+    let mut explained = false;
     match files::read_marker(disk, path.clone())? {
         Marker::Absent => {}
         Marker::At(zxid) => {
             report.clean = Some(zxid.to_string());
-            if last.unwrap_or(Zxid::ZERO) != zxid {
-                let accepted = last > Some(zxid) || is_restored(disk, layout)?;
+            explained = last == zxid || last < zxid && is_restored(disk, layout)?;
+            if last < zxid && !explained {
+                report.add(Severity::Error, &path, None, ends_before_stop(last, zxid));
+            } else if last != zxid {
                 report.add(
-                    if accepted { Severity::Warning } else { Severity::Error },
+                    Severity::Warning,
                     &path,
                     None,
                     format!("a clean stop at {zxid}, but history differs"),
@@ -404,5 +425,5 @@ fn check_markers<D: Disk>(
         let what = "left by an interrupted write; a start removes it";
         report.add(Severity::Warning, &layout.in_snap_dir(name), None, what);
     }
-    Ok(())
+    Ok(explained)
 }

@@ -44,6 +44,9 @@ pub struct StoreConfig {
     pub my_id: Option<i64>,
     /// Bytes kept aside so that epoch files and markers can be written on a full disk. 0 keeps none.
     pub reserve_bytes: u64,
+    /// Bytes of memory for the end of the log that a recovery returns unapplied. It applies the transactions before
+    /// that while it reads them. The last transaction always stays.
+    pub replay_bytes: usize,
 }
 
 impl StoreConfig {
@@ -62,6 +65,7 @@ impl StoreConfig {
             max_record: DEFAULT_MAX_RECORD,
             my_id: None,
             reserve_bytes: 64 << 10,
+            replay_bytes: 4 << 20,
         }
     }
 }

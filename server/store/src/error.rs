@@ -2,7 +2,8 @@
 //!
 //! Every error names the file. The caller's choices: free space and reload ([`StoreError::NoSpace`]), leave the role
 //! and reload ([`StoreError::Io`]), end the process ([`StoreError::SyncFailed`]), ask a person or resync the member
-//! ([`StoreError::Corrupt`], [`StoreError::Gap`]), ask the leader for a SNAP ([`StoreError::TruncateImpossible`]).
+//! ([`StoreError::Corrupt`], [`StoreError::Gap`], [`StoreError::Refused`]), ask the leader for a SNAP
+//! ([`StoreError::TruncateImpossible`]). Only damaged bytes are called corrupt.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,10 @@ use rustix::io::Errno;
 use zk_jute::Zxid;
 
 use crate::disk::is_no_space;
+
+/// The remedy for data that cannot be completed or repaired.
+pub(crate) const REPLACE: &str = "if the other members have a leader, move version-2 away and start again, or run \
+    `zk-server resync` on a member that waits. Without other members, restore a backup";
 
 /// An error of the store.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +41,14 @@ pub enum StoreError {
     #[error("{} is corrupt at byte {offset}: {what}", .file.display())]
     Corrupt { file: PathBuf, offset: u64, what: String },
 
+    /// The checksum of a record is right, and this program cannot take it. `what` names the remedy.
+    #[error("cannot read the record at byte {offset} of {}: {what}", .file.display())]
+    Unreadable { file: PathBuf, offset: u64, what: String },
+
+    /// No file is damaged, but one is missing or does not fit the others. `what` names the remedy.
+    #[error("{}: {what}", .file.display())]
+    Refused { file: PathBuf, what: String },
+
     /// Transactions are missing from the history on disk: after `after` something else than its successor was found
     /// in `file` (`None`: nothing more, although `file` proves that there was more).
     #[error("history has a gap after {after}: {} {}", .file.display(), found_text(.found))]
@@ -48,7 +61,7 @@ pub enum StoreError {
     )]
     TruncateImpossible { zxid: Zxid },
 
-    /// The directories are not laid out as the configuration says.
+    /// The directories are not laid out as the configuration says. `what` names the remedy.
     #[error("data directories: {what}")]
     Config { what: String },
 
@@ -96,9 +109,41 @@ impl StoreError {
         Self::Corrupt { file: file.to_owned(), offset, what: what.into() }
     }
 
+    pub(crate) fn refused(file: &Path, what: impl Into<String>) -> Self {
+        Self::Refused { file: file.to_owned(), what: what.into() }
+    }
+
+    /// What an administrator can do about data that cannot be used, unless the error says that itself.
+    pub fn remedy(&self) -> Option<String> {
+        match self {
+            Self::Corrupt { .. } => Some(format!(
+                "`zk-server check DATADIR` lists all faults, and `zk-server recover` repairs a log. To replace the data: {REPLACE}"
+            )),
+            Self::Gap { .. } => Some(format!(
+                "A log or a newer snapshot is missing. Put it back, and check that dataDir and dataLogDir are the \
+                 directories of this server. If it is lost: {REPLACE}"
+            )),
+            Self::Access { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => Some(
+                "Give the user of the server the right to read and write dataDir and dataLogDir".to_owned(),
+            ),
+            Self::Access { .. } => {
+                Some("Move away what is in the place of this file or directory".to_owned())
+            }
+            _ => None,
+        }
+    }
+
     /// True if what is on disk is to blame, and not the disk: trying again finds the same.
     pub(crate) const fn is_about_data(&self) -> bool {
-        matches!(self, Self::Corrupt { .. } | Self::Gap { .. } | Self::Config { .. } | Self::Access { .. })
+        matches!(
+            self,
+            Self::Corrupt { .. }
+                | Self::Unreadable { .. }
+                | Self::Refused { .. }
+                | Self::Gap { .. }
+                | Self::Config { .. }
+                | Self::Access { .. }
+        )
     }
 
     /// True if the bytes are to blame and another copy may do (an older snapshot).

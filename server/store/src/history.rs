@@ -55,7 +55,9 @@ pub fn read_history<D: Disk>(
     match (stop, walked) {
         (Some(Stop::Useless), _) => Ok(None),
         (Some(Stop::Complete), _) | (None, Ok(_)) => Ok(ends.then_some(found)),
-        (None, Err(StoreError::Gap { .. } | StoreError::Corrupt { .. })) => Ok(None),
+        (None, Err(StoreError::Gap { .. } | StoreError::Corrupt { .. } | StoreError::Unreadable { .. })) => {
+            Ok(None)
+        }
         (None, Err(error)) => Err(error),
     }
 }

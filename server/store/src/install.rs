@@ -25,7 +25,7 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
-use crate::error::StoreError;
+use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::log_reader::{HEADER, encode_record, zxid_of};
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
@@ -174,14 +174,16 @@ impl<D: Disk> Store<D> {
         let path = if files::exists(&self.disk, &tmp)? { tmp } else { self.layout.snapshot(zxid) };
         if !files::exists(&self.disk, &path)? {
             let what = "the snapshot that an interrupted installation announces is missing";
-            return Err(StoreError::corrupt(&path, 0, what));
+            return Err(StoreError::refused(&path, format!("{what}. Put it back. If it is lost: {REPLACE}")));
         }
         load_within(&self.disk, &path, self.cfg.max_record, &mut NullSink)?;
         if let Some(first) = announced.log {
             let (tmp, named) = (self.layout.install_log_tmp(), self.layout.log(first));
             if !files::exists(&self.disk, &tmp)? && !files::exists(&self.disk, &named)? {
                 let what = "the log that an interrupted installation announces is missing";
-                return Err(StoreError::corrupt(&named, 0, what));
+                let what =
+                    format!("{what}. Set dataLogDir to the directory that has it. If it is lost: {REPLACE}");
+                return Err(StoreError::refused(&named, what));
             }
         }
         self.complete_install(announced)?;

@@ -117,7 +117,8 @@ pub fn decode_into(bytes: &[u8], all: &mut Vec<LoggedTxn>) -> Result<(), String>
     match end {
         Ok(LogFileEnd::Clean { .. }) => Ok(()),
         Ok(LogFileEnd::Headless) => Err("it has no header".to_owned()),
-        Ok(LogFileEnd::Damaged { offset, what, .. }) | Err(StoreError::Corrupt { offset, what, .. }) => {
+        Ok(LogFileEnd::Damaged { offset, what, .. })
+        | Err(StoreError::Corrupt { offset, what, .. } | StoreError::Unreadable { offset, what, .. }) => {
             Err(format!("byte {offset}: {what}"))
         }
         Err(error) => Err(error.to_string()),

@@ -19,7 +19,7 @@ pub(crate) const HEADER_LEN: usize = 16;
 /// Bytes before a record's body: checksum and length.
 const PREFIX_LEN: usize = 12;
 /// Ends every record.
-const END_OF_RECORD: u8 = 0x42;
+pub(crate) const END_OF_RECORD: u8 = 0x42;
 /// Epochs that can pass between two transactions, for telling records from noise.
 const MAX_EPOCH_STEP: u32 = 1 << 16;
 /// Bytes that a disk writes as a whole, at least.
@@ -170,8 +170,11 @@ impl<F: DiskFile> LogReader<F> {
         };
         self.offset = offset + record_len(&body);
         let txn = LoggedTxn::decode(body).map_err(|error| {
-            let what = format!("the record's checksum is right, but it is no transaction: {error}");
-            StoreError::corrupt(self.window.path(), offset, what)
+            let what = format!(
+                "its checksum is right, but it is no transaction that this server knows ({error}). \
+                 Start the server that wrote it, let that write a snapshot, and try again"
+            );
+            StoreError::Unreadable { file: self.window.path().to_owned(), offset, what }
         })?;
         Ok(Next::Txn { offset, txn })
     }
@@ -222,9 +225,11 @@ impl<F: DiskFile> LogReader<F> {
         if self.window.get(end, 1)? != [END_OF_RECORD] {
             return Ok(());
         }
-        let what =
-            format!("a record of {len} bytes is longer than the {} that jute.maxbuffer allows", self.limit);
-        Err(StoreError::corrupt(self.window.path(), self.offset, what))
+        let what = format!(
+            "a record of {len} bytes is longer than the {} that jute.maxbuffer allows. Set jute.maxbuffer to {len} or more",
+            self.limit
+        );
+        Err(StoreError::Unreadable { file: self.window.path().to_owned(), offset: self.offset, what })
     }
 
     /// What the rest of the file is, once [`LogReader::next`] has found `end`; `last` is the last transaction of the

@@ -15,11 +15,14 @@ use crate::files;
 use crate::log_reader::{HEADER, encode_record, record_len};
 use crate::log_tail::LogTail;
 use crate::names::Layout;
+use crate::padding;
 
 /// Gathered bytes that are written without waiting for a sync: 1 MiB.
 const FLUSH_AT: usize = 1 << 20;
 /// Space is reserved once less than this is left (upstream: 4 KiB).
 const MARGIN: u64 = 4096;
+/// A log that reserves no space counts as extended after this many bytes at most.
+const UNRESERVED_STEP: u64 = 64 << 20;
 
 /// Appends to the newest log.
 pub(crate) struct LogWriter<D: Disk> {
@@ -33,6 +36,7 @@ pub(crate) struct LogWriter<D: Disk> {
     /// Bytes appended since the last sync: at most [`MAX_UNSYNCED`] or one record.
     unsynced: u64,
     since_roll: u64,
+    extended: bool,
 }
 
 struct OpenLog<F> {
@@ -40,8 +44,10 @@ struct OpenLog<F> {
     path: Arc<Path>,
     /// Where the next byte goes.
     position: u64,
-    /// Length of the file; `None` once reserving failed, which is only slower.
-    allocated: Option<u64>,
+    /// Where the last extension ends.
+    reach: u64,
+    /// False without `preAllocSize`, and once reserving failed, which is only slower.
+    reserves: bool,
 }
 
 impl<D: Disk> LogWriter<D> {
@@ -55,6 +61,7 @@ impl<D: Disk> LogWriter<D> {
             pending: Vec::new(),
             unsynced: 0,
             since_roll: 0,
+            extended: false,
         }
     }
 
@@ -70,6 +77,10 @@ impl<D: Disk> LogWriter<D> {
         self.since_roll
     }
 
+    pub(crate) const fn take_extended(&mut self) -> bool {
+        std::mem::replace(&mut self.extended, false)
+    }
+
     /// True if a record would go into a new file.
     pub(crate) const fn is_closed(&self) -> bool {
         self.open.is_none()
@@ -79,6 +90,7 @@ impl<D: Disk> LogWriter<D> {
     pub(crate) fn append(&mut self, zxid: Zxid, body: &[u8]) -> Result<Option<LogTail>, StoreError> {
         if self.open.is_none() {
             self.open = Some(self.create(zxid)?);
+            self.extended = true;
         }
         let len = record_len(body);
         if self.unsynced > 0 && self.unsynced + len > MAX_UNSYNCED {
@@ -113,31 +125,35 @@ impl<D: Disk> LogWriter<D> {
     /// Syncs and closes; the next append begins a new file.
     pub(crate) fn roll(&mut self) -> Result<(), StoreError> {
         self.sync()?;
+        self.cut_padding()?;
         self.reset();
         Ok(())
     }
 
-    fn create(&self, first: Zxid) -> Result<OpenLog<D::File>, StoreError> {
-        let path: Arc<Path> = self.layout.log(first).into();
-        let created = self.create_at(&path);
-        if created.is_err() {
-            // Best effort: recovery removes a log without records as well.
-            let _ = self.disk.remove(&path);
-        }
-        let (file, allocated) = created?;
-        Ok(OpenLog { file, path, position: HEADER.len() as u64, allocated })
+    /// Gives the reserved space back. Everything must be synced.
+    pub(crate) fn cut_padding(&mut self) -> Result<(), StoreError> {
+        let Some(log) = &mut self.open else { return Ok(()) };
+        log.reach = log.position;
+        padding::cut(&mut log.file, &log.path, log.position)
     }
 
-    fn create_at(&self, path: &Path) -> Result<(D::File, Option<u64>), StoreError> {
+    fn create(&self, first: Zxid) -> Result<OpenLog<D::File>, StoreError> {
+        let path: Arc<Path> = self.layout.log(first).into();
+        self.create_at(&path).inspect_err(|_| {
+            // Best effort: recovery removes a log without records as well.
+            let _ = self.disk.remove(&path);
+        })
+    }
+
+    fn create_at(&self, path: &Arc<Path>) -> Result<OpenLog<D::File>, StoreError> {
         let mut file = self.disk.create(path).map_err(StoreError::io(path, "create"))?;
         file.write_at(0, &HEADER).map_err(StoreError::io(path, "write"))?;
-        let allocated = match self.prealloc {
-            0 => None,
-            len => reserve(&mut file, path, 0, len)?,
-        };
-        file.sync().map_err(StoreError::sync(path))?;
+        let (position, reserves) = (HEADER.len() as u64, self.prealloc > 0);
+        let mut log = OpenLog { file, path: Arc::clone(path), position, reach: 0, reserves };
+        log.extend(step(&self.disk, &self.layout, self.prealloc))?;
+        log.file.sync().map_err(StoreError::sync(path))?;
         files::sync_dir(&self.disk, &self.layout.log_dir)?;
-        Ok((file, allocated))
+        Ok(log)
     }
 
     fn flush(&mut self) -> Result<(), StoreError> {
@@ -146,12 +162,10 @@ impl<D: Disk> LogWriter<D> {
             return Ok(());
         }
         let end = log.position + self.pending.len() as u64;
-        if let Some(allocated) = log.allocated
-            && end + MARGIN > allocated
-        {
-            let missing = end + MARGIN - allocated;
-            let len = missing.div_ceil(self.prealloc) * self.prealloc;
-            log.allocated = reserve(&mut log.file, &log.path, allocated, len)?;
+        if end + MARGIN > log.reach {
+            let step = step(&self.disk, &self.layout, self.prealloc);
+            log.extend((end + MARGIN - log.reach).next_multiple_of(step))?;
+            self.extended = true;
         }
         log.file.write_at(log.position, &self.pending).map_err(StoreError::io(&log.path, "write"))?;
         log.position = end;
@@ -161,11 +175,20 @@ impl<D: Disk> LogWriter<D> {
     }
 }
 
-/// Extends a log. A full disk only ends the reserving: what is left of it is still good for records.
-fn reserve<F: DiskFile>(file: &mut F, path: &Path, offset: u64, len: u64) -> Result<Option<u64>, StoreError> {
-    match file.allocate(offset, len) {
-        Ok(()) => Ok(Some(offset + len)),
-        Err(error) if is_no_space(&error) => Ok(None),
-        Err(error) => Err(StoreError::io(path, "allocate space for")(error)),
+impl<F: DiskFile> OpenLog<F> {
+    /// A full disk only ends the reserving: what is left of it is still good for records.
+    fn extend(&mut self, len: u64) -> Result<(), StoreError> {
+        if self.reserves {
+            match self.file.allocate(self.reach, len) {
+                Err(error) if is_no_space(&error) => self.reserves = false,
+                other => other.map_err(StoreError::io(&self.path, "allocate space for"))?,
+            }
+        }
+        self.reach += len;
+        Ok(())
     }
+}
+
+fn step<D: Disk>(disk: &D, layout: &Layout, prealloc: u64) -> u64 {
+    padding::step(disk, &layout.log_dir, if prealloc == 0 { UNRESERVED_STEP } else { prealloc })
 }

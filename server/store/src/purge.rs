@@ -41,7 +41,19 @@ pub struct PurgePlan {
     kept: Vec<(Named, u64)>,
 }
 
+/// A file that a purge may remove.
+struct Unneeded {
+    /// The newest snapshot that can need the file has this zxid.
+    until: i64,
+    path: PathBuf,
+}
+
 impl<D: Disk> PurgeCheck<D> {
+    /// True if [`Self::verify`] has no snapshot to read, so that the storage thread may call it.
+    pub fn is_quick(&self) -> bool {
+        self.candidates.iter().take(self.retain).all(|(_, known)| *known)
+    }
+
     /// Reads snapshots, newest first, until enough of them are good. Not to be done on the storage thread: it takes as long
     /// as reading those that this process has not read or written itself.
     ///
@@ -74,7 +86,7 @@ impl<D: Disk> PurgeCheck<D> {
 
 impl PurgePlan {
     /// The files to remove, in this order. `None` if there are too few good snapshots, or one of them has changed.
-    fn unneeded<D: Disk>(&self, disk: &D, layout: &Layout) -> Result<Option<Vec<PathBuf>>, StoreError> {
+    fn unneeded<D: Disk>(&self, disk: &D, layout: &Layout) -> Result<Option<Vec<Unneeded>>, StoreError> {
         let (Some((newest, _)), Some((oldest, _))) = (self.kept.first(), self.kept.last()) else {
             return Ok(None);
         };
@@ -89,8 +101,10 @@ impl PurgePlan {
             |s: &&Named| s.zxid < newest.zxid && !self.kept.iter().any(|(kept, _)| kept.path == s.path);
         let logs = files::list_logs(disk, layout)?;
         let needed = log_chain::needed_after(&logs, oldest.zxid).len();
-        let all = snapshots.iter().rev().filter(goes).chain(&logs[..logs.len() - needed]);
-        Ok(Some(all.map(|named| named.path.clone()).collect()))
+        let old_snapshots = snapshots.iter().rev().filter(goes).map(|snapshot| (snapshot.zxid.0, snapshot));
+        let old_logs = logs.iter().zip(logs.iter().skip(1)).take(logs.len() - needed);
+        let all = old_snapshots.chain(old_logs.map(|(log, next)| (next.zxid.0.saturating_sub(1), log)));
+        Ok(Some(all.map(|(until, named)| Unneeded { until, path: named.path.clone() }).collect()))
     }
 }
 
@@ -108,7 +122,8 @@ pub fn purge_directories<D: Disk>(
     let retain = retain.max(MIN_RETAIN);
     let check =
         PurgeCheck { disk: disk.clone(), max_record: cfg.max_record, retain, generation: 0, candidates };
-    let removed = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
+    let unneeded = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
+    let removed: Vec<_> = unneeded.into_iter().map(|file| file.path).collect();
     for path in &removed {
         files::remove_durably(disk, path)?;
     }
@@ -149,15 +164,33 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::Io`] if a file cannot be removed; the store stays usable, and a later purge goes on.
     pub fn finish_purge(&mut self, plan: PurgePlan) -> Result<Vec<PathBuf>, StoreError> {
+        let Some(unneeded) = self.accept_plan(plan)? else { return Ok(Vec::new()) };
+        self.remove_until(unneeded, &|| false)
+    }
+
+    /// As [`Self::finish_purge`], but stops as soon as `enough` is true. Each remaining snapshot keeps its logs.
+    ///
+    /// # Errors
+    /// As [`Self::finish_purge`].
+    pub fn finish_purge_until(
+        &mut self,
+        plan: PurgePlan,
+        enough: &dyn Fn() -> bool,
+    ) -> Result<Vec<PathBuf>, StoreError> {
+        let Some(mut unneeded) = self.accept_plan(plan)? else { return Ok(Vec::new()) };
+        // The sort is stable, so a snapshot goes before the last log that it needs.
+        unneeded.sort_by_key(|file| file.until);
+        self.remove_until(unneeded, enough)
+    }
+
+    fn accept_plan(&mut self, plan: PurgePlan) -> Result<Option<Vec<Unneeded>>, StoreError> {
         self.ready()?;
         if plan.generation != self.generation {
-            return Ok(Vec::new());
+            return Ok(None);
         }
-        let Some(removed) = plan.unneeded(&self.disk, &self.layout)? else { return Ok(Vec::new()) };
+        let Some(unneeded) = plan.unneeded(&self.disk, &self.layout)? else { return Ok(None) };
         self.verified.extend(plan.kept.into_iter().map(|(named, _)| named.path));
-        self.remove_all(&removed)?;
-        self.ensure_reserve();
-        Ok(removed)
+        Ok(Some(unneeded))
     }
 
     /// Runs a whole purge, for callers without a second thread.
@@ -170,15 +203,21 @@ impl<D: Disk> Store<D> {
     }
 
     /// Removes the oldest file first, each durably before the next, so that the remaining history has no gap.
-    fn remove_all(&mut self, paths: &[PathBuf]) -> Result<(), StoreError> {
-        for path in paths {
-            self.verified.remove(path);
-            let removed = files::remove_durably(&self.disk, path);
-            match removed {
+    fn remove_until(
+        &mut self,
+        unneeded: Vec<Unneeded>,
+        enough: &dyn Fn() -> bool,
+    ) -> Result<Vec<PathBuf>, StoreError> {
+        let mut removed = Vec::new();
+        for Unneeded { path, .. } in unneeded.into_iter().take_while(|_| !enough()) {
+            self.verified.remove(&path);
+            match files::remove_durably(&self.disk, &path) {
                 Err(error @ StoreError::SyncFailed { .. }) => return self.settle(Err(error)),
                 other => other?,
             };
+            removed.push(path);
         }
-        Ok(())
+        self.ensure_reserve();
+        Ok(removed)
     }
 }

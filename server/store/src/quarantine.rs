@@ -13,7 +13,7 @@
 //! While the mark exists, the only history of this member is the one that a leader sends, even if other settings allow an
 //! empty directory.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use zk_jute::Epoch;
@@ -23,6 +23,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC};
+use crate::padding;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::store::Store;
 use crate::utc::utc;
@@ -97,7 +98,11 @@ impl<D: Disk> Store<D> {
         if let Some(other) = &stranger
             && marked.as_ref().is_none_or(|resync| resync.member != self.cfg.my_id)
         {
-            return Err(StoreError::Config { what: format!("this is the data of server {other}") });
+            let what = format!(
+                "this is the data of server {other}. Give this member its own dataDir, or the id that is in myid. \
+                 To replace the data, run `zk-server resync` on a member that waits"
+            );
+            return Err(StoreError::Config { what });
         }
         let Some(mut resync) = marked else { return Ok(None) };
         if !resync.moved {
@@ -221,16 +226,18 @@ pub fn remove_quarantine<D: Disk>(disk: &D, cfg: &StoreConfig, name: &str) -> Re
 /// [`StoreError::Io`] if files cannot be read.
 pub fn room_for_resync<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<u64, StoreError> {
     let layout = Layout::new(cfg);
-    let length = |path: &PathBuf| {
-        disk.open(path, false).and_then(|mut file| file.size()).map_err(StoreError::io(path, "measure"))
+    let length = |path: &Path, measure: fn(&mut D::File) -> std::io::Result<u64>| {
+        disk.open(path, false)
+            .and_then(|mut file| measure(&mut file))
+            .map_err(StoreError::io(path, "measure"))
     };
     let newest = files::list_snapshots(disk, &layout)?.into_iter().next();
-    let mut needed = cfg.prealloc_bytes;
-    needed += newest.as_ref().map_or(Ok(0), |snapshot| length(&snapshot.path))?;
+    let mut needed = padding::step(disk, &layout.log_dir, cfg.prealloc_bytes);
+    needed += newest.as_ref().map_or(Ok(0), |snapshot| length(&snapshot.path, DiskFile::size))?;
     let logs = files::list_logs(disk, &layout)?;
     let since = newest.map_or(&logs[..], |newest| crate::log_chain::needed_after(&logs, newest.zxid));
     for log in since {
-        needed += length(&log.path)?;
+        needed += length(&log.path, padding::unpadded_len)?;
     }
     Ok(needed)
 }

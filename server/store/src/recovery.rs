@@ -7,17 +7,19 @@
 
 use std::time::{Duration, Instant};
 
-use zk_jute::image::SnapshotSink;
+use zk_jute::image::{Hold, LogSink, SnapshotSink};
 use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Zxid};
 
 use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
-use crate::error::StoreError;
+use crate::error::{REPLACE, StoreError};
 use crate::files::{self, Marker, WINDOW};
-use crate::log_chain::{self, FilledLog, Seen, Walked};
+use crate::log_chain::{FilledLog, Walked};
 use crate::log_reader::HEADER_LEN;
+use crate::log_replay::LogReplay;
+use crate::log_volume;
 use crate::names::{self, CLEAN, COMMITTED, Layout, Named, ORIGIN};
 use crate::quarantine::Resync;
 use crate::repair::Repair;
@@ -30,13 +32,13 @@ const MAX_SNAPSHOTS_TRIED: usize = 100;
 /// What a recovery found.
 #[derive(Debug)]
 pub struct Recovered<T> {
-    /// The newest usable snapshot; a fresh sink if there is none. (Or what [`Store::recover_as`] was told to make of it.)
+    /// The newest usable snapshot, or a fresh sink if there is none, and the transactions before `tail`.
     pub image: T,
     /// The snapshot's zxid; `None` if there is none.
     pub snapshot_zxid: Option<Zxid>,
     /// Digest and last processed zxid of the snapshot.
     pub snapshot_tail: SnapshotTail,
-    /// Logged after the snapshot, without a gap. Logged, not known to be committed (invariant 6).
+    /// The end of the log, without a gap after `image`. Logged, not known to be committed (invariant 6).
     pub tail: Vec<LoggedTxn>,
     /// The end of history: the last of `tail`, or the snapshot. [`Zxid::ZERO`] without either.
     pub last_logged: Zxid,
@@ -72,8 +74,29 @@ struct History<T> {
     log_took: Duration,
 }
 
+/// The last zxid of the history that is not after a skipped snapshot, and the next one.
+#[derive(Clone, Copy)]
+struct Around {
+    before: Zxid,
+    next: Option<Zxid>,
+}
+
+/// A snapshot that takes no transactions.
+struct Unchanged<S>(S);
+
+impl<S> LogSink for Unchanged<S> {
+    type Database = S;
+
+    fn txn(&mut self, _txn: &LoggedTxn) {}
+
+    fn finish(self, _rest: &[LoggedTxn]) -> Result<S, String> {
+        Ok(self.0)
+    }
+}
+
 impl<D: Disk> Store<D> {
-    /// [`Store::recover_as`], with images taken for what they are if their checksums fit.
+    /// [`Store::recover_as`], with images taken for what they are if their checksums fit, and the whole log in
+    /// memory.
     ///
     /// # Errors
     /// As [`Store::recover_as`].
@@ -81,24 +104,27 @@ impl<D: Disk> Store<D> {
         &mut self,
         new_sink: impl FnMut() -> S,
     ) -> Result<Recovered<S>, StoreError> {
-        self.recover_as(new_sink, |image, _, _| Ok(image))
+        let all = Hold { after: Zxid::NONE, bytes: usize::MAX };
+        self.recover_as(Some(all), new_sink, |image, _| Ok(Unchanged(image)))
     }
 
     /// Reads everything anew, repairs what is provably safe to repair, and makes the store usable. May be called at
     /// any time; whatever was appended and not synced is either durable afterwards or gone.
     ///
-    /// `new_sink` makes an empty database; it is called again when a snapshot turns out to be unusable. `finish` gets the
-    /// database that was read, zxid and footer of its snapshot (`None`: there is none) and what was logged after it. It
-    /// says with an error, which tells why, that the snapshot is not what it claims: an older one is tried then.
+    /// `new_sink` makes an empty database; it is called again when a snapshot turns out to be unusable. `open` gets the
+    /// database that was read, and zxid and footer of its snapshot (`None`: there is none). Its result gets the log, except
+    /// for the last `replay_bytes` and for `hold`. If either says that the snapshot is not what it claims, an older one
+    /// is tried.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] and [`StoreError::Gap`]: history is incomplete, nothing was changed.
+    /// [`StoreError::Corrupt`], [`StoreError::Gap`], [`StoreError::Refused`]: history is incomplete, nothing was changed.
     /// [`StoreError::Config`]: directories are mixed up. [`StoreError::Dead`]: an fsync failed before.
-    pub fn recover_as<S: SnapshotSink, T>(
+    pub fn recover_as<S: SnapshotSink, L: LogSink>(
         &mut self,
+        hold: Option<Hold>,
         new_sink: impl FnMut() -> S,
-        finish: impl FnMut(S, Option<(Zxid, SnapshotTail)>, &[LoggedTxn]) -> Result<T, String>,
-    ) -> Result<Recovered<T>, StoreError> {
+        open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<Recovered<L::Database>, StoreError> {
         if let State::Dead { why } = &self.state {
             return Err(StoreError::Dead { why: why.clone() });
         }
@@ -107,7 +133,7 @@ impl<D: Disk> Store<D> {
         self.log.reset();
         self.verified.clear();
         self.rejected.clear();
-        let recovered = self.recover_closed(new_sink, finish);
+        let recovered = self.recover_closed(hold, new_sink, open);
         let recovered = self.settle(recovered).inspect_err(|error| {
             if error.is_about_data() {
                 self.state = State::Unusable { why: error.to_string() };
@@ -117,15 +143,16 @@ impl<D: Disk> Store<D> {
         Ok(recovered)
     }
 
-    fn recover_closed<S: SnapshotSink, T>(
+    fn recover_closed<S: SnapshotSink, L: LogSink>(
         &mut self,
+        hold: Option<Hold>,
         new_sink: impl FnMut() -> S,
-        finish: impl FnMut(S, Option<(Zxid, SnapshotTail)>, &[LoggedTxn]) -> Result<T, String>,
-    ) -> Result<Recovered<T>, StoreError> {
+        open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<Recovered<L::Database>, StoreError> {
         let resync = self.set_aside()?;
         self.check_directories()?;
         let mut repairs = self.finish_install()?;
-        let history = self.read_history(new_sink, finish)?;
+        let history = self.read_history(hold, new_sink, open)?;
         let last_logged = history.walked.last;
         self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
         let epochs = self.judge_epochs(last_logged)?;
@@ -136,8 +163,10 @@ impl<D: Disk> Store<D> {
             repairs.push(Repair::BackupRestored { stopped, last: last_logged });
             self.drop_clean_marker()?;
             clean = None;
+        } else if clean != Some(last_logged) {
+            log_volume::check(&self.disk, &self.layout)?;
         }
-        check_clean(clean, &history.walked)?;
+        check_clean(clean, &history.walked, &self.layout)?;
 
         self.repair_logs(&history.walked, &mut repairs)?;
         self.make_durable(&history.walked, clean)?;
@@ -146,6 +175,7 @@ impl<D: Disk> Store<D> {
             self.note_origin(first)?;
         }
         self.remove_leftovers(&mut repairs)?;
+        crate::padding::cut_closed(&self.disk, &self.layout)?;
         for (named, why) in history.skipped {
             repairs.push(Repair::SnapshotSkipped { file: named.path, why });
         }
@@ -153,6 +183,7 @@ impl<D: Disk> Store<D> {
         let no_history = self.check_initialize(resync.is_some())?;
         let fence = self.read_fence()?;
         self.ensure_reserve();
+        log_volume::mark(&self.disk, &self.layout)?;
         self.last_appended = last_logged;
         self.last_durable = last_logged;
         self.tail = history.walked.tail;
@@ -195,11 +226,12 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    fn read_history<S: SnapshotSink, T>(
+    fn read_history<S: SnapshotSink, L: LogSink>(
         &mut self,
+        hold: Option<Hold>,
         mut new_sink: impl FnMut() -> S,
-        mut finish: impl FnMut(S, Option<(Zxid, SnapshotTail)>, &[LoggedTxn]) -> Result<T, String>,
-    ) -> Result<History<T>, StoreError> {
+        mut open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<History<L::Database>, StoreError> {
         let logs = files::list_logs(&self.disk, &self.layout)?;
         let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
         let mut skipped: Vec<(Named, String)> = Vec::new();
@@ -215,75 +247,124 @@ impl<D: Disk> Store<D> {
             };
             let snapshot = Some((named.zxid, footer));
             let (snapshot_took, began) = (began.elapsed(), Instant::now());
-            let (tail, walked) = self.read_tail(snapshot, &logs, &skipped)?;
-            match finish(sink, snapshot, &tail) {
-                Ok(image) => {
-                    self.verified.insert(named.path);
-                    let log_took = began.elapsed();
-                    return Ok(History { image, snapshot, tail, walked, skipped, snapshot_took, log_took });
+            let why = match open(sink, snapshot) {
+                Err(why) => why,
+                Ok(mut sink) => {
+                    let (tail, walked) =
+                        self.read_tail(Some(named.zxid), &logs, &skipped, hold, &mut sink)?;
+                    match sink.finish(&tail) {
+                        Err(why) => why,
+                        Ok(image) => {
+                            self.verified.insert(named.path);
+                            let log_took = began.elapsed();
+                            return Ok(History {
+                                image,
+                                snapshot,
+                                tail,
+                                walked,
+                                skipped,
+                                snapshot_took,
+                                log_took,
+                            });
+                        }
+                    }
                 }
-                Err(why) => {
-                    self.rejected.insert(named.path.clone());
-                    skipped.push((named, why));
-                }
-            }
+            };
+            self.rejected.insert(named.path.clone());
+            skipped.push((named, why));
         }
         let began = Instant::now();
-        let (tail, walked) = self.read_tail(None, &logs, &skipped)?;
-        let image = finish(new_sink(), None, &tail)
-            .map_err(|why| StoreError::corrupt(&self.layout.snap_dir, 0, why))?;
+        let unusable = |why| StoreError::corrupt(&self.layout.snap_dir, 0, why);
+        let mut sink = open(new_sink(), None).map_err(unusable)?;
+        let (tail, walked) = self.read_tail(None, &logs, &skipped, hold, &mut sink)?;
+        let image = sink.finish(&tail).map_err(unusable)?;
         let (snapshot_took, log_took) = (Duration::ZERO, began.elapsed());
         Ok(History { image, snapshot: None, tail, walked, skipped, snapshot_took, log_took })
     }
 
-    /// What was logged after `snapshot`. Of `skipped` nothing may be missing in it.
+    /// Gives `sink` what was logged after the snapshot at `after`, and returns the end that stays. Of `skipped` nothing
+    /// may be missing in the log.
     fn read_tail(
         &self,
-        snapshot: Option<(Zxid, SnapshotTail)>,
+        after: Option<Zxid>,
         logs: &[Named],
         skipped: &[(Named, String)],
+        hold: Option<Hold>,
+        sink: &mut impl LogSink,
     ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
-        let after = snapshot.map(|(zxid, _)| zxid);
-        let read = self.read_logged(after, logs);
-        let Some((newest, why)) = skipped.first() else { return read };
+        let mut around = vec![Around { before: after.unwrap_or(Zxid::ZERO), next: None }; skipped.len()];
+        let mut see = |zxid| {
+            for (around, (named, _)) in around.iter_mut().zip(skipped) {
+                if zxid <= named.zxid {
+                    around.before = zxid;
+                } else {
+                    around.next.get_or_insert(zxid);
+                }
+            }
+        };
+        let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, hold };
+        let read =
+            replay.run(&mut see, &mut |txn| sink.txn(txn)).and_then(|(tail, walked)| match walked.first {
+                Some(first) if after.is_none() && !self.begins_at(first)? => Err(StoreError::Gap {
+                    after: Zxid::ZERO,
+                    found: Some(first),
+                    file: self.layout.log(first),
+                }),
+                Some(_) | None => Ok((tail, walked)),
+            });
+        let Some((newest, why)) = skipped.first() else {
+            return read.map_err(|error| match error {
+                StoreError::Gap { after: Zxid::ZERO, found: Some(first), .. } if after.is_none() => {
+                    StoreError::refused(&self.layout.snap_dir, without_snapshot(first))
+                }
+                other => other,
+            });
+        };
         match read {
             Ok((tail, walked)) => {
-                check_skipped(after, &tail, &walked, skipped)?;
+                self.check_skipped(after.is_none() && walked.first.is_none(), skipped, &around)?;
                 Ok((tail, walked))
             }
             Err(error @ (StoreError::Gap { .. } | StoreError::Corrupt { .. })) => {
                 let what = format!("{why}; without it history is incomplete: {error}");
-                Err(StoreError::corrupt(&newest.path, 0, what))
+                Err(self.unusable_snapshot(newest, what))
             }
             Err(error) => Err(error),
         }
     }
 
-    fn read_logged(
+    /// A snapshot that cannot be used still proves that there was history up to it, and the logs may never have held it: a
+    /// leader's snapshot replaces what is missing in them. So history without it must pass exactly through its zxid.
+    fn check_skipped(
         &self,
-        after: Option<Zxid>,
-        logs: &[Named],
-    ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
-        let logs = after.map_or(logs, |after| log_chain::needed_after(logs, after));
-        let mut tail: Vec<LoggedTxn> = Vec::new();
-        let walked =
-            log_chain::walk(&self.disk, logs, self.cfg.max_record, after, &mut |path, offset, seen| {
-                match seen {
-                    Seen::New(txn) => tail.push(txn),
-                    Seen::Again(txn) => check_same(&tail, &txn, path, offset)?,
+        nothing: bool,
+        skipped: &[(Named, String)],
+        around: &[Around],
+    ) -> Result<(), StoreError> {
+        for ((named, why), Around { before, next }) in skipped.iter().zip(around) {
+            if *before == named.zxid && !nothing {
+                continue;
+            }
+            let what = match next {
+                None => format!("{why}; without it history ends at {before}"),
+                Some(next) => {
+                    format!(
+                        "{why}; without it history goes from {before} to {next}, and nothing proves that this is all"
+                    )
                 }
-                Ok(())
-            })?;
-        if let (None, Some(first)) = (after, walked.first)
-            && !self.begins_at(first)?
-        {
-            return Err(StoreError::Gap {
-                after: Zxid::ZERO,
-                found: Some(first),
-                file: self.layout.log(first),
-            });
+            };
+            return Err(self.unusable_snapshot(named, what));
         }
-        Ok((tail, walked))
+        Ok(())
+    }
+
+    /// The error for a snapshot that is needed and cannot be used. If its checksums fit, it is not corrupt.
+    fn unusable_snapshot(&self, named: &Named, what: String) -> StoreError {
+        if !self.rejected.contains(&named.path) {
+            return StoreError::corrupt(&named.path, 0, what);
+        }
+        let remedy = "A snapshot that a Java server wrote during writes needs the log after it: put that into dataLogDir";
+        StoreError::refused(&named.path, format!("{what}. {remedy}. To replace the data: {REPLACE}"))
     }
 
     /// True if a log that starts with `first` is the whole history: nothing can precede the first transaction of epoch
@@ -395,7 +476,8 @@ fn write_anew<F: DiskFile>(file: &mut F, log: &FilledLog) -> Result<(), StoreErr
         let len = (log.end - at).min(WINDOW as u64) as usize;
         let read = file.read_at(at, &mut chunk[..len]).map_err(StoreError::io(path, "read"))?;
         if read == 0 {
-            return Err(StoreError::corrupt(path, at, "the file became shorter while it was read"));
+            let what = "the file became shorter while it was read. Stop the other program that changes it";
+            return Err(StoreError::refused(path, what));
         }
         file.write_at(at, &chunk[..read]).map_err(StoreError::io(path, "write"))?;
         at += read as u64;
@@ -409,13 +491,23 @@ fn write_anew<F: DiskFile>(file: &mut F, log: &FilledLog) -> Result<(), StoreErr
 pub(crate) fn check_not_mixed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError> {
     for name in files::list(disk, &layout.log_dir)? {
         if name.starts_with("snapshot.") {
-            let what = format!("snapshot {name} is in the log directory {}", layout.log_dir.display());
+            let what = format!(
+                "{name} is in the log directory {}. Move the snapshot.* files to {}. If dataDir and dataLogDir are \
+                 swapped, swap them back",
+                layout.log_dir.display(),
+                layout.snap_dir.display()
+            );
             return Err(StoreError::Config { what });
         }
     }
     for name in files::list(disk, &layout.snap_dir)? {
         if name.starts_with("log.") {
-            let what = format!("log {name} is in the snapshot directory {}", layout.snap_dir.display());
+            let what = format!(
+                "{name} is in the snapshot directory {}, and dataLogDir is another directory. Move the log.* files to {}, \
+                 or remove the setting dataLogDir",
+                layout.snap_dir.display(),
+                layout.log_dir.display()
+            );
             return Err(StoreError::Config { what });
         }
     }
@@ -436,62 +528,42 @@ pub(crate) fn is_restored<D: Disk>(disk: &D, layout: &Layout) -> Result<bool, St
 
 /// Everything up to the clean marker was durable at an orderly stop, so a log that ends before it is damaged, not torn:
 /// nothing is cut then.
-fn check_clean(clean: Option<Zxid>, walked: &Walked) -> Result<(), StoreError> {
+fn check_clean(clean: Option<Zxid>, walked: &Walked, layout: &Layout) -> Result<(), StoreError> {
     let Some(clean) = clean.filter(|clean| *clean > walked.last) else { return Ok(()) };
+    // A log that lost even its header is the first to blame.
+    let emptied = walked.empty.iter().find(|log| log.headless).map(|log| (&log.file, 0));
+    let Some((file, offset)) = emptied.or(walked.torn.as_ref().map(|torn| (&torn.file, torn.offset))) else {
+        return Err(StoreError::refused(&layout.log_dir, ends_before_stop(walked.last, clean)));
+    };
     let what = format!(
         "the log ends at {}, and the last orderly stop was at {clean}: it is damaged here (if you restored older \
          files, or another server used this directory since, remove the file `clean` beside the snapshots)",
         walked.last
     );
-    // A log that lost even its header is the first to blame.
-    let emptied = walked.empty.iter().find(|log| log.headless).map(|log| (log.file.clone(), 0));
-    let torn = walked.torn.as_ref().map(|torn| (torn.file.clone(), torn.offset));
-    let (file, offset) = match emptied.or(torn) {
-        Some(place) => place,
-        None => (walked.files.last().map(|log| log.file.clone()).unwrap_or_default(), 0),
-    };
-    Err(StoreError::corrupt(&file, offset, what))
+    Err(StoreError::corrupt(file, offset, what))
 }
 
-/// A snapshot that cannot be used still proves that there was history up to it, and the logs may never have held it: a
-/// leader's snapshot replaces what is missing in them. So history without it must pass exactly through its zxid.
-fn check_skipped(
-    base: Option<Zxid>,
-    tail: &[LoggedTxn],
-    walked: &Walked,
-    skipped: &[(Named, String)],
-) -> Result<(), StoreError> {
-    let nothing = base.is_none() && walked.first.is_none();
-    for (named, why) in skipped {
-        let at = named.zxid;
-        let after = tail.partition_point(|txn| txn.zxid() <= at);
-        let before = after.checked_sub(1).map_or(base.unwrap_or(Zxid::ZERO), |last| tail[last].zxid());
-        if before == at && !nothing {
-            continue;
+/// The refusal of a history that ends at `last` without damage, before the last orderly stop.
+pub(crate) fn ends_before_stop(last: Zxid, clean: Zxid) -> String {
+    format!(
+        "the history ends at {last}, and the last orderly stop was at {clean}, so the newest log is missing. Put it \
+         back, or set dataLogDir to the directory with the log.* files. To start without these writes, as after a \
+         restore of older files, remove the file `clean` beside the snapshots"
+    )
+}
+
+/// The refusal of logs that begin with `first` and have no snapshot before them.
+pub fn without_snapshot(first: Zxid) -> String {
+    let trust = match first.counter() {
+        1 => {
+            "If this is the data of ZooKeeper 3.4, which may have none, set snapshot.trust.empty=true for one start"
         }
-        let what = match tail.get(after) {
-            None => format!("{why}; without it history ends at {before}"),
-            Some(next) => format!(
-                "{why}; without it history goes from {before} to {}, and nothing proves that this is all",
-                next.zxid()
-            ),
-        };
-        return Err(StoreError::corrupt(&named.path, 0, what));
-    }
-    Ok(())
-}
-
-/// A repeated record must be the same transaction: two of one zxid are divergence within one directory.
-fn check_same(
-    tail: &[LoggedTxn],
-    again: &LoggedTxn,
-    path: &std::path::Path,
-    offset: u64,
-) -> Result<(), StoreError> {
-    let zxid = again.zxid();
-    match tail.binary_search_by_key(&zxid, LoggedTxn::zxid) {
-        Ok(at) if tail[at].bytes == again.bytes => Ok(()),
-        Ok(_) => Err(StoreError::corrupt(path, offset, format!("a second, different transaction {zxid}"))),
-        Err(_) => Err(StoreError::corrupt(path, offset, format!("{zxid} comes after later transactions"))),
-    }
+        _ => {
+            "The earlier transactions are not in the logs, so snapshot.trust.empty=true would start without them"
+        }
+    };
+    format!(
+        "history begins with {first}: there is no intact snapshot of what came before. {trust}. If there were \
+         snapshots, set dataDir to the directory that has them, or mount its volume"
+    )
 }

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use zk_jute::{Epoch, Zxid};
 
 use crate::disk::Disk;
-use crate::error::StoreError;
+use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use crate::repair::Repair;
@@ -41,16 +41,26 @@ pub(crate) struct Judged {
 
 #[derive(PartialEq, Eq, Debug)]
 enum Change {
+    /// No repair: a standalone server writes no epoch files while it is in epoch 0.
+    Standalone,
     Derived(&'static str),
-    Raised { from: Epoch, why: &'static str },
+    Raised {
+        from: Epoch,
+        why: &'static str,
+    },
 }
 
 impl<D: Disk> Store<D> {
     pub(crate) fn judge_epochs(&self, last: Zxid) -> Result<Judged, StoreError> {
         let accepted = read_epoch(&self.disk, self.layout.in_snap_dir(ACCEPTED_EPOCH))?;
         let current = read_epoch(&self.disk, self.layout.in_snap_dir(CURRENT_EPOCH))?;
-        judge(accepted, current, last.epoch(), self.has_history)
-            .map_err(|(name, what)| StoreError::corrupt(&self.layout.in_snap_dir(name), 0, what))
+        judge(accepted, current, last.epoch(), self.has_history).map_err(|(name, what)| {
+            let what = format!(
+                "{what}. Put the file back as it was. A standalone server also starts without both epoch files. \
+                 If the file of a member is lost: {REPLACE}"
+            );
+            StoreError::refused(&self.layout.in_snap_dir(name), what)
+        })
     }
 
     pub(crate) fn repair_epochs(
@@ -62,6 +72,7 @@ impl<D: Disk> Store<D> {
             self.write_epoch(name, value)?;
             let file = self.layout.in_snap_dir(name);
             repairs.push(match change {
+                Change::Standalone => continue,
                 Change::Derived(why) => Repair::EpochDerived { file, value, why },
                 Change::Raised { from, why } => Repair::AcceptedRaised { file, from, to: value, why },
             });
@@ -109,8 +120,13 @@ fn judge(
         (EpochFile::Missing, EpochFile::Missing) if has_history => {
             const WHY: &str = "neither epoch file exists, so this is the epoch of the last zxid";
             // Accepted first: a crash in between leaves a state of which the current epoch is derived below.
-            writes.push((ACCEPTED_EPOCH, logged, Change::Derived(WHY)));
-            writes.push((CURRENT_EPOCH, logged, Change::Derived(WHY)));
+            for name in [ACCEPTED_EPOCH, CURRENT_EPOCH] {
+                writes.push((
+                    name,
+                    logged,
+                    if logged == Epoch::ZERO { Change::Standalone } else { Change::Derived(WHY) },
+                ));
+            }
             (logged, logged)
         }
         (EpochFile::Missing, EpochFile::Missing) => (Epoch::ZERO, Epoch::ZERO),

@@ -9,7 +9,7 @@ use std::path::Path;
 use bytes::Bytes;
 use zk_jute::image::SnapshotSink;
 use zk_jute::snapshot::{SnapshotDecoder, SnapshotHead, SnapshotNode, SnapshotPiece, SnapshotTail};
-use zk_jute::{Reader, Zxid};
+use zk_jute::{DecodeErrorKind, Reader, Zxid};
 
 use crate::compression::{Compression, SnappyReader};
 use crate::config::LONGEST_RECORD;
@@ -163,6 +163,12 @@ impl<'a, R: Read> Input<'a, R> {
                 Ok(Some(SnapshotPiece::Head(head))) => sink.head(head),
                 Ok(Some(SnapshotPiece::Node(node))) => {
                     sink.node(node).map_err(|what| StoreError::corrupt(self.path, offset, what))?;
+                }
+                Err(error) if matches!(error.kind, DecodeErrorKind::TooLong { .. }) => {
+                    let what = format!(
+                        "{error} (if a server with a larger jute.maxbuffer wrote the file, set that again)"
+                    );
+                    return Err(StoreError::corrupt(self.path, offset, what));
                 }
                 Err(error) => return Err(StoreError::corrupt(self.path, offset, error.to_string())),
             }

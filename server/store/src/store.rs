@@ -118,6 +118,11 @@ impl<D: Disk> Store<D> {
         self.log.bytes_since_roll()
     }
 
+    /// True if the log was extended since the last call, so that less space is free.
+    pub const fn take_log_extended(&mut self) -> bool {
+        self.log.take_extended()
+    }
+
     /// Appends a transaction; it is durable after the next [`Store::sync`]. `body` is the transaction as it is logged.
     ///
     /// # Errors
@@ -199,6 +204,8 @@ impl<D: Disk> Store<D> {
             self.last_durable,
             self.last_appended
         );
+        let cut = self.log.cut_padding();
+        self.settle(cut)?;
         let path = self.layout.in_snap_dir(CLEAN);
         self.clean_marker = true;
         let written = self.write_reserved(&path, &format!("{:x}", zxid.0));

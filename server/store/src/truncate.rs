@@ -73,7 +73,7 @@ impl<D: Disk> Store<D> {
         // A hole or damage after the target does not matter: it is about to go.
         let end = match walked {
             Ok(walked) => Some(walked.last),
-            Err(StoreError::Gap { .. } | StoreError::Corrupt { .. }) => None,
+            Err(StoreError::Gap { .. } | StoreError::Corrupt { .. } | StoreError::Unreadable { .. }) => None,
             Err(other) => return Err(other),
         };
         let whole = match (after, first) {

@@ -158,7 +158,12 @@ fn take_up(name: &str, input: &[u8]) {
         let _ = dump_log(&disk, &path, &mut |_, _| {});
     }
     let _ = check_dir(&disk, &config);
-    let _ = Store::open(disk, config).recover_as(TreeBuilder::new, TreeBuilder::restore);
+    let open = |image, at| zk_core::replay::Replay::new(image, at, false);
+    let _ = Store::open(disk, StoreConfig { replay_bytes: 2048, ..config }).recover_as(
+        None,
+        TreeBuilder::new,
+        open,
+    );
 }
 
 #[test]

@@ -1,12 +1,15 @@
 //! The admin commands `snapshot` and `restore`, which move a database from one server to another or back.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 
-use crate::common::client::{Client, raw_exchange, word};
+use crate::common::client::{ANSWER_LIMIT, Client, raw_exchange, word};
 use crate::common::ensemble::Ensemble;
 use crate::common::process::{Member, server};
 use serde_json::Value;
 use zk_jute::OpCode;
+use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::Request;
 
@@ -143,6 +146,77 @@ fn only_who_has_every_right_on_the_root_may_and_not_too_often() {
     assert!(exists(&mut client, "/zookeeper"), "what is no snapshot changes nothing");
 }
 
+const BOB: &str = "digest bob:secret";
+
+/// Gives `path` an entry for `world` with these permissions, and one with all permissions for `user`.
+fn set_acl(member: &Member, user: &str, path: &str, world: i32) {
+    let mut client = member.client();
+    client.login(&format!("{user}:secret")).expect("login");
+    let own = Acl { perms: perms::ALL, id: Id { scheme: "auth".into(), id: "".into() } };
+    let acl = Some(vec![own, Acl { perms: world, ..Acl::open() }]);
+    client.call(OpCode::SetAcl, &Request::SetAcl { path: path.into(), acl, version: -1 }).expect("set");
+}
+
+/// Fault: any client could add itself to the first ACL of `/`, and then read and replace all nodes.
+#[test]
+fn the_acl_of_every_node_counts_unless_the_settings_switch_the_command_on() {
+    for explicit in ["", "snapshot", "restore"] {
+        let setting =
+            if explicit.is_empty() { String::new() } else { format!("admin.{explicit}.enabled=true") };
+        let (_dir, member, mut client) = member(&format!("{SETTINGS}\n{setting}"));
+        set_acl(&member, "bob", "/", perms::ALL);
+        client.create("/app", b"").and_then(|()| client.create("/app/key", b"")).expect("create");
+        let before = take_snapshot(&member);
+        // Without the permission `a`, a client cannot read the hash of Alice's password.
+        for (world, reads, replaces) in [
+            (perms::ALL, true, true),
+            (perms::READ | perms::ADMIN, true, false),
+            (perms::ALL & !perms::ADMIN, false, false),
+            (perms::ALL & !perms::READ, false, false),
+        ] {
+            set_acl(&member, "alice", "/app/key", world);
+            for (method, command, body, allowed) in
+                [("GET", "snapshot", &[][..], reads), ("POST", "restore", &before, replaces)]
+            {
+                let allowed = allowed || command == explicit;
+                // The server refuses before it reads the body, which would reset the connection.
+                let answer = ask(&member, method, command, Some(BOB), if allowed { body } else { b"" });
+                assert_eq!(answer.status, if allowed { 200 } else { 403 }, "{command}, {world}, {setting}");
+                let names_setting =
+                    || answer.json()["error"].to_string().contains(&format!("admin.{command}.enabled=true"));
+                assert!(allowed || names_setting(), "{}", answer.json());
+            }
+        }
+        assert_eq!(ask(&member, "POST", "restore", Some(ANN), &before).status, 200, "the super user");
+    }
+}
+
+#[test]
+fn a_restore_by_default_replaces_neither_a_node_that_came_during_the_upload_nor_the_configuration() {
+    let (_dir, member, mut client) = member(SETTINGS);
+    set_acl(&member, "bob", "/", perms::ALL);
+    let snapshot = take_snapshot(&member);
+    let mut upload = TcpStream::connect(("127.0.0.1", member.admin_port)).expect("connect");
+    upload.set_read_timeout(Some(ANSWER_LIMIT)).expect("limit");
+    let head = format!(
+        "POST /commands/restore HTTP/1.1\r\nHost: x\r\nAuthorization: {BOB}\r\nContent-Length: {}\r\nExpect: 100-continue\r\nConnection: close\r\n\r\n",
+        snapshot.len()
+    );
+    let (mut go_on, mut answer) = ([0; 25], String::new());
+    upload.write_all(head.as_bytes()).and_then(|()| upload.read_exact(&mut go_on)).expect("the first answer");
+    assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    client.create("/late", b"").expect("create");
+    set_acl(&member, "alice", "/late", perms::READ);
+    upload.write_all(&snapshot).and_then(|()| upload.read_to_string(&mut answer)).expect("the answer");
+    assert!(answer.starts_with("HTTP/1.1 403") && exists(&mut client, "/late"), "{answer}");
+
+    set_acl(&member, "ann", "/zookeeper/config", perms::ALL);
+    let opened = take_snapshot(&member);
+    assert_eq!(ask(&member, "POST", "restore", Some(ANN), &snapshot).status, 200);
+    assert_eq!(ask(&member, "POST", "restore", Some(BOB), &opened).status, 403);
+    assert_eq!(ask(&member, "POST", "restore", Some(BOB), &snapshot).status, 200);
+}
+
 #[test]
 fn commands_that_are_switched_off_say_so_and_one_that_does_not_stream_leaves_a_file() {
     for (setting, extension) in [("", ""), ("snapshot.compression.method=gz", ".gz")] {
@@ -260,4 +334,25 @@ fn a_forwarded_address_counts_only_if_the_configuration_trusts_it() {
         let forwarded = "ip\r\nX-Forwarded-For: 192.0.2.7, 192.0.2.1";
         assert_eq!(ask(&member, "GET", "snapshot", Some(forwarded), b"").status, status);
     }
+}
+
+#[test]
+fn a_snapshot_on_its_way_in_or_out_fails_when_memory_has_no_room_for_it() {
+    let (_dir, member, mut client) = member(&format!("{SETTINGS}\nmemory.limitBytes=100000000"));
+    let value = vec![1; 1_000_000];
+    (0..22).for_each(|n| client.create(&format!("/{n}"), &value).expect("create"));
+    let refused = ask(&member, "POST", "restore", Some(ANN), &take_snapshot(&member)[..15_000_000]);
+    assert!(
+        refused.json()["error"].as_str().is_some_and(|error| error.contains("more memory")),
+        "{}",
+        refused.json()
+    );
+    let mut idle = TcpStream::connect(("127.0.0.1", member.admin_port)).expect("connect");
+    write!(idle, "GET /commands/snapshot HTTP/1.1\r\nHost: x\r\nAuthorization: {ANN}\r\n\r\n")
+        .expect("request");
+    idle.read_exact(&mut [0; 1000]).expect("the snapshot begins");
+    (0..22).for_each(|n| client.set(&format!("/{n}"), &value).expect("set"));
+    crate::common::process::eventually("the transfer ends", || {
+        member.log().contains("no room for their old versions")
+    });
 }

@@ -1,10 +1,12 @@
 //! A file system that is really full: no acknowledged write is lost, the other members continue, and the member
-//! recovers.
+//! recovers. And a small one, which a small tree never fills.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::common::client::Client;
+use zk_jute::OpCode;
+
+use crate::common::client::{Client, set_request};
 use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{LIMIT, Member, eventually};
 
@@ -34,6 +36,11 @@ impl SmallDisk {
         for chunk in [vec![1; 1 << 16], vec![1; 512], vec![1; 1]] {
             while std::io::Write::write_all(&mut file, &chunk).is_ok() {}
         }
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let stat = rustix::fs::statvfs(&self.dir).expect("statvfs");
+        stat.f_bavail * stat.f_frsize
     }
 
     fn free(&self) {
@@ -161,10 +168,10 @@ fn a_leader_on_a_full_disk_gives_way_and_nothing_acknowledged_is_lost() {
             false
         }
     });
-    assert!(
-        until_full < 1000 && ensemble.members[leader].log().contains("no space left"),
-        "the disk really was full"
-    );
+    // The leader hands over if it notices the full disk before an append fails.
+    let log = ensemble.members[leader].log();
+    let noticed = log.contains("no space left") || log.contains("disk.criticalBytes");
+    assert!(until_full < 1000 && noticed, "the disk really was full");
     disks[leader].free();
     bring_back(&mut ensemble, leader);
     for index in 0..3 {
@@ -223,4 +230,91 @@ fn a_snapshot_that_finds_no_room_costs_nothing_but_a_log_line() {
     member.kill();
     let mut client = member.start();
     assert_all(&mut client, "n", 1500);
+}
+
+/// The values of a usual `zoo.cfg`, in place of those for quick tests.
+const USUAL: &str = "tickTime=2000\npreAllocSize=65536";
+
+/// Overwrites `/n` with about `mebibytes` in all. Each member has twelve clients that do not wait for each answer, so
+/// the writes under way are as large as a volume.
+fn overwrite(members: &[&Member], mebibytes: usize, largest: usize) {
+    let requests = [largest, 100, largest / 10, 1_000].map(|size| set_request("/n", &vec![b'o'; size]));
+    let round = 4 * (largest + largest / 10);
+    let rounds = (mebibytes << 20).div_ceil(12 * members.len() * round);
+    std::thread::scope(|scope| {
+        for member in members.iter().cycle().take(12 * members.len()) {
+            let (mut client, requests) = (member.client(), &requests);
+            scope.spawn(move || {
+                for _ in 0..rounds {
+                    for request in requests.iter().cycle().take(16) {
+                        client.send(OpCode::SetData, request).expect("sent");
+                    }
+                    (0..16).for_each(|_| assert_eq!(client.receive().expect("reply").header.err, 0));
+                }
+            });
+        }
+    });
+}
+
+fn assert_had_room(member: &Member) {
+    let log = member.log();
+    let trouble = ["no space left", "disk.criticalBytes", "snapshot failed", "purge failed"];
+    assert_eq!(trouble.iter().find(|text| log.contains(**text)), None);
+}
+
+/// `ZK_OVERWRITE_MIB=7200` runs an hour's worth of 2 MiB a second.
+#[test]
+fn overwrites_of_many_times_the_volume_all_succeed() {
+    let mebibytes = std::env::var("ZK_OVERWRITE_MIB").map_or(300, |text| text.parse().expect("a number"));
+    let dir = tempfile::tempdir().expect("directory");
+    let member_dir = |id: usize| dir.path().join(id.to_string());
+    let _disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 100)).collect();
+    let mut ensemble = Ensemble::new(3, member_dir, USUAL);
+    ensemble.start();
+    let leader = ensemble.leader();
+    let &[stays, leaves] = &ensemble.others(leader)[..] else { unreachable!("two members follow") };
+    ensemble.members[leader].client().create("/n", b"").expect("created");
+    overwrite(&ensemble.members.iter().collect::<Vec<_>>(), mebibytes, 1_000_000);
+
+    // What the follower misses would not fit its volume as a log.
+    ensemble.members[leaves].kill();
+    overwrite(&[&ensemble.members[leader], &ensemble.members[stays]], 100, 1_000_000);
+    ensemble.members[leaves].spawn(&[]);
+    eventually("the follower is back", || is_synced(&ensemble.members[leaves]));
+    overwrite(&[&ensemble.members[leaves]], 30, 500_000);
+    ensemble.members.iter().for_each(assert_had_room);
+}
+
+#[test]
+fn a_small_volume_for_the_logs_alone_does_not_fill_up() {
+    let dir = tempfile::tempdir().expect("directory");
+    let logs = SmallDisk::mount(&dir.path().join("logs"), 10);
+    let extra = format!("{USUAL}\ndataLogDir={}\nautopurge.snapRetainCount=6", logs.dir.display());
+    let mut member = Member::new(dir.path(), &extra);
+    member.start().create("/n", b"").expect("created");
+    overwrite(&[&member], 50, 20_000);
+    assert_had_room(&member);
+    let names = std::fs::read_dir(member.data().join("version-2")).expect("directory").flatten();
+    assert!(names.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot.")).count() >= 6);
+}
+
+#[test]
+fn a_server_whose_log_has_filled_the_volume_makes_room_without_any_request() {
+    let dir = tempfile::tempdir().expect("directory");
+    let disk = SmallDisk::mount(&dir.path().join("data"), 16);
+    let mut member = Member::new(dir.path(), "disk.lowBytes=0\ndisk.criticalBytes=0");
+    let mut client = member.start();
+    client.create("/n", b"").expect("created");
+    while disk.free_bytes() > 300_000 {
+        client.set("/n", &[b'o'; 20_000]).expect("written");
+    }
+    member.kill();
+
+    let mut member = Member::new(dir.path(), "");
+    member.spawn(&[]);
+    eventually("the space was critical", || member.log().contains("disk.criticalBytes"));
+    eventually("the old log is gone", || disk.free_bytes() > 8 << 20);
+    let mut client = member.client();
+    assert_eq!(client.get("/n").expect("read"), [b'o'; 20_000]);
+    write_with_room(&mut client, "after", 1);
 }

@@ -113,3 +113,31 @@ fn the_directory_is_as_described() {
     assert_eq!(killed.next.zxid(), Zxid(0x1_0000_0008));
     assert_ne!(killed.noted.digest(), killed.history.tree.digest());
 }
+
+#[test]
+fn transactions_that_leave_the_memory_confirm_or_refute_a_snapshot() {
+    use zk_core::replay::Replay;
+    use zk_store::{FileDisk, Store, StoreConfig};
+    for confirmed in [true, false] {
+        let mut killed = Killed::new();
+        let next = killed.next.clone();
+        killed.history.log(&next);
+        for data in ["one", "two", "three"] {
+            killed.history.set("/a", data);
+        }
+        if !confirmed {
+            // It has more than one transaction beyond its digest.
+            let mut forged = Forged::of(&killed.history.tree);
+            forged.tail = Forged::of(&killed.noted).tail;
+            killed.history.store.write_snapshot(&forged, killed.noted.last_processed()).expect("snapshot");
+        }
+        let config = StoreConfig { replay_bytes: 0, ..StoreConfig::new(killed.history.dir()) };
+        let open = |image, at| Replay::new(image, at, false);
+        let found = Store::open(FileDisk, config).recover_as(None, zk_core::tree::TreeBuilder::new, open);
+        let found = found.expect("the snapshot or an older one");
+        assert_eq!(found.snapshot_zxid == Some(killed.noted.last_processed()), confirmed);
+        let ((mut tree, _), [last]) = (found.image, &found.tail[..]) else { panic!("more than one stays") };
+        assert_eq!(tree.replay(last), Ok(None));
+        assert_eq!(tree.digest(), killed.history.tree.digest());
+    }
+}

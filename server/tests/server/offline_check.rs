@@ -306,7 +306,7 @@ fn split_directories_are_checked_together() {
     let logs = logs.to_str().expect("path");
     check_with(history.dir(), &["--log-dir", logs]).0.expect(0, &["2 compared, 0 differ", "no problem"]);
     let alone = run(&["check", history.dir().to_str().expect("path")]);
-    alone.expect(0, &["and 0 transactions up to 0x0"]);
+    alone.expect(1, &["has no transaction log", "--log-dir"]);
 }
 
 #[test]

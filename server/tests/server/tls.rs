@@ -8,6 +8,7 @@ use crate::common::certificates::Authority;
 use crate::common::client::{ANSWER_LIMIT, Client, admin, raw_exchange};
 use crate::common::ensemble::Ensemble;
 use crate::common::process::{Member, eventually, free_port};
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, date_time_ymd};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use zk_jute::OpCode;
@@ -65,6 +66,74 @@ fn the_secure_port_serves_only_clients_with_a_trusted_certificate() {
     assert_eq!((&monitor["unsuccessful_handshake"], &monitor["auth_failed_count"]), (&4.into(), &4.into()));
     assert_eq!(monitor["outstanding_tls_handshake"], 0);
     assert!(monitor["non_mtls_local_conn_count"].as_u64() > Some(0), "{monitor}");
+}
+
+fn expired(hosts: Vec<String>) -> CertificateParams {
+    let mut params = CertificateParams::new(hosts).expect("parameters");
+    params.not_after = date_time_ymd(2020, 1, 1);
+    params
+}
+
+/// Waits for a warning that has all `words`.
+fn warned(member: &Member, words: &[&str]) {
+    let has_all = |line: &str| line.contains("WARN") && words.iter().all(|word| line.contains(word));
+    eventually(&words.join(", "), || member.log().lines().any(has_all));
+}
+
+/// Fault: these handshakes failed without a line in the log.
+#[test]
+fn each_cause_of_a_failed_handshake_is_logged_and_a_flood_is_not() {
+    const FLOOD: usize = 40;
+    let dir = tempfile::tempdir().expect("directory");
+    let (ours, theirs) = (Authority::new(dir.path(), "ours"), Authority::new(dir.path(), "theirs"));
+    let quorum = stores("ssl.quorum.", &ours.issue("admin", &["127.0.0.1"]), &ours.trust);
+    let (mut member, port) = secured(dir.path(), &ours, &format!("{quorum}admin.portUnification=true"));
+    member.start();
+    for _ in 0..FLOOD {
+        assert!(ours.session(port, None).is_err());
+    }
+    let mut for_servers = CertificateParams::default();
+    for_servers.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    for (identity, cause) in [
+        (ours.sign("old", expired(Vec::new())), "its certificate has expired"),
+        (theirs.issue("mallory", &[]), "no authority in ssl.trustStore.location"),
+        (ours.sign("web", for_servers), "extended key usage clientAuth"),
+    ] {
+        assert!(ours.session(port, Some(&identity)).is_err());
+        warned(&member, &["remote=127.0.0.1:", cause]);
+    }
+    assert!(theirs.connect(port, None).is_err());
+    warned(&member, &["client refused", "it rejected the certificate of this server"]);
+    TcpStream::connect(("127.0.0.1", port)).expect("connect").write_all(&[0x16, 3, 1]).expect("write");
+    warned(&member, &["client refused", "it closed the connection"]);
+    assert!(theirs.connect(member.admin_port, None).is_err());
+    warned(&member, &["admin port", "it rejected the certificate of this server"]);
+    assert!((1..FLOOD / 2).contains(&member.log().matches("it showed no certificate").count()));
+    assert!(!member.log().contains("a certificate of this server has expired"));
+}
+
+#[test]
+fn an_expired_certificate_of_the_server_is_a_warning() {
+    let dir = tempfile::tempdir().expect("directory");
+    let ours = Authority::new(dir.path(), "ours");
+    let (mut member, port) = secured(dir.path(), &ours, "ssl.clientAuth=none");
+    ours.sign("server", expired(vec!["127.0.0.1".to_owned()]));
+    member.start();
+    warned(&member, &["a certificate of this server has expired", "2020-01-01", "ssl.keyStore.location"]);
+    assert!(ours.connect(port, None).is_err());
+    warned(&member, &["client refused", "rejected the certificate of this server as expired"]);
+}
+
+#[test]
+fn a_full_secure_port_answers_probes() {
+    let dir = tempfile::tempdir().expect("directory");
+    let ours = Authority::new(dir.path(), "ours");
+    let (mut member, port) = secured(dir.path(), &ours, "ssl.clientAuth=none\nmaxCnxns=1");
+    let _first = member.start();
+    let (mut probe, mut answer) = (ours.connect(port, None).expect("a connection"), String::new());
+    probe.write_all(b"ruok").and_then(|()| probe.read_to_string(&mut answer)).expect("an answer");
+    assert_eq!(answer, "imok");
+    assert!(ours.session(port, None).is_err());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The thread of a session. It connects to one server after the other, until the user closes the session or a server
 //! says that it has expired.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -83,6 +83,10 @@ impl Runner {
                     }
                 }
                 Ok(None) if heard.elapsed() < interval * 2 => {}
+                Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                    self.shared.note_refused_answer(error.to_string());
+                    break;
+                }
                 Ok(None) | Err(_) => break,
             }
             if self.shared.keep_alive(interval).is_err() || (connected.read_only && self.finds_leader()) {

@@ -6,8 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::stream::Stream;
 
-/// The longest frame. A longer one is an error: the names of a million children fit, and so does `jute.maxbuffer`
-/// times 64.
+/// The longest frame, unless `jute.maxbuffer` is higher. The names of a million children fit.
 const FRAME_MAX: usize = 64 << 20;
 
 /// Sends one frame.
@@ -24,14 +23,16 @@ pub(super) struct Frames {
     pub(super) stream: Stream,
     buffer: BytesMut,
     chunk: Vec<u8>,
+    limit: usize,
 }
 
 impl Frames {
-    pub(super) fn new(stream: Stream) -> Self {
-        Self { stream, buffer: BytesMut::new(), chunk: vec![0; 64 << 10] }
+    pub(super) fn new(stream: Stream, max_buffer: usize) -> Self {
+        Self { stream, buffer: BytesMut::new(), chunk: vec![0; 64 << 10], limit: max_buffer.max(FRAME_MAX) }
     }
 
-    /// The body of the next frame; `None` if the read timed out.
+    /// The body of the next frame; `None` if the read timed out. A frame above the limit is an error of the kind
+    /// `FileTooLarge`.
     pub(super) fn next(&mut self) -> io::Result<Option<Bytes>> {
         loop {
             if let Some(frame) = self.whole()? {
@@ -52,10 +53,12 @@ impl Frames {
     fn whole(&mut self) -> io::Result<Option<Bytes>> {
         let Some(header) = self.buffer.first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_be_bytes(*header) as usize;
-        if length > FRAME_MAX {
-            return Err(io::Error::other(format!(
-                "a frame of {length} bytes, at most {FRAME_MAX} are believed"
-            )));
+        if length > self.limit {
+            let text = format!(
+                "the answer has {length} bytes, and the limit is {}: raise it with -Djute.maxbuffer=BYTES",
+                self.limit
+            );
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }
         if self.buffer.len() < 4 + length {
             return Ok(None);

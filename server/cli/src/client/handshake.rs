@@ -57,7 +57,7 @@ pub(super) fn connect(
     security: &Security,
     limit: Duration,
 ) -> io::Result<Outcome> {
-    let mut frames = Frames::new(dial(host, security, limit)?);
+    let mut frames = Frames::new(dial(host, security, limit)?, security.max_buffer);
     send(&mut frames.stream, &Writer::build(|w| proposal.encode(w)))?;
     let answer = frames.next()?.ok_or(io::ErrorKind::TimedOut)?;
     let answer = ConnectResponse::decode(&mut Reader::new(answer)).map_err(io::Error::other)?;

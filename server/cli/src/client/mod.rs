@@ -83,7 +83,7 @@ impl Client {
         self.shared.state()
     }
 
-    /// Why no server has the session, if that is known.
+    /// Why the connection was lost or no server has the session, if that is known.
     pub(crate) fn trouble(&self) -> Option<String> {
         self.shared.trouble()
     }

@@ -16,10 +16,12 @@ pub(crate) struct Settings {
     pub(crate) security: Security,
 }
 
-/// The TLS and SASL settings of a session. By default there are none.
+/// What protects a session: TLS, SASL and the limit of answers. By default none is set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
     pub(crate) tls: Option<TlsClient>,
     /// The SASL login.
     pub(crate) login: Option<Login>,
+    /// `jute.maxbuffer`, which can only raise the limit of answers.
+    pub(crate) max_buffer: usize,
 }

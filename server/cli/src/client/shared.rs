@@ -84,6 +84,8 @@ struct Inner {
     failures: usize,
     /// The server and the reason of the last one; `None` when a server has the session.
     trouble: Option<String>,
+    /// Why this client refused the answer to the last request. A new connection does not clear it.
+    refused_answer: Option<String>,
     last_zxid: i64,
     /// Identities, sent again to each new server.
     auths: Vec<Request>,
@@ -112,6 +114,7 @@ impl Shared {
             xid: 0,
             failures: 0,
             trouble: None,
+            refused_answer: None,
             last_zxid: 0,
             auths: Vec::new(),
             unawaited_auths: 0,
@@ -124,9 +127,10 @@ impl Shared {
         self.inner.lock().state
     }
 
-    /// Why no server has the session, if that is known.
+    /// Why the connection was lost or no server has the session, if that is known.
     pub(super) fn trouble(&self) -> Option<String> {
-        self.inner.lock().trouble.clone()
+        let inner = self.inner.lock();
+        inner.refused_answer.clone().or_else(|| inner.trouble.clone())
     }
 
     pub(super) fn last_zxid(&self) -> i64 {
@@ -147,6 +151,7 @@ impl Shared {
 
     fn begin(&self, request: &Request) -> Result<Receiver<Reply>, i32> {
         let mut inner = self.inner.lock();
+        inner.refused_answer = None;
         let failed_before = inner.failures;
         while inner.state == State::Connecting && inner.failures < failed_before + self.servers {
             self.changed.wait(&mut inner);
@@ -273,6 +278,10 @@ impl Shared {
         inner.trouble = Some(trouble);
         drop(inner);
         self.changed.notify_all();
+    }
+
+    pub(super) fn note_refused_answer(&self, why: String) {
+        self.inner.lock().refused_answer = Some(why);
     }
 
     /// Waits, but only until the session is closed.

@@ -5,6 +5,7 @@
 
 mod access;
 mod call;
+mod delete_all;
 mod ensemble;
 mod nodes;
 mod quota;
@@ -106,7 +107,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         syntax: "path [-b batch size]",
         options: &[value("b", "Znodes deleted in one transaction, 0 for each on its own")],
         words: 1,
-        run: tree::delete_all,
+        run: delete_all::run,
     },
     Command {
         name: "delquota",

@@ -48,8 +48,14 @@ pub enum CloseReason {
     HandshakeTimeout(u64),
     #[error("nothing heard for {0} ms")]
     Idle(u64),
-    #[error("the client does not read: {0} messages are waiting for it")]
-    SlowReader(usize),
+    #[error(
+        "the client takes its watch events more slowly than they come, and the memory for waiting events is full"
+    )]
+    SlowReader,
+    #[error("the memory for watches is full, so the client must set its watches at another server")]
+    NoRoomForWatches,
+    #[error("a connect request of {0} bytes is too long")]
+    LongConnectRequest(usize),
     /// The core answered a request that was not sent. That is a defect of the server, and ends this connection only.
     #[error("internal error: {0}")]
     Internal(String),

@@ -24,6 +24,8 @@ pub struct ClientConfig {
     /// The same in bytes; one request more fits. A request keeps its own bytes, and those of the identities that a write
     /// carries to the leader.
     pub outstanding_bytes_max: usize,
+    /// Bytes of waiting requests that need no credit: see [`super::ClientConn::credit_wanted`].
+    pub request_allowance: usize,
     /// Bytes of replies waiting for the socket at which no further request of the connection is carried out.
     pub output_max: usize,
     pub limits: Arc<Limits>,
@@ -42,6 +44,7 @@ impl ClientConfig {
             sessionless_timeout_ms: 10_000,
             outstanding_max: 1000,
             outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
+            request_allowance: usize::MAX,
             output_max: 1 << 20,
             limits: Arc::default(),
             passwords: SessionPasswords::default(),

@@ -7,10 +7,13 @@ use bytes::BytesMut;
 use zk_jute::SessionId;
 use zk_jute::records::Id;
 
+use super::credit::Credit;
 use super::fifo::Fifo;
-use super::frame::take_frame;
+use super::frame::{announced, take_frame};
 use super::limits::LimitShare;
+use super::output::Output;
 use super::stats::{ConnStats, Latencies, Tally};
+use super::unwritten::Unwritten;
 use super::{ClientConfig, CloseReason, ConnInfo, Inbox};
 use crate::Shared;
 use crate::input::{ClientCommand, ConnId};
@@ -18,9 +21,6 @@ use crate::pipeline::auth::ip_id;
 use crate::sasl::SaslServer;
 use crate::time::{Instant, Now};
 use crate::watch::remove_conn;
-
-/// Bytes already sent that may stay at the front of the output, however little is behind them.
-const COMPACT_AT: usize = 64 << 10;
 
 /// Requests that a connection takes at once while the server is overloaded.
 const ROUND: usize = 32;
@@ -71,9 +71,9 @@ pub struct ClientConn {
     pub(super) sasl: Option<SaslServer>,
     pub(super) fifo: Fifo,
     pub(super) share: LimitShare,
-    /// Bound: `output_max`, one reply more, and the events that came with it.
-    pub(super) output: Vec<u8>,
-    output_sent: usize,
+    credit: Credit,
+    pub(super) output: Output,
+    pub(super) unwritten: Unwritten,
     pub(super) commands: Vec<ClientCommand>,
     /// The server has so many outstanding requests that this connection takes no more than a round at a time.
     overloaded: bool,
@@ -107,17 +107,18 @@ impl ClientConn {
             conn,
             peer_ip,
             share: LimitShare::of(config.limits.clone()),
+            credit: Credit::new(config.request_allowance),
+            output: Output::new(config.output_max, &shared.backlog),
+            unwritten: Unwritten::on(&shared.backlog),
+            inbox: Arc::new(Inbox::on(&shared.backlog)),
             config,
             shared,
-            inbox: Arc::default(),
             phase: Phase::Handshake,
             session: SessionId(0),
             timeout_ms: 0,
             ids: Arc::from([ip_id(peer_ip)]),
             sasl: None,
             fifo: Fifo::default(),
-            output: Vec::new(),
-            output_sent: 0,
             commands: Vec::new(),
             overloaded: false,
             round: 0,
@@ -139,15 +140,18 @@ impl ClientConn {
 
     /// Handles messages and `input` as far as the limits allow. The rest stays in `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
+        self.output.begin_round(self.config.output_max);
         loop {
-            self.take_messages(now);
+            self.write_on(now);
             self.advance(now);
-            if !self.wants_input() {
+            self.take_messages(now);
+            if !self.has_room_for_input() || !self.admits(input) {
                 break;
             }
             match take_frame(input, self.config.rules.max_buffer) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
+                    self.credit.received();
                     self.stats.received();
                     self.last_heard = now.mono;
                     self.round = if self.fifo.is_empty() { 1 } else { self.round + 1 };
@@ -160,7 +164,39 @@ impl ClientConn {
                 Err(reason) => self.close(reason),
             }
         }
+        self.output.end_round();
         self.release_limits(now);
+    }
+
+    /// False if the next request has to wait for credit.
+    fn admits(&mut self, input: &[u8]) -> bool {
+        let Some((len, arrived)) = announced(input, self.config.rules.max_buffer) else { return true };
+        let admitted = self.credit.admits(len, arrived, self.fifo.bytes());
+        // A client without a session must not take the memory of those that have one.
+        if !admitted && self.phase == Phase::Handshake {
+            self.close(CloseReason::LongConnectRequest(len));
+        }
+        admitted
+    }
+
+    /// Bytes of the budget for all requests that this connection needs before it reads on, or 0.
+    pub fn credit_wanted(&self) -> usize {
+        if self.closing.is_none() { self.credit.wanted() } else { 0 }
+    }
+
+    /// Gives the connection what [`Self::credit_wanted`] asked for. Call [`Self::drive`] next.
+    pub const fn grant_credit(&mut self, bytes: usize) {
+        self.credit.grant(bytes);
+    }
+
+    /// Takes back the credit that the connection no longer needs.
+    pub fn take_spare_credit(&mut self) -> usize {
+        self.credit.take_spare(self.fifo.bytes())
+    }
+
+    /// The length of the request that may be received to its end, or 0.
+    pub const fn admitted_len(&self) -> usize {
+        self.credit.admitted()
     }
 
     /// Releases what answered requests used of the server's limits.
@@ -191,6 +227,10 @@ impl ClientConn {
     /// False while the socket should not be read: the session is not settled, too many requests or replies wait, or the
     /// last request is in.
     pub fn wants_input(&self) -> bool {
+        self.has_room_for_input() && self.credit.wanted() == 0
+    }
+
+    fn has_room_for_input(&self) -> bool {
         self.closing.is_none()
             && !self.input_ended
             && !matches!(self.phase, Phase::Connecting { .. })
@@ -202,7 +242,7 @@ impl ClientConn {
 
     /// Bytes to send.
     pub fn output(&self) -> &[u8] {
-        &self.output[self.output_sent..]
+        self.output.unsent()
     }
 
     /// The first `sent` bytes of [`Self::output`] are sent. Call [`Self::drive`] next: requests may have waited for it.
@@ -210,17 +250,7 @@ impl ClientConn {
     /// # Panics
     /// If `sent` exceeds the output.
     pub fn consume_output(&mut self, sent: usize) {
-        self.output_sent += sent;
-        assert!(self.output_sent <= self.output.len(), "more bytes sent than there were");
-        if self.output_sent == self.output.len() {
-            self.output.clear();
-            self.output.shrink_to(COMPACT_AT);
-            self.output_sent = 0;
-        } else if self.output_sent > COMPACT_AT.max(self.output.len() / 2) {
-            // Half of it at the least, or a large answer would be moved again and again.
-            self.output.drain(..self.output_sent);
-            self.output_sent = 0;
-        }
+        self.output.consume(sent, self.unwritten.is_some());
     }
 
     /// What to pass to the core, in this order.
@@ -242,6 +272,7 @@ impl ClientConn {
         self.closing = Some(reason);
         self.inbox.close();
         self.fifo.clear();
+        self.unwritten.clear();
         self.share.keep(0, 0);
         self.share.stop_waiting();
         remove_conn(&self.shared.watches, self.conn);
@@ -265,12 +296,13 @@ impl ClientConn {
     pub fn next_deadline(&self) -> Option<Instant> {
         let silent = self.last_heard.plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
-        self.closing.is_none().then_some(deadline)
+        self.closing.is_none().then_some(self.unwritten.look_at.map_or(deadline, |look| look.min(deadline)))
     }
 
     /// True while the client waits for this server. Nothing may be read from it then, so its silence says nothing.
     fn client_waits(&self) -> bool {
-        self.phase == Phase::Established && self.outstanding().requests > 0
+        let waits_for_credit = self.credit.wanted() > 0 && !self.output_full();
+        self.phase == Phase::Established && (self.outstanding().requests > 0 || waits_for_credit)
     }
 
     /// When the session of a waiting client has to be renewed next.
@@ -284,11 +316,14 @@ impl ClientConn {
             self.last_heard = now.mono;
             self.touch(now);
         }
-        let Some(deadline) = self.next_deadline() else { return };
-        if now.mono < deadline {
-            return;
+        if self.unwritten.look_at.take_if(|look| *look <= now.mono).is_some() {
+            let tree = self.shared.tree.read().clone();
+            self.unwritten.count(&tree, now.mono);
         }
         let patience = self.silence_limit_ms();
+        if self.closing.is_some() || now.mono < self.last_heard.plus_ms(patience) {
+            return;
+        }
         self.close(match self.phase {
             Phase::Handshake => CloseReason::HandshakeTimeout(patience),
             Phase::Connecting { .. } | Phase::Established => CloseReason::Idle(patience),
@@ -338,7 +373,7 @@ impl ClientConn {
     /// True while [`Self::output`] holds so much that [`Self::drive`] goes no further: it has to be called again once some
     /// is sent.
     pub fn output_full(&self) -> bool {
-        self.output.len() - self.output_sent >= self.config.output_max
+        self.output.is_full() || self.unwritten.is_some()
     }
 
     fn silence_limit_ms(&self) -> u64 {

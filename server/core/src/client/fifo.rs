@@ -169,6 +169,11 @@ impl Fifo {
         Some(request)
     }
 
+    /// The read whose turn has come.
+    pub(super) fn next_read(&self) -> Option<&Read> {
+        if let Some((_, Item::Local(Step::Read(read)))) = self.items.front() { Some(read) } else { None }
+    }
+
     /// The next request that is carried out here, if its turn has come.
     pub(super) fn pop_local(&mut self) -> Option<(Instant, Step)> {
         match self.pop_if(|item| matches!(item, Item::Local(_)))? {

@@ -8,6 +8,8 @@ use super::CloseReason;
 
 /// Bytes of the length before a packet.
 const LENGTH: usize = 4;
+/// A packet of this size takes its buffer along.
+const OWN_BUFFER: usize = 64 << 10;
 
 /// Words that a fresh connection may send instead of a packet.
 pub const FOUR_LETTER_WORDS: [&str; 18] = [
@@ -34,7 +36,12 @@ pub(super) fn take_frame(input: &mut BytesMut, limit: usize) -> Result<Option<By
         return Ok(None);
     }
     input.advance(LENGTH);
-    Ok(Some(input.split_to(len).freeze()))
+    let frame = input.split_to(len).freeze();
+    if len >= OWN_BUFFER && input.len() < OWN_BUFFER {
+        // The rest would hold the large buffer for as long as the connection is idle.
+        *input = BytesMut::from(&input[..]);
+    }
+    Ok(Some(frame))
 }
 
 /// Reads the record of a request. One that cannot be read is answered with an error, and the connection stays open.
@@ -42,13 +49,11 @@ pub(super) fn decode(op: OpCode, body: Bytes) -> Result<Request, ErrorCode> {
     Request::decode(op, &mut Reader::new(body)).map_err(|_| ErrorCode::MarshallingError)
 }
 
-/// Appends a packet to `output` that holds whatever `encode` writes; how many bytes that is.
-pub(super) fn put_frame(output: &mut Vec<u8>, encode: impl FnOnce(&mut zk_jute::Writer<'_>)) -> usize {
-    let at = output.len();
-    output.extend_from_slice(&[0; LENGTH]);
-    encode(&mut zk_jute::Writer::new(output));
-    let len = output.len() - at - LENGTH;
-    let length = i32::try_from(len).expect("a reply must be smaller than 2 GiB");
-    output[at..at + LENGTH].copy_from_slice(&length.to_be_bytes());
-    len
+/// The length of the first packet in `input`, if it is within `limit`, and how many of its bytes are there.
+pub(super) fn announced(input: &[u8], limit: usize) -> Option<(usize, usize)> {
+    let (length, arrived) = input.split_first_chunk::<LENGTH>()?;
+    usize::try_from(i32::from_be_bytes(*length))
+        .ok()
+        .filter(|len| *len <= limit)
+        .map(|len| (len, arrived.len()))
 }

@@ -6,7 +6,6 @@ use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
 use super::conn::Phase;
-use super::frame::put_frame;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::shared::Service;
@@ -113,7 +112,7 @@ impl ClientConn {
             // A client that did not send the byte does not expect it either (ZOOKEEPER-4814).
             read_only: read_only.map(|_| self.read_only),
         };
-        put_frame(&mut self.output, |w| response.encode(w));
+        self.output.put_frame(0, |w| response.encode(w));
         self.stats.sent();
     }
 }

@@ -6,17 +6,23 @@
 //! what tells the client that it watches at all.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use zk_jute::Zxid;
 
+use crate::backlog::{Backlog, Charge};
 use crate::effect::ClientMessage;
 
 /// Length of a queue that was too long: never empty, but nothing can be taken.
 const OVERFLOWED: usize = usize::MAX;
 
-/// A bounded queue of [`ClientMessage`]s from the core to one connection.
+/// Messages that an empty queue keeps room for.
+const KEPT_CAPACITY: usize = 128;
+
+/// A queue of [`ClientMessage`]s from the core to one connection. Bound: the outstanding requests for replies, and the
+/// [`Backlog`] for events.
 #[derive(Debug, Default)]
 pub struct Inbox {
     state: Mutex<State>,
@@ -29,12 +35,26 @@ struct State {
     messages: VecDeque<ClientMessage>,
     /// No more messages are accepted.
     closed: bool,
+    /// Bytes of the waiting events: those that `charge` counts, and those of bursts, which count for themselves.
+    own: usize,
+    shared: usize,
+    charge: Charge,
+}
+
+impl State {
+    fn close(&mut self) {
+        (self.messages, self.closed) = (VecDeque::new(), true);
+        self.charge.set(0);
+    }
 }
 
 impl Inbox {
-    /// Messages that may wait, about 100 bytes each: 6.5 MB a connection. A client with more unread watch events is
-    /// disconnected; on its return `setWatches` tells it what it missed.
-    pub const LIMIT: usize = 65_536;
+    pub(super) fn on(backlog: &Arc<Backlog>) -> Self {
+        Self {
+            state: Mutex::new(State { charge: Charge::on(backlog), ..State::default() }),
+            len: AtomicUsize::new(0),
+        }
+    }
 
     /// Adds a message; true if the connection has to be woken, because it may not know of any. Call it before the
     /// tree's write lock is released.
@@ -43,12 +63,17 @@ impl Inbox {
         if state.closed {
             return false;
         }
-        if state.messages.len() >= Self::LIMIT {
-            // The connection ends without another reply, so the lost messages do no harm.
-            state.messages.clear();
-            state.closed = true;
-            self.len.store(OVERFLOWED, Ordering::Release);
-            return true;
+        let (own, shared) = bytes_of(&message);
+        if own > 0 {
+            if state.charge.backlog().excludes(state.own + state.shared) {
+                // The connection ends without another reply. With `setWatches`, the client then learns what it missed.
+                state.close();
+                self.len.store(OVERFLOWED, Ordering::Release);
+                return true;
+            }
+            let own = state.own + own;
+            (state.own, state.shared) = (own, state.shared + shared);
+            state.charge.set(own);
         }
         state.messages.push_back(message);
         self.len.store(state.messages.len(), Ordering::Release);
@@ -82,23 +107,41 @@ impl Inbox {
     /// Drops all messages, also those that come later.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
-        state.closed = true;
-        state.messages.clear();
+        state.close();
         self.len.store(0, Ordering::Release);
     }
 
     fn take_if(&self, wanted: impl Fn(&ClientMessage) -> bool) -> Option<ClientMessage> {
         let mut state = self.state.lock();
         let message = state.messages.pop_front_if(|message| wanted(message))?;
+        let (own, shared) = bytes_of(&message);
+        let own = state.own - own;
+        (state.own, state.shared) = (own, state.shared - shared);
+        state.charge.set(own);
+        if state.messages.is_empty() && state.messages.capacity() > 8 * KEPT_CAPACITY {
+            state.messages.shrink_to(KEPT_CAPACITY);
+        }
         self.len.store(state.messages.len(), Ordering::Release);
         Some(message)
     }
 }
 
+/// The bytes of events that only this connection holds, and those that it shares. A queue is up to twice its length.
+fn bytes_of(message: &ClientMessage) -> (usize, usize) {
+    let (own, shared) = match message {
+        ClientMessage::Event { event, .. } => (event.path.len(), 0),
+        ClientMessage::Burst { events, .. } => events.bytes(),
+        _ => return (0, 0),
+    };
+    (2 * size_of::<ClientMessage>() + own, shared)
+}
+
 /// Messages that belong to no transaction are never held back.
 const fn zxid_of(message: &ClientMessage) -> Zxid {
     match message {
-        ClientMessage::Reply { zxid, .. } | ClientMessage::Event { zxid, .. } => *zxid,
+        ClientMessage::Reply { zxid, .. }
+        | ClientMessage::Event { zxid, .. }
+        | ClientMessage::Burst { zxid, .. } => *zxid,
         ClientMessage::Established { .. } | ClientMessage::SessionInvalid | ClientMessage::Close => {
             Zxid::ZERO
         }

@@ -14,6 +14,7 @@
 mod close;
 mod config;
 mod conn;
+mod credit;
 mod eager;
 mod fifo;
 mod frame;
@@ -21,13 +22,16 @@ mod handshake;
 mod inbox;
 mod limits;
 mod login;
+mod output;
 mod replies;
 mod requests;
 mod stats;
+mod unwritten;
 
 pub use close::CloseReason;
 pub use config::{ClientConfig, OUTSTANDING_BYTES_MAX};
 pub use conn::{ClientConn, Outstanding};
+pub use credit::CREDIT_LEAST;
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{

@@ -6,20 +6,27 @@ use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
 use super::fifo::{Gate, Read, Step};
 use super::frame::decode;
-use super::frame::put_frame;
 use super::requests::NO_ZXID;
-use super::{ClientConn, CloseReason, Inbox};
+use super::unwritten::Reply;
+use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
 use crate::input::ClientCommand;
+use crate::shared::Service;
 use crate::time::{Instant, Now};
-use crate::tree::{ReadContext, process_read};
+use crate::tree::{Answer, ReadContext, has_large_answer, process_read};
+
+/// A large read that waits for room in the backlog tries again after this time.
+const RETRY_MS: u64 = 20;
+/// The longest body that a packet can have.
+const BODY_MAX: usize = i32::MAX as usize - 16;
 
 impl ClientConn {
     /// Carries out requests in order, until a write is next or the output is full.
     pub(super) fn advance(&mut self, now: Now) {
         loop {
             self.carry_out(now);
-            if self.closing().is_some() || !self.release(now) {
+            // The answer to a write must not overtake a reply that waits for its events.
+            if self.closing().is_some() || self.unwritten.reply.is_some() || !self.release(now) {
                 return;
             }
         }
@@ -27,6 +34,7 @@ impl ClientConn {
 
     fn carry_out(&mut self, now: Now) {
         while !self.output_full()
+            && !self.next_read_waits(now)
             && let Some((since, step)) = self.fifo.pop_local()
         {
             match step {
@@ -34,7 +42,9 @@ impl ClientConn {
                 Step::Ping => self.ping(now, since),
                 Step::Ready(ready) => {
                     let body = ready.body;
-                    self.reply(now, since, (ready.xid, ready.op), ready.zxid, ready.err, |w| w.raw(&body));
+                    self.reply(now, since, (ready.xid, ready.op), ready.zxid, (ready.err, 0), |w| {
+                        w.raw(&body)
+                    });
                     if let Some(reason) = ready.then_close {
                         return self.close(reason);
                     }
@@ -66,6 +76,19 @@ impl ClientConn {
         fifo.release(gate, |request| commands.push(ClientCommand::Request(request)))
     }
 
+    /// True if the next read has a large answer, while slow clients hold all the memory for answers.
+    fn next_read_waits(&mut self, now: Now) -> bool {
+        let Some(read) = self.fifo.next_read().filter(|_| self.shared.backlog.is_full()) else {
+            return false;
+        };
+        let request = read.body.clone().and_then(|body| decode(read.op, body));
+        let waits = request.is_ok_and(|request| has_large_answer(&self.shared.tree.read(), &request));
+        if waits {
+            self.unwritten.look_at = Some(now.mono.plus_ms(RETRY_MS));
+        }
+        waits
+    }
+
     fn read(&mut self, now: Now, since: Instant, read: Read) {
         let Read { xid, op, body, ids } = read;
         let context =
@@ -78,44 +101,121 @@ impl ClientConn {
             }
             Err(code) => (self.shared.tree.read().last_processed(), Err(*code), Vec::new()),
         };
-        // Events up to `zxid` are sent first. Later ones wait, because the client watches only once it has this reply.
-        self.take_seen(now, zxid);
-        if self.closing().is_some() {
-            return;
+        // The member may have released its tree since the request came.
+        if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {
+            return self.close(CloseReason::NotServing);
         }
-        for event in missed {
-            self.event(NO_ZXID, &event);
-        }
-        let names = (xid, op as i32);
-        match result {
-            Ok(response) => {
-                let bytes = self.reply(now, since, names, zxid.0, 0, |w| response.encode(w));
-                if let Ok(
-                    Request::GetData { path, .. }
-                    | Request::Exists { path, .. }
-                    | Request::GetChildren { path, .. }
-                    | Request::GetChildren2 { path, .. },
-                ) = &request
-                {
-                    self.stats.read(path, bytes);
-                }
+        let result = match result {
+            // Clients ignore the error of this request, and would wait for their events for ever.
+            Err(ErrorCode::SystemError) if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) => {
+                return self.close(CloseReason::NoRoomForWatches);
             }
-            Err(code) => {
-                self.reply(now, since, names, zxid.0, code as i32, |_| {});
+            Ok(Answer::InPieces(pieces)) if pieces.encoded_len() > BODY_MAX => {
+                Err(ErrorCode::MarshallingError)
             }
-        }
+            other => other,
+        };
+        let path = match request {
+            Ok(
+                Request::GetData { path, .. }
+                | Request::Exists { path, .. }
+                | Request::GetChildren { path, .. }
+                | Request::GetChildren2 { path, .. },
+            ) => Some(path),
+            _ => None,
+        };
+        let (missed, result) = (missed.into_iter(), result.map_err(|code| code as i32));
+        self.write_reply(now, Reply { since, xid, op: op as i32, zxid, missed, path, result });
     }
 
     /// A ping tells how far this server is, but only if no reply of this connection is due before that point.
     fn ping(&mut self, now: Now, since: Instant) {
-        let mut zxid = Zxid(self.last_zxid);
-        if self.fifo.is_empty() {
-            zxid = self.shared.tree.read().last_processed();
-            self.take_seen(now, zxid);
+        let (xid, op) = (xid::PING, OpCode::Ping as i32);
+        if !self.fifo.is_empty() {
+            self.reply(now, since, (xid, op), self.last_zxid, (0, 0), |_| {});
+            return;
         }
-        if self.closing().is_none() {
-            self.reply(now, since, (xid::PING, OpCode::Ping as i32), zxid.0, 0, |_| {});
+        let zxid = self.shared.tree.read().last_processed();
+        let (missed, result) = (Vec::new().into_iter(), Ok(Answer::Whole(Response::Empty)));
+        self.write_reply(now, Reply { since, xid, op, zxid, missed, path: None, result });
+    }
+
+    /// Goes on with what did not fit into the output.
+    pub(super) fn write_on(&mut self, now: Now) {
+        if !self.unwritten.is_some() {
+            return;
         }
+        self.write_burst();
+        if let Some(reply) = self.unwritten.reply.take() {
+            self.write_reply(now, *reply);
+        } else {
+            self.write_body(now);
+        }
+        if !self.unwritten.is_some() {
+            self.unwritten.clear();
+        }
+    }
+
+    /// Writes the events up to the zxid of `reply`, and then the reply, as far as the output has room. Later events
+    /// wait, because the client watches only once it has this reply.
+    fn write_reply(&mut self, now: Now, mut reply: Reply) {
+        loop {
+            if self.output_full() {
+                self.unwritten.count_later(now.mono);
+                self.unwritten.reply = Some(Box::new(reply));
+                return;
+            }
+            if let Some(message) = self.inbox.take_seen(reply.zxid) {
+                self.on_message(now, message);
+            } else if let Some(event) = reply.missed.next() {
+                self.event(NO_ZXID, &event);
+            } else {
+                break;
+            }
+            if self.closing().is_some() {
+                return;
+            }
+        }
+        self.check_overflow();
+        if self.closing().is_some() {
+            return;
+        }
+        let Reply { since, xid, op, zxid, path, result, .. } = reply;
+        let bytes = match result {
+            Ok(Answer::Whole(response)) => {
+                self.reply(now, since, (xid, op), zxid.0, (0, 0), |w| response.encode(w))
+            }
+            Ok(Answer::InPieces(pieces)) => {
+                let bytes = self.reply(now, since, (xid, op), zxid.0, (0, pieces.encoded_len()), |_| {});
+                self.unwritten.body = Some(pieces);
+                self.write_body(now);
+                bytes
+            }
+            Err(code) => {
+                self.reply(now, since, (xid, op), zxid.0, (code, 0), |_| {});
+                return;
+            }
+        };
+        if let Some(path) = path {
+            self.stats.read(&path, bytes);
+        }
+    }
+
+    fn write_body(&mut self, now: Now) {
+        let output = &mut self.output;
+        self.unwritten.body.take_if(|body| output.fill(|bytes, until| body.encode(bytes, until)));
+        if self.unwritten.body.is_some() {
+            self.unwritten.count_later(now.mono);
+        }
+    }
+
+    fn write_burst(&mut self) {
+        let Some((zxid, mut events)) = self.unwritten.burst.take() else { return };
+        while !self.output.is_full() {
+            let Some(event) = events.next() else { return };
+            self.event(zxid.0, &event);
+        }
+        self.unwritten.burst = Some((zxid, events));
     }
 
     /// Takes messages while the output has room.
@@ -129,19 +229,10 @@ impl ClientConn {
         self.check_overflow();
     }
 
-    fn take_seen(&mut self, now: Now, zxid: Zxid) {
-        while self.closing().is_none()
-            && let Some(message) = self.inbox.take_seen(zxid)
-        {
-            self.on_message(now, message);
-        }
-        self.check_overflow();
-    }
-
     /// Once an event is lost, no reply may follow that shows a zxid beyond it: the client could not ask for it again.
     fn check_overflow(&mut self) {
         if self.closing().is_none() && self.inbox.overflowed() {
-            self.close(CloseReason::SlowReader(Inbox::LIMIT));
+            self.close(CloseReason::SlowReader);
         }
     }
 
@@ -155,6 +246,10 @@ impl ClientConn {
                 self.on_reply(now, xid, zxid, err, &response)
             }
             ClientMessage::Event { zxid, event } => self.event(zxid.0, &event),
+            ClientMessage::Burst { zxid, events } => {
+                self.unwritten.burst = Some((zxid, events));
+                self.write_burst();
+            }
             ClientMessage::Close => self.close(CloseReason::ByServer),
         }
     }
@@ -167,7 +262,7 @@ impl ClientConn {
             // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
             return self.close(CloseReason::SessionMoved);
         }
-        self.reply(now, since, (xid, op), zxid.0, err, |w| {
+        self.reply(now, since, (xid, op), zxid.0, (err, 0), |w| {
             if err == 0 {
                 response.encode(w);
             }
@@ -178,27 +273,27 @@ impl ClientConn {
     }
 
     fn event(&mut self, zxid: i64, event: &WatcherEvent) {
-        let bytes = put_frame(&mut self.output, |w| {
+        let bytes = self.output.put_frame(0, |w| {
             ReplyHeader { xid: xid::NOTIFICATION, zxid, err: 0 }.encode(w);
             event.encode(w);
         });
         self.stats.event_sent(bytes);
     }
 
-    /// Returns how many bytes the reply has.
+    /// `more` bytes of the body follow later. Returns how many bytes the whole reply has.
     fn reply(
         &mut self,
         now: Now,
         since: Instant,
         (xid, op): (i32, i32),
         zxid: i64,
-        err: i32,
+        (err, more): (i32, usize),
         body: impl FnOnce(&mut Writer<'_>),
     ) -> usize {
         // A zxid of 0 or -1 says nothing and stays.
         let zxid = if zxid > 0 { zxid.max(self.last_zxid) } else { zxid };
         self.last_zxid = self.last_zxid.max(zxid);
-        let bytes = put_frame(&mut self.output, |w| {
+        let bytes = self.output.put_frame(more, |w| {
             ReplyHeader { xid, zxid, err }.encode(w);
             body(w);
         });

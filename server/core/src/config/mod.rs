@@ -1,6 +1,7 @@
 //! The settings of a peer, the configurations of its ensemble, and what `reconfig` makes of them. It imports no role.
 
 pub mod membership;
+mod memory;
 pub mod properties;
 pub mod reconfig;
 pub mod server_line;
@@ -13,6 +14,7 @@ use zk_jute::ServerId;
 use crate::pipeline::DigestAlgorithm;
 
 pub use membership::{Member, Membership};
+pub use memory::MemoryBudget;
 pub use server_line::{HostPort, ServerLine};
 
 /// The configurations of the ensemble that a member knows.
@@ -75,6 +77,7 @@ pub struct PeerConfig {
     pub wait_unusable: bool,
     /// Shorter for tests only.
     pub epoch_span: EpochSpan,
+    pub memory: MemoryBudget,
     /// Smaller for tests only.
     pub intake: IntakeLimits,
     /// Seed for the jitter of snapshots, so that members do not all snapshot at once.
@@ -114,12 +117,12 @@ impl Default for EpochSpan {
     }
 }
 
-/// Bounds for inputs that were accepted and are not complete.
+/// Bounds for inputs that were accepted and are not complete. [`MemoryBudget`] can make them lower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IntakeLimits {
     /// Requests of this member's clients that are not answered.
     pub requests: u64,
-    /// Bytes of transactions that are appended and not applied.
+    /// Bytes of transactions that a leader has proposed and not applied.
     pub unapplied_bytes: usize,
     /// Transactions that this member's disk has not logged.
     pub unlogged: usize,
@@ -162,7 +165,7 @@ pub struct Rules {
     pub local_sessions: bool,
     /// `localSessionsUpgradingEnabled`: such a session becomes one of the ensemble with its first ephemeral node.
     pub local_sessions_upgrading: bool,
-    /// `audit.enable`: ephemeral nodes that go with their session are reported one by one.
+    /// `audit.enable`: the core reports each change for the audit log.
     pub audit: bool,
     /// `zookeeper.digest.enabled`.
     pub digest_enabled: bool,

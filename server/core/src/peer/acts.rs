@@ -8,7 +8,7 @@ use zk_jute::{ServerId, Zxid};
 use super::inquiry::{Finding, Inquiry};
 use super::pending_act::{PendingAct, Step};
 use super::{CtxParts, Peer, RoleState};
-use crate::acts::{Act, ActId, Done, Mark, Refusal};
+use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::input::DiskError;
 use crate::role::Role;
@@ -62,14 +62,23 @@ impl Peer {
                 None => self.inquire(parts),
             },
             Act::Resign { successor } => self.resign(parts, successor),
-            Act::Restore { image, keep_sessions } => match self.restore(parts, &image.0, keep_sessions) {
+            Act::Restore { image, caller: Some(ids), .. }
+                if !self.base.shared.tree.read().is_replaceable_by(
+                    &image.0,
+                    &ids,
+                    &self.base.config.rules,
+                ) =>
+            {
+                self.finish_act(parts, refused(NOT_REPLACEABLE));
+            }
+            Act::Restore { image, keep_sessions, .. } => match self.restore(parts, &image.0, keep_sessions) {
                 Ok(io) => self.step_to(Step::Restoring(io)),
                 Err(why) => self.finish_act(parts, refused(why)),
             },
             Act::Snapshot => match parts.ctx(&mut self.base).snapshot_now() {
                 Some(zxid) => self.step_to(Step::Snapshotting(zxid)),
                 None => {
-                    self.finish_act(parts, refused("a snapshot is being written, or the disk is nearly full"))
+                    self.finish_act(parts, refused("a snapshot is being written, the disk is nearly full, or the log is not committed yet"))
                 }
             },
             Act::Reconfig(change) => match self.reconfigure(parts, &change) {

@@ -12,6 +12,7 @@ use crate::shared::Service;
 use crate::zab::leader::Phase;
 use crate::zab::learner::Stage;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
+use crate::zab::primary::Primary;
 
 impl Peer {
     /// A consistent view of this peer.
@@ -26,7 +27,7 @@ impl Peer {
             current_epoch: base.epochs().current,
             zxid_logged: base.votable_zxid(),
             zxid_committed: base.journal.committed(),
-            zxid_applied: base.journal.applied(),
+            zxid_applied: base.journal.applied().min(base.journal.committed()),
             sync_queue_depth: base.io.depth(),
             learners: self.learners(),
             config_version: base.members().committed.version,
@@ -40,6 +41,8 @@ impl Peer {
             fence: base.fence().cloned(),
             resync: base.resync.clone(),
             unusable: self.unusable(),
+            data_max: if self.primary().is_some() { base.memory.room_of_all() } else { base.memory.room() },
+            memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(base)),
         }
     }
 
@@ -68,12 +71,17 @@ impl Peer {
 
     /// When sessions expire, as far as this member decides that.
     pub fn expiries(&self) -> SessionExpiries {
-        let primary = match &self.role {
-            RoleState::Leading(leader) => leader.primary.as_ref().map(|primary| primary.session_expiries()),
-            RoleState::Standalone(standalone) => Some(standalone.session_expiries()),
+        let global = self.primary().map(Primary::session_expiries);
+        SessionExpiries { global, local: self.base.local.as_ref().map(LocalSessions::expiries) }
+    }
+
+    /// Present while this member orders the writes.
+    pub(super) const fn primary(&self) -> Option<&Primary> {
+        match &self.role {
+            RoleState::Leading(leader) => leader.primary.as_ref(),
+            RoleState::Standalone(standalone) => Some(&standalone.primary),
             _ => None,
-        };
-        SessionExpiries { global: primary, local: self.base.local.as_ref().map(LocalSessions::expiries) }
+        }
     }
 
     pub(super) fn leader(&self) -> Option<ServerId> {

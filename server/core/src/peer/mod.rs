@@ -5,6 +5,7 @@
 //! member votes (ZOOKEEPER-4541, 4712), and memory that may differ from disk is read again (ZOOKEEPER-5094, 2845).
 
 mod acts;
+mod audit;
 mod candidacy;
 mod drain;
 mod facts;
@@ -28,7 +29,7 @@ use zk_jute::ServerId;
 use zk_jute::election::Notification;
 
 use crate::config::{Membership, PeerConfig};
-use crate::effect::{Effect, HaltReason, PersistOp};
+use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
 use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
@@ -36,8 +37,9 @@ use crate::session::LocalSessions;
 use crate::time::{Instant, Now};
 use crate::zab::base::{Base, Ctx, RoleResult};
 use crate::zab::leader::Leader;
-use crate::zab::learner::Learner;
+use crate::zab::learner::{Learner, Stage};
 use crate::zab::standalone::Standalone;
+use crate::zab::trail::Trail;
 use crate::{Input, Shared, Sink};
 
 use handover_pause::HandoverPause;
@@ -107,7 +109,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Starts a peer: emits [`PersistOp::Load`] and waits for its answer.
+    /// Starts a peer: emits [`crate::effect::PersistOp::Load`] and waits for its answer.
     pub fn new(config: PeerConfig, shared: Arc<Shared>, now: Now, out: &mut dyn Sink) -> Self {
         shared.watches.lock().set_rules(config.rules.clone());
         let mut peer = Self {
@@ -147,22 +149,40 @@ impl Peer {
             Input::Drain => self.begin_drain(parts),
             Input::Act { id, act } => self.act(parts, id, act),
             Input::Room(room) => self.room_changed(parts, room),
+            Input::Space(space) => self.space_measured(parts, &space),
         }
         self.tick(parts);
         self.hand_over_if_full(parts);
+        self.release_appends(parts);
+        self.audit_role(parts);
     }
 
     /// Which kinds of input the member accepts now. The others have to wait at the adapter, each kind in its order.
     pub fn accepted_inputs(&self) -> AcceptedInputs {
-        if !self.base.shared.is_serving() {
-            return AcceptedInputs { requests: true, links: true };
+        let orders = self.primary().is_some();
+        if !orders && !self.base.shared.is_serving() {
+            // A snapshot that is being written holds the old tree. The leader's has to wait for that memory.
+            let awaits_image = matches!(&self.role, RoleState::Learning(learner) if matches!(learner.stage, Stage::AwaitingImage(_)));
+            return AcceptedInputs {
+                requests: true,
+                links: !(awaits_image && self.base.is_writing_snapshot()),
+            };
         }
-        AcceptedInputs::of(&self.base.config, &self.base.journal, self.base.clients.outstanding())
+        self.base.accepted_inputs(orders)
+    }
+
+    /// Bytes that may wait for one learner. Transactions in flight are in memory anyway, and come on top.
+    pub fn lag_max(&self) -> usize {
+        self.base.memory.lag_max() + self.base.journal.unapplied_weight()
     }
 
     /// When [`Input::Tick`] is wanted next.
     pub fn next_deadline(&self) -> Option<Instant> {
-        [self.role_deadline(), self.act_deadline(), self.local_deadline()].into_iter().flatten().min()
+        let audit = self.base.trail.as_ref().and_then(Trail::deadline);
+        [self.role_deadline(), self.act_deadline(), self.local_deadline(), self.base.hold_deadline(), audit]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn local_deadline(&self) -> Option<Instant> {
@@ -248,7 +268,7 @@ impl Peer {
 
     fn load(&mut self, parts: &mut CtxParts<'_>) {
         self.role = RoleState::Loading;
-        self.base.io.submit(PersistOp::Load, parts.out);
+        parts.ctx(&mut self.base).begin_load();
     }
 
     fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
@@ -258,6 +278,7 @@ impl Peer {
         {
             return self.conclude(parts, Err(crate::zab::base::RoleEnd::because("too much is under way")));
         }
+        self.audit_command(conn, &command);
         let mut ctx = parts.ctx(&mut self.base);
         let flow = match &mut self.role {
             RoleState::Leading(leader) => leader.client(&mut ctx, conn, command),
@@ -313,6 +334,9 @@ impl Peer {
     fn halt(&mut self, parts: &mut CtxParts<'_>, reason: HaltReason) {
         self.base.shared.set_serving(false);
         self.role = RoleState::Halted;
+        if let Some(trail) = self.base.trail.take() {
+            trail.end(parts.out);
+        }
         parts.out.emit(Effect::Halt(reason));
     }
 }

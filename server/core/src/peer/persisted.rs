@@ -107,11 +107,16 @@ impl Peer {
     ) {
         self.base.snapshot_ended(parts.now.mono);
         self.act_snapshot_done(parts, zxid, &result);
-        let Err(error) = result else { return };
-        let text = format!("snapshot {zxid} failed: {error}");
-        parts.out.emit(Effect::Observe(Observation::DiskFault(text)));
-        if let DiskError::SyncFailed(text) = error {
-            self.halt(parts, HaltReason::DiskFailed(text));
+        if let Err(error) = result {
+            let text = format!("snapshot {zxid} failed: {error}");
+            parts.out.emit(Effect::Observe(Observation::DiskFault(text)));
+            if let DiskError::SyncFailed(text) = error {
+                return self.halt(parts, HaltReason::DiskFailed(text));
+            }
+        }
+        // No snapshot begins during a load, so the load has waited for this one.
+        if matches!(self.role, RoleState::Loading) {
+            self.load(parts);
         }
     }
 

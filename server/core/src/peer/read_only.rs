@@ -1,8 +1,8 @@
 //! Serving reads while there is no leader (upstream `ReadOnlyZooKeeperServer`), where `readonlymode.enabled` allows it.
 //!
-//! Clients that accept read-only mode read what this member had applied when it lost its leader. No leader knows their
-//! sessions. The sessions end when the member stops this service, and the client connects to a server that accepts
-//! writes with a new session.
+//! Clients that accept read-only mode read what this member had applied when it lost its leader. While its tree is
+//! tentative, they read that of its snapshot. No leader knows their sessions. The sessions end when the member stops this
+//! service, and the client connects to a server that accepts writes with a new session.
 
 use zk_jute::OpCode;
 use zk_jute::request::Response;
@@ -49,7 +49,7 @@ impl ReadOnlyService {
             }
             ClientCommand::Request(request) => {
                 if request.op == OpCode::CloseSession as i32 {
-                    let zxid = ctx.base.journal.applied();
+                    let zxid = ctx.base.shared.tree.read().last_processed();
                     let reply =
                         ClientMessage::Reply { xid: request.xid, zxid, err: 0, response: Response::Empty };
                     Clients::tell(conn, reply, ctx.out);

@@ -126,8 +126,8 @@ impl Peer {
             self.enter_fenced(parts);
         } else if self.base.config.membership.is_none() {
             if self.base.resync.as_ref().is_some_and(Resync::lacks_data) {
-                let text =
-                    "the data was set aside, and a standalone server has no leader that would replace it";
+                let text = "the data was set aside, and a standalone server has no leader that would replace it. Start it as a member, \
+                     or rename the quarantine to version-2 and remove the file `resync`";
                 return self.halt(parts, HaltReason::CorruptData(text.to_owned()));
             }
             let mut ctx = parts.ctx(&mut self.base);

@@ -1,12 +1,14 @@
 //! What a member does about a disk that fills up.
 //!
+//! The member takes snapshots so that a purge can remove logs, and its appends wait if they outrun the snapshots.
+//!
 //! A leader with hardly any room hands over to a follower, whose disk may have more; a Java follower cannot be asked.
 //! If there is no follower, or none with more room, writes that add data are refused with an error. Deletes and the
 //! ends of sessions go on. So the log does not fill the disk completely.
 
 use super::handover_pause::HandoverPause;
 use super::{CtxParts, Peer, RoleState};
-use crate::input::Room;
+use crate::space::{Room, Space};
 use crate::zab::leader::Phase;
 
 impl Peer {
@@ -20,6 +22,30 @@ impl Peer {
                 self.load(parts);
             }
         }
+    }
+
+    /// The adapter has measured the volumes. It does so before it reports a snapshot, and often while space is low.
+    pub(super) fn space_measured(&mut self, parts: &mut CtxParts<'_>, space: &Space) {
+        self.base.space_measured(space);
+        if self.serves() == Some(true) {
+            parts.ctx(&mut self.base).snapshot_if_due();
+        }
+        // A leader ticks often enough by itself.
+        if self.base.needs_transaction_for_space()
+            && let RoleState::Standalone(standalone) = &mut self.role
+        {
+            let flow = standalone.tick(&mut parts.ctx(&mut self.base));
+            self.conclude(parts, flow);
+        }
+    }
+
+    /// Runs after each input. Hands held appends to the disk, or starts the snapshot that they wait for.
+    pub(super) fn release_appends(&mut self, parts: &mut CtxParts<'_>) {
+        if self.base.io.held_since().is_none() || matches!(self.role, RoleState::Halted) {
+            return;
+        }
+        let (serves, reads_links) = (self.serves() == Some(true), self.accepted_inputs().links);
+        parts.ctx(&mut self.base).release_appends(serves, reads_links);
     }
 
     /// Hands over if this member leads, its disk is nearly full, and another member could lead.

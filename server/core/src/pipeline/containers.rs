@@ -1,5 +1,7 @@
 //! Which containers and TTL nodes are due, and how fast they go (upstream `ContainerManager`).
 //!
+//! If more nodes are due than the rate allows, containers and TTL nodes share it, and the oldest of each kind go first.
+//!
 //! A candidate is only proposed: [`super::Prep`] looks again, because its node may have changed since.
 
 use std::collections::VecDeque;
@@ -28,8 +30,11 @@ pub struct ContainerManager {
     batch_ms: u64,
     next_check: Instant,
     next_batch: Instant,
-    /// Bound: what can be deleted until the next check, `check_ms` / `batch_ms` batches.
-    candidates: VecDeque<Arc<str>>,
+    /// Bound of each: what can be deleted until the next check, `check_ms` / `batch_ms` batches.
+    containers: VecDeque<Arc<str>>,
+    ttls: VecDeque<Arc<str>>,
+    /// Whether TTL nodes get the larger half of the next batch. A batch may have only one place.
+    ttls_favoured: bool,
 }
 
 impl ContainerManager {
@@ -45,54 +50,70 @@ impl ContainerManager {
             batch_ms: (MINUTE_MS * batch / per_minute).max(1),
             next_check: now.mono.plus_ms(check_ms),
             next_batch: now.mono,
-            candidates: VecDeque::new(),
+            containers: VecDeque::new(),
+            ttls: VecDeque::new(),
+            ttls_favoured: false,
         }
     }
 
     /// When [`Self::due`] wants to be called next.
     pub fn next_deadline(&self) -> Instant {
-        if self.candidates.is_empty() { self.next_check } else { self.next_check.min(self.next_batch) }
+        if self.is_idle() { self.next_check } else { self.next_check.min(self.next_batch) }
     }
 
     /// Paths to delete now, each through a [`delete_request`].
     pub fn due(&mut self, tree: &DataTree, now: Now) -> Vec<Arc<str>> {
         if now.mono >= self.next_check {
             self.next_check = now.mono.plus_ms(self.check_ms);
-            self.candidates = self.find_candidates(tree, now.wall_ms);
+            self.containers = self.find_candidates(tree, tree.containers(), now.wall_ms);
+            self.ttls = self.find_candidates(tree, tree.ttls(), now.wall_ms);
         }
-        if self.candidates.is_empty() || now.mono < self.next_batch {
+        if self.is_idle() || now.mono < self.next_batch {
             return Vec::new();
         }
         self.next_batch = now.mono.plus_ms(self.batch_ms);
-        let count = self.batch.min(self.candidates.len());
-        self.candidates.drain(..count).collect()
+        self.ttls_favoured = !self.ttls_favoured;
+        let half = if self.ttls_favoured { self.batch.div_ceil(2) } else { self.batch / 2 };
+        let ttls = self.ttls.len().min(half.max(self.batch.saturating_sub(self.containers.len())));
+        let containers = self.containers.len().min(self.batch - ttls);
+        self.containers.drain(..containers).chain(self.ttls.drain(..ttls)).collect()
     }
 
-    fn find_candidates(&self, tree: &DataTree, wall_ms: i64) -> VecDeque<Arc<str>> {
+    fn is_idle(&self) -> bool {
+        self.containers.is_empty() && self.ttls.is_empty()
+    }
+
+    fn find_candidates<'a>(
+        &self,
+        tree: &DataTree,
+        paths: impl Iterator<Item = &'a Arc<str>>,
+        wall_ms: i64,
+    ) -> VecDeque<Arc<str>> {
         let rounds = usize::try_from(self.check_ms / self.batch_ms).unwrap_or(usize::MAX).max(1);
-        tree.containers()
-            .chain(tree.ttls())
-            .filter(|path| tree.node(path).is_some_and(|node| self.is_candidate(node, wall_ms)))
-            .take(rounds.saturating_mul(self.batch))
-            .cloned()
-            .collect()
+        let mut due: Vec<_> =
+            paths.filter_map(|path| Some((self.turn_of(tree.node(path)?, wall_ms)?, path))).collect();
+        if due.len() > self.batch / 2 {
+            due.sort_by_key(|(turn, _)| *turn);
+        }
+        due.into_iter().take(rounds.saturating_mul(self.batch)).map(|(_, path)| Arc::clone(path)).collect()
     }
 
-    fn is_candidate(&self, node: &Node, wall_ms: i64) -> bool {
+    /// If the node is due, its place among the nodes of its kind: the zxid that emptied a container, or the end of a TTL.
+    fn turn_of(&self, node: &Node, wall_ms: i64) -> Option<i64> {
         if node.num_children() > 0 {
-            return false;
+            return None;
         }
         let stat = node.stat();
         let idle_ms = wall_ms.saturating_sub(stat.mtime);
         match node.ephemeral_type() {
             // A container that never had a child is kept, for its creator is about to put one there.
-            EphemeralType::Container if stat.cversion > 0 => true,
             EphemeralType::Container => {
-                self.max_never_used_ms > 0
-                    && idle_ms > i64::try_from(self.max_never_used_ms).unwrap_or(i64::MAX)
+                let abandoned = self.max_never_used_ms > 0
+                    && idle_ms > i64::try_from(self.max_never_used_ms).unwrap_or(i64::MAX);
+                (stat.cversion > 0 || abandoned).then_some(stat.pzxid)
             }
-            EphemeralType::Ttl(ttl_ms) => idle_ms > ttl_ms,
-            EphemeralType::Void | EphemeralType::Session(_) => false,
+            EphemeralType::Ttl(ttl_ms) => (idle_ms > ttl_ms).then_some(stat.mtime.saturating_add(ttl_ms)),
+            EphemeralType::Void | EphemeralType::Session(_) => None,
         }
     }
 }

@@ -11,6 +11,8 @@ use imbl::shared_ptr::DefaultSharedPtr;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 
+use super::footprint::acl_footprint;
+
 /// Number of an ACL list in [`AclTable`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) struct AclId(u32);
@@ -47,6 +49,7 @@ pub(super) struct AclTable {
     by_id: Map<AclId, Entry>,
     by_acl: Map<Arc<[Acl]>, AclId>,
     last: u32,
+    footprint: usize,
 }
 
 impl AclTable {
@@ -60,6 +63,7 @@ impl AclTable {
             return id;
         }
         let id = self.next_id();
+        self.footprint += acl_footprint(acl);
         let acl: Arc<[Acl]> = acl.into();
         self.by_acl.insert(acl.clone(), id);
         self.by_id.insert(id, Entry { acl, uses: 1 });
@@ -83,6 +87,7 @@ impl AclTable {
         entry.uses -= 1;
         if entry.uses == 0 {
             let acl = entry.acl.clone();
+            self.footprint -= acl_footprint(&acl);
             self.by_acl.remove(&acl);
             self.by_id.remove(&id);
         }
@@ -95,6 +100,15 @@ impl AclTable {
         }
         let Some(entry) = self.by_id.get(&id) else { panic!("ACL {id:?} is not in the table") };
         &entry.acl
+    }
+
+    /// True if a node with `acl` would add no list.
+    pub(super) fn contains(&self, acl: &[Acl]) -> bool {
+        *acl == **OPEN_ACL || self.by_acl.contains_key(acl)
+    }
+
+    pub(super) const fn footprint(&self) -> usize {
+        self.footprint
     }
 
     /// Number of lists kept.

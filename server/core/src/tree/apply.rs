@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use zk_jute::consts::ErrorCode;
-use zk_jute::request::{MultiResult, Response, WatcherEvent};
+use zk_jute::request::{MultiResult, Response};
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{OpCode, SessionId, Zxid};
 
@@ -10,8 +10,7 @@ use super::change::Outcome;
 use super::digest::{AwaitedDigest, DIGEST_VERSION, DigestLog};
 use super::ephemeral::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS};
 use super::{DataTree, path};
-use crate::input::ConnId;
-use crate::watch::WatchManager;
+use crate::watch::{Events, WatchManager};
 
 /// What a transaction did.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,7 +20,7 @@ pub struct Applied {
     /// What the client that asked for the write gets; [`Response::Empty`] if `err` is not 0.
     pub response: Response,
     /// Watches that fired, already filtered by the right to read, in the order to send. Their zxid is the transaction's.
-    pub events: Vec<(ConnId, WatcherEvent)>,
+    pub events: Events,
     /// Expected and actual tree digest if they differ: this member may have diverged, and that must be reported.
     pub digest_mismatch: Option<(i64, i64)>,
     /// A session that began or ended.
@@ -51,7 +50,7 @@ impl DataTree {
             "transaction {zxid} offered to a tree that is at {}",
             self.last_processed
         );
-        let mut events = Vec::new();
+        let mut events = Events::default();
         let mut session = None;
         let (err, response) = match &logged.txn {
             Txn::Multi(entries) => (0, self.apply_multi(&logged.header, entries, watches, &mut events)),
@@ -84,25 +83,31 @@ impl DataTree {
     /// # Errors
     /// The digests that disagree, or that the log ends before it settles the question: the image must not be used.
     pub fn confirm(&self, log: &[LoggedTxn]) -> Result<(), String> {
-        let Some(mut awaited) = self.awaited_digest else { return Ok(()) };
         let mut trial = self.clone();
         for txn in log {
-            let mismatch = trial.apply(txn, &mut WatchManager::default()).digest_mismatch;
-            if let Some(still) = trial.awaited_digest {
-                awaited = still;
-                continue;
+            if trial.awaited_digest.is_none() {
+                break;
             }
-            return match mismatch {
-                // At the very zxid of the image the nodes are right, and what differs is the log: that is divergence of
-                // the member that wrote both, to be reported when the transaction is applied.
-                Some((expected, actual)) if txn.zxid() > awaited.at => Err(format!(
-                    "{awaited}, and {} should then give {expected:#x} and gives {actual:#x}",
-                    txn.zxid()
-                )),
-                _ => Ok(()),
-            };
+            trial.replay(txn)?;
         }
         trial.unproven().map_or(Ok(()), Err)
+    }
+
+    /// Applies a transaction of the log after the image of this tree. Returns [`Applied::digest_mismatch`].
+    ///
+    /// # Errors
+    /// The transaction shows that the image is not what its digest says.
+    pub fn replay(&mut self, txn: &LoggedTxn) -> Result<Option<(i64, i64)>, String> {
+        let awaited = self.awaited_digest;
+        match (awaited, self.apply(txn, &mut WatchManager::default()).digest_mismatch) {
+            // At the very zxid of the image the nodes are right, and what differs is the log: that is divergence of
+            // the member that wrote both.
+            (Some(awaited), Some((expected, actual))) if txn.zxid() > awaited.at => Err(format!(
+                "{awaited}, and {} should then give {expected:#x} and gives {actual:#x}",
+                txn.zxid()
+            )),
+            (_, mismatch) => Ok(mismatch),
+        }
     }
 
     /// Logs the digest after a transaction and compares it with what its leader predicted.
@@ -139,7 +144,7 @@ impl DataTree {
         op: i32,
         txn: &Txn,
         watches: &mut WatchManager,
-        events: &mut Vec<(ConnId, WatcherEvent)>,
+        events: &mut Events,
     ) -> Result<Response, i32> {
         let mut outcome = Outcome { zxid: header.zxid.0, time: header.time, watches, events };
         let done = match txn {
@@ -207,7 +212,7 @@ impl DataTree {
         header: &TxnHeader,
         entries: &[(i32, Txn)],
         watches: &mut WatchManager,
-        events: &mut Vec<(ConnId, WatcherEvent)>,
+        events: &mut Events,
     ) -> Response {
         let failed = entries.iter().any(|(_, txn)| matches!(txn, Txn::Error { .. }));
         let mut behind = false;
@@ -244,7 +249,7 @@ impl DataTree {
         self.advance_to(zxid);
         let owners = self.ephemerals.keys().chain(self.sessions.keys());
         for session in owners.copied().collect::<Vec<_>>() {
-            self.close_session(session, zxid, &[], &mut WatchManager::default(), &mut Vec::new());
+            self.close_session(session, zxid, &[], &mut WatchManager::default(), &mut Events::default());
         }
     }
 
@@ -255,7 +260,7 @@ impl DataTree {
         zxid: Zxid,
         listed: &[Arc<str>],
         watches: &mut WatchManager,
-        events: &mut Vec<(ConnId, WatcherEvent)>,
+        events: &mut Events,
     ) {
         self.sessions.remove(&session);
         let owned = self.ephemerals.remove(&session).unwrap_or_default();

@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use zk_jute::ErrorCode;
 use zk_jute::records::{Acl, Stat, StatPersisted};
-use zk_jute::request::WatcherEvent;
 
 use super::acl_table::AclId;
 use super::ephemeral::EphemeralType;
+use super::footprint::COPIED;
 use super::node::Node;
 use super::{DataTree, ROOT, key, path};
-use crate::input::ConnId;
-use crate::watch::WatchManager;
+use crate::watch::{Events, WatchManager};
 
 /// What a change needs from its transaction, and where the watches it fires go.
 pub(super) struct Outcome<'a> {
@@ -20,7 +19,7 @@ pub(super) struct Outcome<'a> {
     /// Milliseconds since 1970.
     pub(super) time: i64,
     pub(super) watches: &'a mut WatchManager,
-    pub(super) events: &'a mut Vec<(ConnId, WatcherEvent)>,
+    pub(super) events: &'a mut Events,
 }
 
 impl DataTree {
@@ -99,6 +98,8 @@ impl DataTree {
         let node = self.nodes.remove(&**path).ok_or(ErrorCode::NoNode)?;
         self.digest = self.digest.wrapping_sub(node.digest());
         self.data_size -= (java_len(path) + node.data_len()) as u64;
+        self.node_bytes -= node.footprint(path);
+        self.outdated_bytes = self.outdated_bytes.wrapping_add(held_by_clone(&node, path));
         self.forget_owner(path, node.ephemeral_type());
         self.quota_after_delete(path, parent, node.data_len());
         if !outcome.watches.is_empty() {
@@ -151,9 +152,11 @@ impl DataTree {
     pub(super) fn change(&mut self, path: &str, edit: impl FnOnce(&mut Node)) -> bool {
         let path = key(path);
         let Some(node) = self.nodes.get_mut(path) else { return false };
+        self.outdated_bytes = self.outdated_bytes.wrapping_add(held_by_clone(node, path));
         let node = Arc::make_mut(node);
-        let (digest, size) = (node.digest(), node.data_len() as u64);
+        let (digest, size, footprint) = (node.digest(), node.data_len() as u64, node.footprint(path));
         edit(node);
+        self.node_bytes = self.node_bytes - footprint + node.footprint(path);
         node.refresh_digest(path);
         self.digest = self.digest.wrapping_sub(digest).wrapping_add(node.digest());
         self.data_size = self.data_size - size + node.data_len() as u64;
@@ -164,6 +167,8 @@ impl DataTree {
     pub(super) fn insert(&mut self, path: Arc<str>, node: Node) {
         self.digest = self.digest.wrapping_add(node.digest());
         self.data_size += (java_len(&path) + node.data_len()) as u64;
+        self.node_bytes += node.footprint(&path);
+        self.outdated_bytes = self.outdated_bytes.wrapping_add(COPIED);
         match node.ephemeral_type() {
             EphemeralType::Void => {}
             EphemeralType::Container => _ = self.containers.insert(path.clone()),
@@ -190,6 +195,11 @@ impl DataTree {
             }
         }
     }
+}
+
+/// Bytes that stay in memory if the tree gives `node` up.
+fn held_by_clone(node: &Arc<Node>, path: &str) -> usize {
+    if Arc::strong_count(node) > 1 { node.footprint(path) + COPIED } else { 0 }
 }
 
 /// Characters as Java counts them, which is how upstream sizes paths.

@@ -151,6 +151,11 @@ impl TreeBuilder {
         Ok(tree)
     }
 
+    /// The counted bytes of the nodes so far.
+    pub fn footprint(&self) -> usize {
+        self.tree.footprint()
+    }
+
     /// Our number for the image's, with a use of its own.
     fn acl(&mut self, number: i64) -> AclId {
         let id = match self.acls.get(&number) {
@@ -183,19 +188,23 @@ impl SnapshotSink for TreeBuilder {
     fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
         let SnapshotNode { path, data, acl, stat } = node;
         let path: Arc<str> = if path.is_empty() { ROOT.into() } else { path };
+        // These errors reach `/commands/member`, which needs no login, so they name no path.
+        let number = self.tree.nodes.len() + 1;
         if self.tree.node(&path).is_some() {
-            return Err(format!("node {path} is in the image twice"));
+            return Err(format!("node number {number} is in the image twice"));
         }
         match path::parent(&path) {
             // Structure only: the parent's counters come from the image, and so does its digest.
             Some(parent) => {
                 let Some(parent) = self.tree.nodes.get_mut(parent) else {
-                    return Err(format!("node {path} comes before its parent"));
+                    return Err(format!("node number {number} comes before its parent"));
                 };
+                let before = parent.footprint("");
                 Arc::make_mut(parent).add_child(&path);
+                self.tree.node_bytes += parent.footprint("") - before;
             }
             None if &*path == ROOT => {}
-            None => return Err(format!("node {path:?} has no absolute path")),
+            None => return Err(format!("node number {number} has no absolute path")),
         }
         let acl = self.acl(acl);
         let node = Node::new(&path, data.as_deref(), acl, &stat);

@@ -1,10 +1,40 @@
 //! Whether one tree is a later state of another.
 //!
 //! Zxids cannot tell that: each ensemble counts from the same start. The metadata of the nodes can, because it has the
-//! time of each creation and counts the changes.
+//! time of each creation and counts the changes. An [`Outline`] has that metadata in 32 bytes a node. So a member can
+//! free its own tree before it receives the leader's.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
+
+use foldhash::quality::FixedState;
+use zk_jute::{SessionId, Zxid};
 
 use super::node::Node;
-use super::{DataTree, EphemeralType, ROOT, ZOOKEEPER_NODE};
+use super::{DataTree, EphemeralType, ROOT, ZOOKEEPER_NODE, path};
+
+/// What a comparison with a later tree needs of a tree.
+#[derive(Debug)]
+pub struct Outline {
+    /// Sorted by `birth`.
+    nodes: Vec<Traits>,
+    sessions: Vec<SessionId>,
+    pub last_processed: Zxid,
+    pub digest: i64,
+    /// As [`DataTree::has_data`].
+    pub has_data: bool,
+}
+
+#[derive(Debug)]
+struct Traits {
+    /// Hashes: of the path with the transaction that created the node, and of the one that last set its data.
+    birth: u64,
+    data: u64,
+    version: i32,
+    aversion: i32,
+    cversion: i32,
+    persistent_children: u32,
+}
 
 impl DataTree {
     /// True if clients stored something here that outlives their sessions.
@@ -14,63 +44,36 @@ impl DataTree {
         })
     }
 
-    /// True if both trees have the same session or the same node, so that their histories have the same beginning.
-    pub fn shares_origin(&self, other: &Self) -> bool {
-        let same_root = |root: &Node| {
-            root.mzxid() != 0 && other.node(ROOT).is_some_and(|twin| same_data(root, twin))
-                || self.children(root).any(|(path, child)| other.twin(path, child).is_some())
-        };
-        self.node(ROOT).is_some_and(same_root)
-            || self.sessions().any(|(session, _)| other.session_timeout(session).is_some())
-    }
-
-    /// The path of a node that proves that no transactions lead from this tree to `later`.
-    pub fn contradiction<'a>(&'a self, later: &Self) -> Option<&'a str> {
-        let mut found = None;
-        self.walk(ROOT, &mut |path, node| {
-            // Each member has its own values below `/zookeeper`. The parent accounts for a node without a twin.
-            let local = path
-                .strip_prefix(ZOOKEEPER_NODE)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-            let twin = later.twin(path, node).filter(|_| !local);
-            if twin.is_some_and(|twin| {
-                !self.data_leads_to(node, twin) || !self.children_lead_to(node, later, twin)
-            }) {
-                found = Some(&**path);
-            }
-            found.is_none()
-        });
-        found
-    }
-
-    fn data_leads_to(&self, node: &Node, twin: &Node) -> bool {
-        let (ours, theirs) = (node.stat(), twin.stat());
-        let changed_later =
-            theirs.mzxid > self.last_processed.0 && theirs.version.wrapping_sub(ours.version) > 0;
-        (changed_later || same_data(node, twin)) && theirs.aversion.wrapping_sub(ours.aversion) >= 0
-    }
-
-    fn children_lead_to(&self, node: &Node, later: &Self, twin: &Node) -> bool {
-        let end = self.last_processed.0;
-        let mut created_later = 0_i64;
-        for (path, child) in later.children(twin).filter(|(_, child)| is_persistent(child)) {
-            if child.stat().czxid > end {
-                created_later += 1;
-            } else if self.twin(path, child).is_none() {
-                return false;
-            }
+    pub fn outline(&self) -> Outline {
+        let mut others: BTreeMap<&str, usize> = BTreeMap::new();
+        let ephemerals = self.ephemerals().flat_map(|(_, paths)| paths).map(|path| &**path);
+        for child in ephemerals.chain(self.node(ZOOKEEPER_NODE).map(|_| ZOOKEEPER_NODE)) {
+            *others.entry(path::parent(child).map_or(ROOT, super::key)).or_default() += 1;
         }
-        let is_missing =
-            |(path, child): (&str, &Node)| is_persistent(child) && later.twin(path, child).is_none();
-        // `cversion` counts the creations of children.
-        i64::from(twin.cversion().wrapping_sub(node.cversion())) >= created_later
-            && (twin.pzxid() > end || !self.children(node).any(is_missing))
-    }
-
-    /// The node at `path`, if the same transaction created it and `node`.
-    fn twin(&self, path: &str, node: &Node) -> Option<&Node> {
-        let birth = |node: &Node| (node.stat().czxid, node.stat().ctime);
-        self.node(path).filter(|twin| birth(twin) == birth(node))
+        let traits = |path: &str, node: &Node| {
+            let (stat, children) = (node.stat(), node.num_children());
+            let others = if children > 0 { others.get(path).copied().unwrap_or(0) } else { 0 };
+            Traits {
+                birth: birth(path, node),
+                data: last_set(node),
+                version: stat.version,
+                aversion: stat.aversion,
+                cversion: stat.cversion,
+                persistent_children: u32::try_from(children.saturating_sub(others)).unwrap_or(u32::MAX),
+            }
+        };
+        let mut nodes = Vec::with_capacity(self.nodes.len());
+        nodes.extend(
+            self.nodes.iter().filter(|(path, _)| !is_local(path)).map(|(path, node)| traits(path, node)),
+        );
+        nodes.sort_unstable_by_key(|node| node.birth);
+        Outline {
+            nodes,
+            sessions: self.sessions.keys().copied().collect(),
+            last_processed: self.last_processed,
+            digest: self.digest(),
+            has_data: self.has_data(),
+        }
     }
 
     /// The children that clients created.
@@ -80,10 +83,74 @@ impl DataTree {
     }
 }
 
+impl Outline {
+    /// True if both trees have the same session or the same node, so that their histories have the same beginning.
+    pub fn shares_origin(&self, other: &DataTree) -> bool {
+        let same_root = |root: &Node| {
+            root.mzxid() != 0 && self.twin(ROOT, root).is_some_and(|own| own.data == last_set(root))
+                || other.children(root).any(|(path, child)| self.twin(path, child).is_some())
+        };
+        other.node(ROOT).is_some_and(same_root)
+            || self.sessions.iter().any(|session| other.session_timeout(*session).is_some())
+    }
+
+    /// The path of a node that proves that no transactions lead from this tree to `later`.
+    pub fn contradiction<'a>(&self, later: &'a DataTree) -> Option<&'a str> {
+        let mut found = None;
+        later.walk(ROOT, &mut |path, node| {
+            // The parent accounts for a node without a twin.
+            let leads_to =
+                |own: &Traits| self.data_leads_to(own, node) && self.children_lead_to(own, later, node);
+            found = (!self.twin(path, node).is_none_or(leads_to)).then_some(&**path);
+            found.is_none()
+        });
+        found
+    }
+
+    fn data_leads_to(&self, own: &Traits, node: &Node) -> bool {
+        let theirs = node.stat();
+        let changed_later =
+            theirs.mzxid > self.last_processed.0 && theirs.version.wrapping_sub(own.version) > 0;
+        (changed_later || own.data == last_set(node)) && theirs.aversion.wrapping_sub(own.aversion) >= 0
+    }
+
+    fn children_lead_to(&self, own: &Traits, later: &DataTree, node: &Node) -> bool {
+        let end = self.last_processed.0;
+        let (mut created_later, mut kept) = (0_i64, 0);
+        for (path, child) in later.children(node).filter(|(_, child)| is_persistent(child)) {
+            let is_kept = self.twin(path, child).is_some();
+            kept += u32::from(is_kept);
+            if child.stat().czxid > end {
+                created_later += 1;
+            } else if !is_kept {
+                return false;
+            }
+        }
+        // `cversion` counts the creations of children.
+        i64::from(node.cversion().wrapping_sub(own.cversion)) >= created_later
+            && (node.pzxid() > end || kept >= own.persistent_children)
+    }
+
+    /// The node at `path` here, if the same transaction created it and `node`.
+    fn twin(&self, path: &str, node: &Node) -> Option<&Traits> {
+        let at = self.nodes.binary_search_by_key(&birth(path, node), |own| own.birth).ok()?;
+        self.nodes.get(at)
+    }
+}
+
+/// Each member has its own values in and below `/zookeeper`.
+fn is_local(path: &str) -> bool {
+    path.strip_prefix(ZOOKEEPER_NODE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 fn is_persistent(node: &Node) -> bool {
     EphemeralType::client_owner(node.stat().ephemeral_owner) == 0
 }
 
-fn same_data(node: &Node, twin: &Node) -> bool {
-    (node.mzxid(), node.stat().mtime) == (twin.mzxid(), twin.stat().mtime)
+fn birth(path: &str, node: &Node) -> u64 {
+    FixedState::default().hash_one((path, node.stat().czxid, node.stat().ctime))
+}
+
+fn last_set(node: &Node) -> u64 {
+    FixedState::default().hash_one((node.mzxid(), node.stat().mtime))
 }

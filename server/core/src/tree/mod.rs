@@ -3,16 +3,19 @@
 //!
 //! All of it lives in persistent maps, so a clone takes constant time and *is* a point-in-time image: a snapshot is
 //! written from it while writes go on, and only nodes that change meanwhile are copied. Only committed transactions
-//! ever reach this type (invariant 6), and each one is checked against the digest its leader predicted (invariant 13).
+//! ever reach the shared tree (invariant 6), and each one is checked against the digest its leader predicted (invariant 13).
 //!
 //! It imports neither the protocol nor the client connections.
 
+mod access;
 mod acl;
 mod acl_table;
+mod answer;
 mod apply;
 mod change;
 mod digest;
 mod ephemeral;
+mod footprint;
 mod image;
 mod ip;
 mod lineage;
@@ -21,7 +24,6 @@ pub mod path;
 mod quota;
 mod read;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -37,17 +39,21 @@ use digest::AwaitedDigest;
 use node::PathSet;
 
 pub use acl::{check_acl, masked_acl};
+pub use answer::{Answer, Pieces};
 pub use apply::{Applied, SessionChange};
 pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, node_digest};
 pub use ephemeral::{
     CONTAINER_OWNER, EphemeralType, MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID, MAX_TTL_MS,
     understand_old_ttls,
 };
+pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
 pub use ip::{ip_matches, is_valid_ip};
+pub use lineage::Outline;
 pub use node::{ChildPaths, Node};
+pub(crate) use quota::QuotaRoots;
 pub use quota::{QuotaError, StatsTrack};
-pub use read::{ReadContext, ReadReply, process_read};
+pub use read::{ReadContext, ReadReply, has_large_answer, process_read};
 
 /// Where the configuration is published (upstream `ZooDefs.CONFIG_NODE`).
 pub const CONFIG_NODE: &str = "/zookeeper/config";
@@ -73,13 +79,15 @@ pub struct DataTree {
     ephemerals: OrdMap<SessionId, PathSet>,
     containers: PathSet,
     ttls: PathSet,
-    /// Paths that have a limit node under [`QUOTA_NODE`].
-    quotas: Arc<BTreeSet<Arc<str>>>,
+    quotas: QuotaRoots,
     /// Wrapping sum of every node's digest.
     digest: u64,
     digest_log: Arc<DigestLog>,
     /// Bytes of paths and data.
     data_size: u64,
+    /// The part of [`Self::footprint`] that the nodes take.
+    node_bytes: usize,
+    outdated_bytes: usize,
     last_processed: Zxid,
     /// Set while the tree was loaded from a fuzzy image (written by an upstream server under writes) that the log has
     /// not proven yet.
@@ -155,6 +163,27 @@ impl DataTree {
     /// Bytes of paths and data as upstream reports it (`zk_approximate_data_size`).
     pub fn approximate_data_size(&self) -> u64 {
         self.data_size + self.node(ROOT).map_or(0, |root| root.data_len() as u64)
+    }
+
+    /// Bytes of memory that the nodes, their ACLs and the sessions take.
+    pub fn footprint(&self) -> usize {
+        self.footprint_without_sessions() + self.sessions.len() * footprint::SESSION
+    }
+
+    /// The part of [`Self::footprint`] that the guard limits.
+    pub fn footprint_without_sessions(&self) -> usize {
+        self.node_bytes + self.acls.footprint()
+    }
+
+    /// What a node with this ACL would add to the table of ACLs.
+    pub(crate) fn footprint_of_new(&self, acl: &[Acl]) -> usize {
+        if self.acls.contains(acl) { 0 } else { footprint::acl_footprint(acl) }
+    }
+
+    /// Bytes of all nodes that were changed or deleted while a clone of the tree had them. A clone holds at most the
+    /// difference between its own figure and that of the tree.
+    pub const fn outdated_bytes(&self) -> usize {
+        self.outdated_bytes
     }
 
     /// Number of different ACL lists in use (upstream `aclCacheSize`); the open ACL is not counted.
@@ -273,10 +302,12 @@ impl DataTree {
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),
-            quotas: Arc::default(),
+            quotas: QuotaRoots::default(),
             digest: 0,
             digest_log: Arc::default(),
             data_size: 0,
+            node_bytes: 0,
+            outdated_bytes: 0,
             last_processed: Zxid::ZERO,
             awaited_digest: None,
             repaired_acls: 0,

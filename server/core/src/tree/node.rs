@@ -1,6 +1,7 @@
 //! One znode, laid out for millions of them (upstream `DataNode`): 112 bytes, fields packed beside each other instead
 //! of nested records, children only where there are any.
 
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use zk_jute::records::{Stat, StatPersisted};
 use super::acl_table::AclId;
 use super::digest::node_digest;
 use super::ephemeral::EphemeralType;
+use super::footprint::node_footprint;
 use super::path;
 
 /// Persistent ordered set of paths: cloned in O(1).
@@ -154,6 +156,27 @@ impl Node {
     /// Names (last segments) of the children in order.
     pub fn child_names(&self) -> impl Iterator<Item = &str> {
         self.child_paths().map(|child| path::name(child))
+    }
+
+    /// Visits the full paths of the children in order: all of them, or those that come `after` one.
+    pub(super) fn try_children_after<B>(
+        &self,
+        after: Option<&Arc<str>>,
+        visit: impl FnMut(&Arc<str>) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
+        match (self.children.as_deref(), after) {
+            (Some(Children::Many(many)), Some(after)) => {
+                many.range::<_, Arc<str>>((Bound::Excluded(after), Bound::Unbounded)).try_for_each(visit)
+            }
+            _ => self
+                .child_paths()
+                .skip_while(|child| after.is_some_and(|after| *child <= after))
+                .try_for_each(visit),
+        }
+    }
+
+    pub(super) fn footprint(&self, path: &str) -> usize {
+        node_footprint(path, self.data_len(), self.children.is_some(), self.ephemeral_type())
     }
 
     pub(super) const fn digest(&self) -> u64 {

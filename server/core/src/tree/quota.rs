@@ -4,7 +4,7 @@
 //! counts are written by every member for itself, without a transaction, which is why nothing under `/zookeeper/` enters the
 //! digest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -101,15 +101,19 @@ impl fmt::Display for StatsTrack {
     }
 }
 
-impl DataTree {
+/// The paths that have a limit node under [`QUOTA_NODE`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QuotaRoots(Arc<BTreeSet<Arc<str>>>);
+
+impl QuotaRoots {
     /// The deepest path at or above `path` that has a quota.
-    pub fn quota_root(&self, path: &str) -> Option<&Arc<str>> {
-        if self.quotas.is_empty() {
+    pub(crate) fn of(&self, path: &str) -> Option<&Arc<str>> {
+        if self.0.is_empty() {
             return None;
         }
         let mut at = path;
         while at.len() > 1 {
-            if let Some(found) = self.quotas.get(at) {
+            if let Some(found) = self.0.get(at) {
                 return Some(found);
             }
             at = path::parent(at)?;
@@ -117,9 +121,30 @@ impl DataTree {
         None
     }
 
-    /// `QuotaExceeded` if adding `bytes` and `nodes` below `path` would pass an enforced limit (upstream `checkQuota`).
-    /// Soft limits never refuse.
-    pub fn check_quota(&self, path: &str, bytes: i64, nodes: i64) -> Result<(), ErrorCode> {
+    /// True if one is an unchanged clone of the other.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl DataTree {
+    /// The deepest path at or above `path` that has a quota.
+    pub fn quota_root(&self, path: &str) -> Option<&Arc<str>> {
+        self.quotas.of(path)
+    }
+
+    pub(crate) const fn quota_roots(&self) -> &QuotaRoots {
+        &self.quotas
+    }
+
+    /// `QuotaExceeded` if adding nodes and bytes below `path` would pass an enforced limit (upstream `checkQuota`).
+    /// `pending`: what outstanding transactions add before. Soft limits never refuse.
+    pub(crate) fn check_quota(
+        &self,
+        path: &str,
+        (nodes, bytes): (i64, i64),
+        pending: (i64, i64),
+    ) -> Result<(), ErrorCode> {
         let Some(root) = self.quota_root(path) else { return Ok(()) };
         let track = |name: &str| {
             let node = self.node(&format!("{QUOTA_NODE}{root}/{name}"))?;
@@ -128,8 +153,8 @@ impl DataTree {
         let (Some(limits), Some(now)) = (track(LIMIT_NODE), track(STAT_NODE)) else { return Ok(()) };
         let passes =
             |limit: i64, now: i64, diff: i64| diff != 0 && limit > -1 && now.saturating_add(diff) > limit;
-        if passes(limits.count_hard_limit(), now.count(), nodes)
-            || passes(limits.byte_hard_limit(), now.bytes(), bytes)
+        if passes(limits.count_hard_limit(), now.count().saturating_add(pending.0), nodes)
+            || passes(limits.byte_hard_limit(), now.bytes().saturating_add(pending.1), bytes)
         {
             return Err(ErrorCode::QuotaExceeded);
         }
@@ -139,7 +164,7 @@ impl DataTree {
     pub(super) fn quota_after_create(&mut self, path: &str, parent: &str, bytes: usize) {
         if let Some(root) = quota_of(parent) {
             match path::name(path) {
-                LIMIT_NODE => _ = Arc::make_mut(&mut self.quotas).insert(root.into()),
+                LIMIT_NODE => _ = Arc::make_mut(&mut self.quotas.0).insert(root.into()),
                 STAT_NODE => self.recount_quota(root),
                 _ => {}
             }
@@ -151,7 +176,7 @@ impl DataTree {
         if let Some(root) = quota_of(parent)
             && path::name(path) == LIMIT_NODE
         {
-            Arc::make_mut(&mut self.quotas).remove(root);
+            Arc::make_mut(&mut self.quotas.0).remove(root);
         }
         self.add_to_quota(path, -(bytes as i64), -1);
     }
@@ -171,7 +196,7 @@ impl DataTree {
         });
         for root in limits {
             self.recount_quota(&root);
-            Arc::make_mut(&mut self.quotas).insert(root.into());
+            Arc::make_mut(&mut self.quotas.0).insert(root.into());
         }
     }
 

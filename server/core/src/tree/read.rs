@@ -1,19 +1,21 @@
 //! Reads (upstream `FinalRequestProcessor`): checked, answered and watched under one lock, so that no change can fall
 //! between an answer and the watch it promises.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use parking_lot::MutexGuard;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
-use zk_jute::request::{ClientInfo, MultiResult, Request, Response, WatcherEvent};
-use zk_jute::{ErrorCode, OpCode, SessionId, Zxid};
+use zk_jute::request::{ClientInfo, Request, Response, WatcherEvent};
+use zk_jute::{ErrorCode, SessionId, Zxid};
 
+use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
 use super::{DataTree, Node, check_acl, masked_acl};
 use crate::Shared;
 use crate::config::Rules;
 use crate::input::ConnId;
-use crate::watch::{EventKind, WatchMode, WatchSet, WatcherType};
+use crate::watch::{EventKind, WatchManager, WatchMode, WatchSet, WatcherType};
 
 /// Bytes of data and names that a `multiRead` may bring, unless `jute.maxbuffer` is larger. Clients read packets of 1 MiB
 /// unless they are told otherwise.
@@ -31,35 +33,31 @@ pub struct ReadContext<'a> {
 }
 
 /// The answer to a read.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Debug)]
 pub struct ReadReply {
     /// For the reply's header: what the tree had processed at that moment.
     pub zxid: Zxid,
-    pub result: Result<Response, ErrorCode>,
+    pub result: Result<Answer, ErrorCode>,
     /// `setWatches` only: events that the client missed. They go out before the reply, with zxid -1 in their header.
     pub events: Vec<WatcherEvent>,
 }
 
-/// What a read has found. Names are copied when the tree is free again: writes cannot wait for a million of them.
+/// What a read has found. Names are measured when the tree is free again: writes cannot wait for a million of them.
 enum Found {
-    Response(Response),
-    Children { node: Arc<Node>, with_stat: bool },
+    Answer(Answer),
+    Entry(Entry),
 }
 
-impl Found {
-    fn response(self) -> Response {
-        match self {
-            Self::Response(response) => response,
-            Self::Children { node, with_stat: true } => {
-                Response::ChildrenStat(names(&node), node.client_stat())
-            }
-            Self::Children { node, with_stat: false } => Response::Children(names(&node)),
+/// True if the answer to `request` may hold much memory while its client is slow.
+pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
+    match request {
+        Request::GetData { path, .. } => tree.node(path).is_some_and(|node| node.data_len() > SMALL_DATA),
+        Request::MultiRead(entries) => {
+            entries.len() * size_of::<Entry>() > SMALL_DATA
+                || entries.iter().any(|entry| has_large_answer(tree, entry))
         }
+        _ => false,
     }
-}
-
-fn names(node: &Node) -> Vec<Arc<str>> {
-    node.child_names().map(Arc::from).collect()
 }
 
 /// Answers a read. Takes the tree's read lock and, where watches are concerned, the watches after it.
@@ -79,7 +77,11 @@ pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request
         }
         _ => read(&shared.tree.read()),
     };
-    ReadReply { zxid, result: found.map(Found::response), events }
+    let result = found.map(|found| match found {
+        Found::Answer(answer) => answer,
+        Found::Entry(entry) => Answer::InPieces(Pieces::single(entry)),
+    });
+    ReadReply { zxid, result, events }
 }
 
 struct Reader<'a> {
@@ -91,30 +93,30 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn answer(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Found, ErrorCode> {
         match request {
-            Request::GetChildren { path, watch } => self.children(path, *watch, false),
-            Request::GetChildren2 { path, watch } => self.children(path, *watch, true),
-            _ => self.respond(request, events).map(Found::Response),
+            Request::GetData { path, watch } => self.get_data(path, *watch),
+            Request::GetChildren { path, watch } => self.children(path, *watch, false).map(Found::Entry),
+            Request::GetChildren2 { path, watch } => self.children(path, *watch, true).map(Found::Entry),
+            Request::MultiRead(entries) => self.multi_read(entries).map(Answer::InPieces).map(Found::Answer),
+            _ => self.respond(request, events).map(Answer::Whole).map(Found::Answer),
         }
     }
 
     fn respond(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Response, ErrorCode> {
         match request {
             Request::Exists { path, watch } => self.exists(path, *watch),
-            Request::GetData { path, watch } => self.get_data(path, *watch),
             Request::GetAcl { path } => self.get_acl(path),
             Request::GetAllChildrenNumber { path } => {
                 self.readable(path, perms::READ)?;
                 Ok(Response::Number(i32::try_from(self.tree.descendants(path)).unwrap_or(i32::MAX)))
             }
             Request::GetEphemerals { prefix } => Ok(Response::Ephemerals(self.ephemerals(prefix))),
-            Request::MultiRead(entries) => self.multi_read(entries),
             Request::SetWatches { relative_zxid, data, exist, child } => {
-                self.set_watches(*relative_zxid, data, exist, child, (&[], &[]), events);
+                self.set_watches(*relative_zxid, data, exist, child, (&[], &[]), events)?;
                 Ok(Response::Empty)
             }
             Request::SetWatches2 { relative_zxid, data, exist, child, persistent, persistent_recursive } => {
                 let modes = (persistent.as_slice(), persistent_recursive.as_slice());
-                self.set_watches(*relative_zxid, data, exist, child, modes, events);
+                self.set_watches(*relative_zxid, data, exist, child, modes, events)?;
                 Ok(Response::Empty)
             }
             Request::AddWatch { path, mode } => self.add_watch(path, *mode),
@@ -122,7 +124,9 @@ impl Reader<'_> {
             Request::RemoveWatches { path, kind } => self.remove_watches(path, *kind),
             Request::WhoAmI => Ok(Response::WhoAmI(self.context.ids.iter().map(client_info).collect())),
             Request::Ping => Ok(Response::Empty),
-            Request::GetChildren { .. }
+            Request::GetData { .. }
+            | Request::MultiRead(_)
+            | Request::GetChildren { .. }
             | Request::GetChildren2 { .. }
             | Request::Create(_)
             | Request::Delete { .. }
@@ -156,20 +160,24 @@ impl Reader<'_> {
             Err(ErrorCode::NoNode) => None,
             other => Some(other?),
         };
-        self.watch_if(watch, WatchSet::Data, path);
+        self.watch_if(watch, WatchSet::Data, path)?;
         found.map(|node| Response::Stat(node.client_stat())).ok_or(ErrorCode::NoNode)
     }
 
-    fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Response, ErrorCode> {
+    fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Found, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
-        self.watch_if(watch, WatchSet::Data, path);
-        Ok(Response::Data(node.data().cloned(), node.client_stat()))
+        self.watch_if(watch, WatchSet::Data, path)?;
+        Ok(if node.data_len() > SMALL_DATA {
+            Found::Entry(Entry::Data { path: path.clone(), node: node.clone() })
+        } else {
+            Found::Answer(Answer::Whole(Response::Data(node.data().cloned(), node.client_stat())))
+        })
     }
 
-    fn children(&self, path: &Arc<str>, watch: bool, with_stat: bool) -> Result<Found, ErrorCode> {
+    fn children(&self, path: &Arc<str>, watch: bool, with_stat: bool) -> Result<Entry, ErrorCode> {
         let node = self.readable(path, perms::READ)?.clone();
-        self.watch_if(watch, WatchSet::Child, path);
-        Ok(Found::Children { node, with_stat })
+        self.watch_if(watch, WatchSet::Child, path)?;
+        Ok(Entry::Children { node, with_stat })
     }
 
     fn get_acl(&self, path: &str) -> Result<Response, ErrorCode> {
@@ -187,37 +195,40 @@ impl Reader<'_> {
 
     /// Each entry is answered for itself; watch flags in it are ignored, as upstream does. A request of a megabyte can name a
     /// large node 70,000 times: an answer beyond the bound is refused as a whole, where upstream runs out of memory.
-    fn multi_read(&self, entries: &[Request]) -> Result<Response, ErrorCode> {
-        let answer = |entry: &Request| {
-            let (op, result) = match entry {
-                Request::GetData { path, .. } => (OpCode::GetData, self.get_data(path, false)),
-                Request::GetChildren { path, .. } => {
-                    (OpCode::GetChildren, self.children(path, false, false).map(Found::response))
-                }
+    fn multi_read(&self, requests: &[Request]) -> Result<Pieces, ErrorCode> {
+        let mut room = self.context.rules.max_buffer.max(MULTI_READ_MAX);
+        let (mut entries, mut len) = (VecDeque::with_capacity(requests.len()), 0);
+        for request in requests {
+            let found = match request {
+                Request::GetData { path, .. } => self
+                    .readable(path, perms::READ)
+                    .map(|node| Entry::Data { path: path.clone(), node: node.clone() }),
+                Request::GetChildren { path, .. } => self.children(path, false, false),
                 _ => return Err(ErrorCode::MarshallingError),
             };
-            Ok(result.map_or_else(
-                |code| MultiResult::Error(code as i32),
-                |response| MultiResult::Ok(op, response),
-            ))
-        };
-        let mut room = self.context.rules.max_buffer.max(MULTI_READ_MAX);
-        let mut results = Vec::with_capacity(entries.len());
-        for entry in entries {
-            let result = answer(entry)?;
-            room = room.checked_sub(payload(&result)).ok_or(ErrorCode::MarshallingError)?;
-            results.push(result);
+            let entry = found.unwrap_or_else(Entry::Error);
+            let (payload, encoded) = entry.sizes();
+            room = room.checked_sub(payload).ok_or(ErrorCode::MarshallingError)?;
+            len += encoded;
+            entries.push_back(entry);
         }
-        Ok(Response::Multi(results))
+        Ok(Pieces::multi(entries, len))
     }
 
-    fn watch_if(&self, watch: bool, set: WatchSet, path: &Arc<str>) {
+    fn watch_if(&self, watch: bool, set: WatchSet, path: &Arc<str>) -> Result<(), ErrorCode> {
         if watch {
-            let ReadContext { conn, session, ids, .. } = self.context;
-            let mut watches = self.shared.watches.lock();
-            watches.note_reader(conn, session, ids);
-            watches.add(set, path, conn, WatchMode::Standard);
+            self.watches()?.add(set, path, self.context.conn, WatchMode::Standard);
         }
+        Ok(())
+    }
+
+    /// The watches, if this connection may add to them.
+    fn watches(&self) -> Result<MutexGuard<'_, WatchManager>, ErrorCode> {
+        let ReadContext { conn, session, ids, .. } = self.context;
+        let mut watches = self.shared.watches.lock();
+        watches.admit(conn)?;
+        watches.note_reader(conn, session, ids);
+        Ok(watches)
     }
 
     /// A client that reconnected tells what it watches and what it saw last: what changed since is an event at once,
@@ -230,10 +241,8 @@ impl Reader<'_> {
         child: &[Arc<str>],
         (persistent, recursive): (&[Arc<str>], &[Arc<str>]),
         events: &mut Vec<WatcherEvent>,
-    ) {
-        let ReadContext { conn, session, ids, .. } = self.context;
-        let mut watches = self.shared.watches.lock();
-        watches.note_reader(conn, session, ids);
+    ) -> Result<(), ErrorCode> {
+        let (conn, mut watches) = (self.context.conn, self.watches()?);
         let mut settle = |missed: Option<EventKind>, set: WatchSet, path: &Arc<str>| match missed {
             Some(kind) if self.may_hear_of(path) => events.push(kind.event(path)),
             Some(_) => {}
@@ -262,6 +271,7 @@ impl Reader<'_> {
         for path in recursive {
             watches.add_persistent(path, conn, WatchMode::PersistentRecursive);
         }
+        Ok(())
     }
 
     /// Whether the client may read the node. Every client may know that a node was deleted.
@@ -275,10 +285,7 @@ impl Reader<'_> {
             1 => WatchMode::PersistentRecursive,
             _ => return Err(ErrorCode::MarshallingError),
         };
-        let ReadContext { conn, session, ids, .. } = self.context;
-        let mut watches = self.shared.watches.lock();
-        watches.note_reader(conn, session, ids);
-        watches.add_persistent(path, conn, mode);
+        self.watches()?.add_persistent(path, self.context.conn, mode);
         Ok(Response::Error(0))
     }
 
@@ -293,15 +300,6 @@ impl Reader<'_> {
         let kind = WatcherType::from_i32(kind).ok_or(ErrorCode::MarshallingError)?;
         let found = self.shared.watches.lock().remove(path, self.context.conn, kind);
         if found { Ok(Response::Empty) } else { Err(ErrorCode::NoWatcher) }
-    }
-}
-
-/// Bytes of data and names in one result of a `multiRead`.
-fn payload(result: &MultiResult) -> usize {
-    match result {
-        MultiResult::Ok(_, Response::Data(data, _)) => data.as_ref().map_or(0, Bytes::len),
-        MultiResult::Ok(_, Response::Children(names)) => names.iter().map(|name| name.len()).sum(),
-        _ => 0,
     }
 }
 

@@ -10,6 +10,7 @@
 //!
 //! It imports neither the protocol nor the client connections.
 
+mod events;
 mod report;
 mod table;
 
@@ -18,16 +19,17 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use parking_lot::{Mutex, MutexGuard};
-use zk_jute::SessionId;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::WatcherEvent;
+use zk_jute::{ErrorCode, SessionId};
 
 use crate::config::Rules;
 use crate::input::ConnId;
 use crate::tree::check_acl;
 use table::{Modes, WatchTable};
 
+pub use events::{Burst, Delivery, Events};
 pub use report::{WatchesSummary, by_path, by_session};
 pub use table::WatchMode;
 
@@ -99,7 +101,7 @@ pub fn remove_conn(watches: &Mutex<WatchManager>, conn: ConnId) {
     }
 }
 
-/// All watches of one server. Bound: clients' memory, as upstream; every watch goes with its connection.
+/// All watches of one server. Bound: [`Self::admit`]. Every watch goes with its connection.
 #[derive(Debug, Default)]
 pub struct WatchManager {
     data: WatchTable,
@@ -107,15 +109,42 @@ pub struct WatchManager {
     readers: HashMap<ConnId, Reader, FixedState>,
     /// What ACLs mean.
     rules: Rules,
+    /// Counted bytes at which connections get no more watches.
+    limit: Option<usize>,
+    refused: u64,
 }
-
-/// Where events are collected.
-pub type Events = Vec<(ConnId, WatcherEvent)>;
 
 impl WatchManager {
     /// Events go to those whom `rules` let read the node.
     pub fn set_rules(&mut self, rules: Rules) {
         self.rules = rules;
+    }
+
+    /// Counted bytes of all watches.
+    pub const fn footprint(&self) -> usize {
+        self.data.footprint() + self.child.footprint()
+    }
+
+    pub(crate) const fn set_limit(&mut self, bytes: usize) {
+        self.limit = Some(bytes);
+    }
+
+    /// Whether `conn` may add watches. At the limit, connections with fewer watches than the average go on, up to an
+    /// eighth more. So one client cannot take the watches of all others.
+    pub(crate) fn admit(&mut self, conn: ConnId) -> Result<(), ErrorCode> {
+        let Some(limit) = self.limit.filter(|limit| self.footprint() >= *limit) else { return Ok(()) };
+        let (own, all) =
+            (self.data.len_of(conn) + self.child.len_of(conn), self.data.len() + self.child.len());
+        if own * self.readers.len() < all && self.footprint() < limit + limit / 8 {
+            return Ok(());
+        }
+        self.refused += 1;
+        Err(ErrorCode::SystemError)
+    }
+
+    /// How many requests got no watch because of the limit.
+    pub const fn refused(&self) -> u64 {
+        self.refused
     }
 
     /// Sets the session and identities of `conn`. Call it after a successful `auth` packet, with all identities.
@@ -187,7 +216,7 @@ impl WatchManager {
 
     /// Forgets everything: the role ended and every connection is being closed.
     pub fn clear(&mut self) {
-        *self = Self { rules: std::mem::take(&mut self.rules), ..Self::default() };
+        (self.data, self.child, self.readers) = Default::default();
     }
 
     /// True if nothing is watched.
@@ -250,7 +279,7 @@ impl WatchManager {
     ) {
         let wanted =
             heard.iter().filter(|conn| told.binary_search(conn).is_err() && self.may_read(**conn, acl));
-        events.extend(wanted.map(|conn| (*conn, kind.event(path))));
+        events.fire(|| kind.event(path), wanted.copied());
     }
 
     fn may_read(&self, conn: ConnId, acl: &[Acl]) -> bool {

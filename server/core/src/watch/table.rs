@@ -48,6 +48,10 @@ impl Modes {
     }
 }
 
+/// Counted bytes of a watched path beside its text, and of each connection that watches it.
+const PATH_BYTES: usize = 288;
+const PAIR_BYTES: usize = 64;
+
 /// Who watches what. Every entry stands in both maps, and empty entries in neither.
 #[derive(Debug, Default)]
 pub(super) struct WatchTable {
@@ -57,6 +61,8 @@ pub(super) struct WatchTable {
     total: usize,
     /// Pairs with a recursive watch: while there is none, a change looks at its own path only.
     recursive: usize,
+    /// Counted bytes of the entries of `by_path`.
+    path_bytes: usize,
 }
 
 impl WatchTable {
@@ -69,6 +75,14 @@ impl WatchTable {
         self.total
     }
 
+    pub(super) fn len_of(&self, conn: ConnId) -> usize {
+        self.by_conn.get(&conn).map_or(0, BTreeSet::len)
+    }
+
+    pub(super) const fn footprint(&self) -> usize {
+        self.path_bytes + self.total * PAIR_BYTES
+    }
+
     pub(super) fn add(&mut self, path: &Arc<str>, conn: ConnId, mode: WatchMode) {
         // The first watch of a path brings the allocation that all the others share.
         let path = self.by_path.get_key_value(&**path).map_or(path, |(shared, _)| shared).clone();
@@ -77,7 +91,9 @@ impl WatchTable {
         if new == old {
             return;
         }
-        self.by_path.entry(path.clone()).or_default().insert(conn, new);
+        let conns = self.by_path.entry(path.clone()).or_default();
+        self.path_bytes += if conns.is_empty() { PATH_BYTES + path.len() } else { 0 };
+        conns.insert(conn, new);
         if old == Modes::NONE {
             self.by_conn.entry(conn).or_default().insert(path);
             self.total += 1;
@@ -157,6 +173,7 @@ impl WatchTable {
         self.total -= usize::from(conns.remove(&conn).is_some());
         if conns.is_empty() {
             self.by_path.remove(path);
+            self.path_bytes -= PATH_BYTES + path.len();
         }
         if let Some(paths) = self.by_conn.get_mut(&conn) {
             paths.remove(path);

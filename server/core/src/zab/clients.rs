@@ -33,6 +33,8 @@ struct Waiting {
     conn: ConnId,
     xid: i32,
     awaited: Awaited,
+    /// Of a write that will be logged; otherwise 0.
+    bytes: usize,
 }
 
 /// A session that waits for its creation or re-attachment.
@@ -54,6 +56,7 @@ pub(crate) struct Clients {
     creating: BTreeMap<SessionId, PendingSession>,
     reattaching: BTreeMap<SessionId, PendingSession>,
     outstanding: u64,
+    outstanding_bytes: usize,
 }
 
 impl Clients {
@@ -97,13 +100,13 @@ impl Clients {
     }
 
     /// Remembers that a connection waits for the transaction of this request.
-    pub(crate) fn waiting(&mut self, session: SessionId, conn: ConnId, xid: i32) {
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Txn });
+    pub(crate) fn waiting(&mut self, session: SessionId, conn: ConnId, xid: i32, bytes: usize) {
+        self.push(session, Waiting { conn, xid, awaited: Awaited::Txn, bytes });
     }
 
     /// The same for a request that will fail: see [`Awaited::Refusal`].
     pub(crate) fn waiting_for_refusal(&mut self, session: SessionId, conn: ConnId, xid: i32) {
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Refusal });
+        self.push(session, Waiting { conn, xid, awaited: Awaited::Refusal, bytes: 0 });
     }
 
     /// Remembers that a connection waits for a sync, and for `after` to be applied, if that is known already.
@@ -128,11 +131,12 @@ impl Clients {
         after: Option<Zxid>,
     ) {
         *self.in_turn.entry(session).or_default() += 1;
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Turn { response, after } });
+        self.push(session, Waiting { conn, xid, awaited: Awaited::Turn { response, after }, bytes: 0 });
     }
 
     fn push(&mut self, session: SessionId, waiting: Waiting) {
         self.outstanding += 1;
+        self.outstanding_bytes += waiting.bytes;
         self.waiting.entry(session).or_default().push_back(waiting);
     }
 
@@ -164,7 +168,7 @@ impl Clients {
             if *after > applied {
                 return;
             }
-            let Some(Waiting { conn, xid, awaited: Awaited::Turn { response, .. } }) = queue.pop_front()
+            let Some(Waiting { conn, xid, awaited: Awaited::Turn { response, .. }, .. }) = queue.pop_front()
             else {
                 return;
             };
@@ -212,6 +216,7 @@ impl Clients {
         }
         let Some(head) = queue.pop_front() else { return };
         self.outstanding -= 1;
+        self.outstanding_bytes -= head.bytes;
         if queue.is_empty() {
             self.waiting.remove(&session);
         }
@@ -243,6 +248,7 @@ impl Clients {
         self.in_turn.remove(&session);
         if let Some(queue) = self.waiting.remove(&session) {
             self.outstanding -= queue.len() as u64;
+            self.outstanding_bytes -= queue.iter().map(|waiting| waiting.bytes).sum::<usize>();
         }
     }
 
@@ -269,6 +275,11 @@ impl Clients {
     /// Requests not yet answered.
     pub(crate) const fn outstanding(&self) -> u64 {
         self.outstanding
+    }
+
+    /// Bytes of the writes among them.
+    pub(crate) const fn outstanding_bytes(&self) -> usize {
+        self.outstanding_bytes
     }
 
     /// The role ended, and all clients are disconnected.
@@ -310,7 +321,7 @@ mod tests {
         let applied = Applied {
             err: 0,
             response: Response::Empty,
-            events: Vec::new(),
+            events: crate::watch::Events::default(),
             digest_mismatch: None,
             session: None,
         };
@@ -329,9 +340,9 @@ mod tests {
     fn a_sync_that_waits_for_the_creation_of_a_session_hides_no_request_behind_it() {
         let mut clients = Clients::default();
         clients.syncing(SESSION, CONN, 1, Arc::from("/"), Some(Zxid(4)));
-        clients.waiting(SESSION, CONN, 2);
+        clients.waiting(SESSION, CONN, 2, 10);
         assert_eq!(done(&mut clients, SessionId(2), 0, 4, Txn::CreateSession { timeout_ms: 1 }), [1]);
         assert_eq!(done(&mut clients, SESSION, 2, 5, Txn::Error { err: 0 }), [2]);
-        assert_eq!(clients.outstanding(), 0);
+        assert_eq!((clients.outstanding(), clients.outstanding_bytes()), (0, 0));
     }
 }

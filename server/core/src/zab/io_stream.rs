@@ -7,11 +7,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use zk_jute::{Epoch, Zxid};
 
 use crate::acts::Mark;
 use crate::config::Membership;
 use crate::effect::{Effect, IoId, PersistOp, Sink};
+use crate::time::Instant;
 use crate::tree::DataTree;
 
 /// What an operation did, as far as that matters when it completes.
@@ -61,15 +63,47 @@ pub(crate) struct IoStream {
     last: u64,
     pending: VecDeque<Pending>,
     incarnation: u64,
+    /// Appends that wait for room on the disk, and since when. They have no number yet.
+    held: VecDeque<(Zxid, Bytes, Instant)>,
+    held_bytes: usize,
 }
 
 impl IoStream {
-    /// Emits `op` as the next of the stream.
+    /// Emits `op` after all held appends. Only a roll overtakes them, so that they go into the new log.
     pub(crate) fn submit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
+        while !self.held.is_empty() && !matches!(op, PersistOp::RollLog) {
+            self.release_one(out);
+        }
+        self.emit(op, out)
+    }
+
+    /// Queues an append without emitting it.
+    pub(crate) fn hold(&mut self, zxid: Zxid, bytes: Bytes, now: Instant) {
+        self.held_bytes += bytes.len();
+        self.held.push_back((zxid, bytes, now));
+    }
+
+    /// Emits the oldest held append.
+    pub(crate) fn release_one(&mut self, out: &mut dyn Sink) {
+        let Some((zxid, bytes, _)) = self.held.pop_front() else { return };
+        self.held_bytes -= bytes.len();
+        self.emit(PersistOp::Append { zxid, bytes }, out);
+    }
+
+    /// Since when the oldest held append waits.
+    pub(crate) fn held_since(&self) -> Option<Instant> {
+        self.held.front().map(|(_, _, since)| *since)
+    }
+
+    pub(crate) const fn held_bytes(&self) -> usize {
+        self.held_bytes
+    }
+
+    fn emit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
         self.last += 1;
         let io = IoId(self.last);
         let kind = match &op {
-            PersistOp::Load => IoKind::Load,
+            PersistOp::Load { .. } => IoKind::Load,
             PersistOp::Keep(_) => IoKind::Keep,
             PersistOp::Append { zxid, .. } => IoKind::Append(*zxid),
             PersistOp::WriteAcceptedEpoch(epoch) => IoKind::AcceptedEpoch(*epoch),
@@ -106,6 +140,8 @@ impl IoStream {
         let failed = self.pending.iter().find(|pending| pending.io == io)?;
         let truncation = matches!(failed.kind, IoKind::Truncate);
         self.pending.clear();
+        self.held.clear();
+        self.held_bytes = 0;
         Some(truncation)
     }
 
@@ -124,7 +160,7 @@ impl IoStream {
 
     /// True if nothing is outstanding.
     pub(crate) fn is_drained(&self) -> bool {
-        self.pending.is_empty()
+        self.pending.is_empty() && self.held.is_empty()
     }
 
     /// Number of outstanding operations.

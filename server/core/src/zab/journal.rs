@@ -1,7 +1,7 @@
 //! What this member knows of its log, in memory: how far it is applied, committed, durable and appended.
 //!
-//! Invariants, which the methods assert: zxids are contiguous; `applied <= committed`; `applied <= durable <=
-//! appended`. The tree never holds what is not both committed and logged here (invariant 6).
+//! Invariants, which the methods assert: zxids are contiguous; `applied <= durable <= appended`; `applied <= committed`
+//! unless the tree is tentative (invariant 20). The shared tree never holds what is not both committed and logged here (invariant 6).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,11 +20,42 @@ const KEPT_MAX: usize = 100_000;
 struct Unlogged {
     zxid: Zxid,
     since: Instant,
+    size: Size,
+}
+
+/// What transactions take in the log, and in memory.
+#[derive(Clone, Copy, Default, Debug)]
+struct Size {
     bytes: usize,
+    weight: usize,
+}
+
+impl Size {
+    const fn of(txn: &LoggedTxn) -> Self {
+        Self { bytes: txn.bytes.len(), weight: txn.weight() }
+    }
+
+    const fn add(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.weight += other.weight;
+    }
+
+    const fn remove(&mut self, other: Self) {
+        self.bytes -= other.bytes;
+        self.weight -= other.weight;
+    }
 }
 
 /// How many changes of epoch the journal remembers from before its window.
 const EPOCH_CHANGES_MAX: usize = 64;
+
+/// Bounds of the applied transactions that stay in memory. The last one stays in any case.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WindowLimit {
+    /// `commitLogCount`.
+    pub txns: usize,
+    pub weight: usize,
+}
 
 /// The log as the protocol sees it. [`crate::intake`] bounds its size.
 #[derive(Debug)]
@@ -35,36 +66,36 @@ pub(crate) struct Journal {
     appended: Zxid,
     /// Transactions after `applied`, up to `appended`.
     entries: VecDeque<Arc<LoggedTxn>>,
-    /// Sum of the bytes of `entries`.
-    entries_bytes: usize,
+    entries_size: Size,
     /// Appends that the disk has not reported yet.
     unlogged: VecDeque<Unlogged>,
-    unlogged_bytes: usize,
+    unlogged_size: Size,
     /// Transactions after `window_base`, up to `applied`, for DIFF.
     window: VecDeque<Arc<LoggedTxn>>,
+    window_weight: usize,
     window_base: Zxid,
     /// The changes of epoch that have left `window`: the zxids before and after each. Bound: [`EPOCH_CHANGES_MAX`].
     epoch_changes: VecDeque<(Zxid, Zxid)>,
-    /// Bound of `window` (`commitLogCount`).
-    window_max: usize,
-    /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`].
+    window_max: WindowLimit,
+    /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`] and to twice its weight.
     keeps_window: bool,
     /// True while memory may not equal disk: a synchronization was begun and has not finished (invariant 10).
     dirty: bool,
 }
 
 impl Journal {
-    pub(crate) fn new(window_max: usize) -> Self {
+    pub(crate) fn new(window_max: WindowLimit) -> Self {
         Self {
             applied: Zxid::ZERO,
             committed: Zxid::ZERO,
             durable: Zxid::ZERO,
             appended: Zxid::ZERO,
             entries: VecDeque::new(),
-            entries_bytes: 0,
+            entries_size: Size::default(),
             unlogged: VecDeque::new(),
-            unlogged_bytes: 0,
+            unlogged_size: Size::default(),
             window: VecDeque::new(),
+            window_weight: 0,
             window_base: Zxid::ZERO,
             epoch_changes: VecDeque::new(),
             window_max,
@@ -152,13 +183,21 @@ impl Journal {
         self.durable = self.appended;
     }
 
+    /// After [`Self::reset`]: the load has applied transactions with these changes of epoch, of which only those up to
+    /// `committed` are known to be committed.
+    pub(crate) fn replayed(&mut self, committed: Zxid, epoch_changes: &[(Zxid, Zxid)]) {
+        self.committed = committed;
+        self.epoch_changes = epoch_changes.iter().rev().take(EPOCH_CHANGES_MAX).rev().copied().collect();
+    }
+
     /// The history is replaced by a snapshot that ends at `zxid`. The tree follows when the snapshot is durable.
     pub(crate) fn replace_history(&mut self, zxid: Zxid) {
         self.entries.clear();
-        self.entries_bytes = 0;
+        self.entries_size = Size::default();
         self.unlogged.clear();
-        self.unlogged_bytes = 0;
+        self.unlogged_size = Size::default();
         self.window.clear();
+        self.window_weight = 0;
         self.epoch_changes.clear();
         self.window_base = zxid;
         self.appended = zxid;
@@ -172,6 +211,7 @@ impl Journal {
         self.applied = zxid;
         self.committed = zxid;
         self.window.clear();
+        self.window_weight = 0;
         self.window_base = zxid;
     }
 
@@ -182,22 +222,22 @@ impl Journal {
     pub(crate) fn push(&mut self, txn: Arc<LoggedTxn>) {
         assert!(self.accepts(txn.header.zxid), "{} does not follow {}", txn.header.zxid, self.appended);
         self.appended = txn.header.zxid;
-        self.entries_bytes += txn.bytes.len();
+        self.entries_size.add(Size::of(&txn));
         self.entries.push_back(txn);
     }
 
     /// `txn` was handed to the disk at `now`.
     pub(crate) fn handed_over(&mut self, txn: &LoggedTxn, now: Instant) {
-        let bytes = txn.bytes.len();
-        self.unlogged_bytes += bytes;
-        self.unlogged.push_back(Unlogged { zxid: txn.header.zxid, since: now, bytes });
+        let size = Size::of(txn);
+        self.unlogged_size.add(size);
+        self.unlogged.push_back(Unlogged { zxid: txn.header.zxid, since: now, size });
     }
 
     /// The disk reports everything up to `zxid` as fsynced.
     pub(crate) fn logged(&mut self, zxid: Zxid) {
         self.durable = self.durable.max(zxid).min(self.appended);
         while let Some(logged) = self.unlogged.pop_front_if(|oldest| oldest.zxid <= zxid) {
-            self.unlogged_bytes -= logged.bytes;
+            self.unlogged_size.remove(logged.size);
         }
     }
 
@@ -212,7 +252,11 @@ impl Journal {
     }
 
     pub(crate) const fn unlogged_bytes(&self) -> usize {
-        self.unlogged_bytes
+        self.unlogged_size.bytes
+    }
+
+    pub(crate) const fn unlogged_weight(&self) -> usize {
+        self.unlogged_size.weight
     }
 
     /// True if `zxid` may be appended next.
@@ -225,11 +269,11 @@ impl Journal {
         assert!(zxid >= self.applied, "cannot cut {zxid}, below applied {}", self.applied);
         while self.entries.back().is_some_and(|txn| txn.header.zxid > zxid) {
             if let Some(cut) = self.entries.pop_back() {
-                self.entries_bytes -= cut.bytes.len();
+                self.entries_size.remove(Size::of(&cut));
             }
         }
         while let Some(cut) = self.unlogged.pop_back_if(|newest| newest.zxid > zxid) {
-            self.unlogged_bytes -= cut.bytes;
+            self.unlogged_size.remove(cut.size);
         }
         self.appended = self.entries.back().map_or(self.applied, |txn| txn.header.zxid);
         self.durable = self.durable.min(self.appended);
@@ -258,16 +302,19 @@ impl Journal {
         while self.entries.front().is_some_and(|txn| txn.header.zxid <= limit) {
             let Some(txn) = self.entries.pop_front() else { break };
             self.applied = txn.header.zxid;
-            self.entries_bytes -= txn.bytes.len();
+            self.entries_size.remove(Size::of(&txn));
+            self.window_weight += txn.weight();
             self.window.push_back(Arc::clone(&txn));
             ready.push(txn);
         }
-        while self.window.len()
-            > if self.keeps_window { KEPT_MAX.max(self.window_max) } else { self.window_max }
+        let WindowLimit { txns, weight } = self.window_max;
+        let (txns, weight) =
+            if self.keeps_window { (KEPT_MAX.max(txns), 2 * weight) } else { (txns, weight) };
+        while (self.window.len() > txns || self.window.len() > 1 && self.window_weight > weight)
+            && let Some(oldest) = self.window.pop_front()
         {
-            if let Some(oldest) = self.window.pop_front() {
-                self.move_window_base(oldest.header.zxid);
-            }
+            self.window_weight -= oldest.weight();
+            self.move_window_base(oldest.header.zxid);
         }
         ready
     }
@@ -330,6 +377,10 @@ impl Journal {
 
     /// Bytes of the transactions that are appended and not applied.
     pub(crate) const fn unapplied_bytes(&self) -> usize {
-        self.entries_bytes
+        self.entries_size.bytes
+    }
+
+    pub(crate) const fn unapplied_weight(&self) -> usize {
+        self.entries_size.weight
     }
 }

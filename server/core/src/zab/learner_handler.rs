@@ -172,7 +172,7 @@ impl LearnerHandler {
         logged: Vec<LoggedTxn>,
     ) {
         let journal = &ctx.base.journal;
-        let plan = plan(journal, self.last_logged, committed);
+        let plan = self.plan(ctx, committed);
         self.large_sync = plan.is_large();
         // Where the transactions from the logs meet the history in memory; `None` if they do not.
         let joined = logged
@@ -193,8 +193,8 @@ impl LearnerHandler {
                 (SyncMode::Trunc, to)
             }
             SyncPlan::Log | SyncPlan::Snap => {
-                // The committed tree; what is logged and not applied follows as proposals (invariant 6).
-                let image = Box::new(ctx.base.shared.tree.read().clone());
+                // The committed tree; what is logged and not applied follows as proposals (invariants 6, 20).
+                let image = Box::new(ctx.base.applied_tree());
                 let zxid = image.last_processed();
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
                 let lacks_after = journal.last_before_missing(self.last_logged);
@@ -230,9 +230,16 @@ impl LearnerHandler {
         }
     }
 
+    fn plan(&self, ctx: &Ctx<'_>, committed: Zxid) -> SyncPlan {
+        if ctx.base.overfills_a_learner(self.last_logged, committed) {
+            return SyncPlan::Snap;
+        }
+        plan(&ctx.base.journal, self.last_logged, committed)
+    }
+
     /// True if the transactions that it lacks are not in memory, but may be in the logs.
     pub(crate) fn needs_logs(&self, ctx: &Ctx<'_>, committed: Zxid) -> bool {
-        plan(&ctx.base.journal, self.last_logged, committed) == SyncPlan::Log
+        self.plan(ctx, committed) == SyncPlan::Log
     }
 
     /// True if it is an observer, and too many of `all` are being synchronized in the way that it needs.
@@ -242,7 +249,7 @@ impl LearnerHandler {
         committed: Zxid,
         all: impl Iterator<Item = &'a Self>,
     ) -> bool {
-        let large = plan(&ctx.base.journal, self.last_logged, committed).is_large();
+        let large = self.plan(ctx, committed).is_large();
         let under_way = all.filter(|other| match other.state {
             HandlerState::Reading => large,
             HandlerState::Syncing => other.large_sync == large,

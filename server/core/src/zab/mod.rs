@@ -14,14 +14,16 @@ pub(crate) mod journal;
 pub(crate) mod leader;
 pub(crate) mod learner;
 pub(crate) mod learner_handler;
+mod memory;
 mod observer_master;
 mod own_history;
 mod packets;
-mod primary;
+pub(crate) mod primary;
 mod quorum_verifier;
 pub(crate) mod resync_state;
 mod snapshot_policy;
 pub(crate) mod standalone;
 mod sync_plan;
+pub(crate) mod trail;
 
 pub use quorum_verifier::QuorumVerifier;

@@ -4,6 +4,8 @@
 //! state of the leader's. The learner therefore compares trees, and uses what the leader's zxids prove. If the
 //! leader lacks something that was committed here, the learner keeps a copy of its files. If the leader lacks only
 //! transactions that are not known to be committed, the learner keeps only those.
+//!
+//! A tentative tree counts as committed here, because its transactions are not in memory. That can only keep more.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use zk_jute::{Epoch, OpCode, Zxid};
 
 use super::base::Base;
 use crate::effect::Keep;
-use crate::tree::{DIGEST_VERSION, DataTree};
+use crate::tree::{DIGEST_VERSION, DataTree, Outline};
 use crate::watch::WatchManager;
 
 /// The history of this member before a leader changes it.
@@ -22,8 +24,9 @@ pub(crate) struct OwnHistory {
     tree: DataTree,
     /// Logged, and not in `tree`.
     tail: Vec<Arc<LoggedTxn>>,
-    /// Everything up to here is proven to be committed.
+    /// Everything up to here is proven to be committed, or in a tentative tree.
     committed: Zxid,
+    tentative: bool,
     /// The last transaction, if it is in memory.
     last: Option<Arc<LoggedTxn>>,
     /// An earlier TRUNC or digest has proven that a leader has another history.
@@ -36,17 +39,18 @@ impl OwnHistory {
         let tail: Vec<_> = journal.history(journal.applied(), journal.appended()).cloned().collect();
         let logged = committed_in(&tail, base.config.rules.local_sessions);
         Self {
-            tree: base.shared.tree.read().clone(),
-            committed: base.known_committed().max(logged),
+            tree: base.applied_tree(),
+            committed: base.known_committed().max(logged).max(journal.applied()),
+            tentative: base.is_tentative(),
             last: journal.history(journal.history_base(), journal.appended()).last().cloned(),
             tail,
             refuted: base.refuted,
         }
     }
 
-    /// True if a transaction after `zxid` is committed here. A zxid with counter 0 names no transaction.
+    /// True if a transaction after `zxid` is committed here.
     pub(crate) fn is_committed_after(&self, zxid: Zxid) -> bool {
-        zxid < self.committed && self.committed.counter() != 0
+        is_before(zxid, self.committed)
     }
 
     /// What to keep before a TRUNC to `zxid`.
@@ -64,7 +68,7 @@ impl OwnHistory {
         if !self.tree_at(zxid).has_data() {
             let whole = self.tree_at(self.end());
             if whole.has_data() {
-                return Ok(Some(all_of(&whole, None)));
+                return Ok(Some(all_of((whole.last_processed(), whole.digest()), None)));
             }
         }
         Ok(self.tail_after(zxid))
@@ -80,34 +84,18 @@ impl OwnHistory {
         !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
     }
 
-    /// What to keep before `image` and the transactions `after` it replace this history. `lacks_after`: the leader says
-    /// that it has none of this member's transactions after that zxid.
-    pub(crate) fn replaced_by<'a>(
-        &self,
-        image: &DataTree,
-        after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
-        lacks_after: Option<Zxid>,
-    ) -> Option<Keep> {
+    /// Reduces this history to what the comparison with a leader's snapshot needs, so that its tree can be freed.
+    pub(crate) fn outlined(self) -> OutlinedHistory {
         let committed = self.tree_at(self.committed);
-        let whole = replayed(&committed, self.tail.iter());
-        if !committed.has_data() && !whole.has_data() {
-            return None;
-        }
-        let leaders = replayed(image, after);
-        let contradiction = committed.contradiction(&leaders);
-        if contradiction.is_some() || !whole.shares_origin(&leaders) && !committed.shares_origin(&leaders) {
-            return Some(all_of(&whole, contradiction));
-        }
-        // Trees cannot show each loss: short-lived children change a parent as a deletion does.
-        if lacks_after.is_some_and(|zxid| self.is_committed_after(zxid)) {
-            return Some(all_of(&whole, Some(&self.committed.to_string())));
-        }
-        let state = |tree: &DataTree| (tree.last_processed(), tree.digest());
-        if self.refuted && state(&whole) != state(&leaders) {
-            return Some(all_of(&whole, None));
-        }
-        let differs = lacks_after.is_some() || whole.contradiction(&leaders).is_some();
-        self.tail_after(self.committed).filter(|_| differs)
+        let outline = Arc::new(committed.outline());
+        let whole = if committed.last_processed() == self.end() {
+            Arc::clone(&outline)
+        } else {
+            Arc::new(replayed(&committed, self.tail.iter()).outline())
+        };
+        let Self { committed: committed_zxid, tentative, refuted, .. } = self;
+        let uncommitted = self.tail_after(committed_zxid);
+        OutlinedHistory { committed: outline, whole, committed_zxid, uncommitted, tentative, refuted }
     }
 
     fn end(&self) -> Zxid {
@@ -125,9 +113,56 @@ impl OwnHistory {
     }
 }
 
-fn all_of(whole: &DataTree, differs_at: Option<&str>) -> Keep {
-    let name = format!("{:x}-{:x}", whole.last_processed().0, whole.digest());
-    Keep::History { name, differs_at: differs_at.map(Into::into) }
+/// The history of this member while a snapshot replaces it. The fields are those of [`OwnHistory`].
+#[derive(Debug)]
+pub(crate) struct OutlinedHistory {
+    committed: Arc<Outline>,
+    whole: Arc<Outline>,
+    committed_zxid: Zxid,
+    uncommitted: Option<Keep>,
+    tentative: bool,
+    refuted: bool,
+}
+
+impl OutlinedHistory {
+    /// What to keep before `image` and the transactions `after` it replace this history. `lacks_after`: the leader says
+    /// that it has none of this member's transactions after that zxid.
+    pub(crate) fn replaced_by<'a>(
+        self,
+        image: &DataTree,
+        after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
+        lacks_after: Option<Zxid>,
+    ) -> Option<Keep> {
+        let Self { committed, whole, committed_zxid, uncommitted, tentative, refuted } = self;
+        if !committed.has_data && !whole.has_data {
+            return None;
+        }
+        let (leaders, state) = (replayed(image, after), (whole.last_processed, whole.digest));
+        let contradiction = committed.contradiction(&leaders);
+        // A leader may lack a part of a tentative tree and still have the same history.
+        let proof = |differs_at| Option::filter(differs_at, |_| !tentative);
+        if contradiction.is_some() || !whole.shares_origin(&leaders) && !committed.shares_origin(&leaders) {
+            return Some(all_of(state, proof(contradiction.map(Arc::from))));
+        }
+        // Trees cannot show each loss: short-lived children change a parent as a deletion does.
+        if lacks_after.is_some_and(|zxid| is_before(zxid, committed_zxid)) {
+            return Some(all_of(state, proof(Some(committed_zxid.to_string().into()))));
+        }
+        if refuted && state != (leaders.last_processed(), leaders.digest()) {
+            return Some(all_of(state, None));
+        }
+        uncommitted.filter(|_| lacks_after.is_some() || whole.contradiction(&leaders).is_some())
+    }
+}
+
+/// True if `later` is a transaction after `zxid`. A zxid with counter 0 names no transaction.
+fn is_before(zxid: Zxid, later: Zxid) -> bool {
+    zxid < later && later.counter() != 0
+}
+
+/// Keeps the history that ends at `zxid` with `digest`.
+fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) -> Keep {
+    Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at }
 }
 
 fn replayed<'a>(tree: &DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, ErrorCode, OpCode, ServerId, SessionId, Zxid};
 
-use super::base::{Ctx, Epochs, RoleEnd};
+use super::base::{Base, Ctx, Epochs, RoleEnd};
 use super::clients::{Clients, PendingSession};
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
@@ -17,6 +17,10 @@ use crate::pipeline::containers::{ContainerManager, delete_request};
 use crate::pipeline::{Prep, ProposedRequest};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::Instant;
+use crate::tree::DataTree;
+
+/// Least time between two warnings that memory is full.
+const WARNING_PAUSE_MS: u64 = 60_000;
 
 /// Orders writes and owns the sessions.
 #[derive(Debug)]
@@ -28,6 +32,9 @@ pub(crate) struct Primary {
     span: EpochSpan,
     /// Learners' syncs that wait for a transaction to be committed. Bound: part of the requests outstanding.
     syncs: VecDeque<(Zxid, LinkId)>,
+    /// The log says that memory is full; and when it may say so again.
+    warned: bool,
+    next_warning: Instant,
 }
 
 impl Primary {
@@ -47,7 +54,16 @@ impl Primary {
         prep.reset(&tree);
         let containers = ContainerManager::new(&config.rules, ctx.now);
         let span = ctx.base.config.epoch_span;
-        Self { prep, sessions, containers, last_zxid, span, syncs: VecDeque::new() }
+        Self {
+            prep,
+            sessions,
+            containers,
+            last_zxid,
+            span,
+            syncs: VecDeque::new(),
+            warned: false,
+            next_warning: ctx.now.mono,
+        }
     }
 
     /// Turns one request into transactions and appends them. Failed writes become error transactions: they take a
@@ -59,10 +75,14 @@ impl Primary {
     ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
         let next = self.next_zxid(ctx)?;
         self.enter_epoch(ctx, next.epoch());
+        if request.session == SessionId(0) {
+            ctx.base.audit_request(request.session, request.cxid, request.op, &request.body, &request.auth);
+        }
         let shared = Arc::clone(&ctx.base.shared);
         let tree = shared.tree.read();
-        self.prep.set_full(ctx.base.room == Room::Critical);
+        self.prep.guard.set_room(ctx.base.memory.room_of_all(), ctx.base.room == Room::Critical);
         let txns = self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request);
+        self.report_memory(ctx, &tree);
         drop(tree);
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
@@ -75,6 +95,25 @@ impl Primary {
             proposed.push(txn);
         }
         Ok(proposed)
+    }
+
+    /// True if writes that add data are refused because memory is full.
+    pub(crate) fn is_memory_full(&self, base: &Base) -> bool {
+        self.prep.is_memory_full(&base.shared.tree.read(), base.memory.room_of_all())
+    }
+
+    /// Logs that the guard for memory begins or ends.
+    fn report_memory(&mut self, ctx: &mut Ctx<'_>, tree: &DataTree) {
+        let data_max = ctx.base.memory.room_of_all();
+        let full = self.prep.is_memory_full(tree, data_max);
+        if full == self.warned || full && ctx.now.mono < self.next_warning {
+            return;
+        }
+        self.warned = full;
+        if full {
+            self.next_warning = ctx.now.mono.plus_ms(WARNING_PAUSE_MS);
+        }
+        ctx.observe(Observation::MemoryGuard { full, data: tree.footprint(), data_max });
     }
 
     /// The zxid of the next transaction. A standalone server goes on in the next epoch when the counter is used up, as
@@ -156,6 +195,11 @@ impl Primary {
                 owner,
             });
         }
+        if ctx.base.needs_transaction_for_space() {
+            // The root cannot be deleted, so this takes a zxid and changes nothing.
+            requests.push(delete_request(&Arc::from("/"), owner));
+        }
+        ctx.base.count_memory();
         let tree = ctx.base.shared.tree.read();
         requests.extend(self.containers.due(&tree, ctx.now).iter().map(|path| delete_request(path, owner)));
         requests
@@ -272,10 +316,10 @@ impl Primary {
         let mut proposed = Vec::new();
         match upgrade {
             SessionUpgrade::Forbidden => ctx.base.clients.waiting_for_refusal(session, conn, xid),
-            SessionUpgrade::NotNeeded => ctx.base.clients.waiting(session, conn, xid),
+            SessionUpgrade::NotNeeded => ctx.base.clients.waiting(session, conn, xid, body.len()),
             SessionUpgrade::Needed(timeout_ms) => {
                 proposed = self.open_session(ctx, session, timeout_ms)?;
-                ctx.base.clients.waiting(session, conn, xid);
+                ctx.base.clients.waiting(session, conn, xid, body.len());
             }
         }
         let owner = ctx.base.my_id();

@@ -1,5 +1,7 @@
-//! When a member writes its periodic snapshots (upstream `SyncRequestProcessor.shouldSnapshot`).
+//! When a member writes its periodic snapshots (upstream `SyncRequestProcessor.shouldSnapshot`), and those that make
+//! room on its disk.
 
+use crate::space::Budget;
 use crate::time::Instant;
 
 /// The pause after a snapshot, as a multiple of the time that it took. So snapshots use at most a quarter of the disk's
@@ -27,6 +29,11 @@ pub(crate) struct SnapshotPolicy {
     not_before: Instant,
     /// True if the log that was found at the start holds transactions that no snapshot has.
     lacking: bool,
+    budget: Budget,
+    /// Snapshots since the budget began to ask for renewals. The count ends them even if they free nothing.
+    renewed: u64,
+    /// Bytes of the transactions that the snapshot in flight adds to the one before it.
+    covering: u64,
 }
 
 impl SnapshotPolicy {
@@ -34,7 +41,18 @@ impl SnapshotPolicy {
     pub(crate) fn new(seed: u64, most: Written) -> Self {
         let (written, limit) = (Written::default(), Written::default());
         let not_before = Instant::default();
-        let mut policy = Self { seed, most, written, limit, in_flight: None, not_before, lacking: false };
+        let mut policy = Self {
+            seed,
+            most,
+            written,
+            limit,
+            in_flight: None,
+            not_before,
+            lacking: false,
+            budget: Budget::UNKNOWN,
+            renewed: 0,
+            covering: 0,
+        };
         policy.rearm();
         policy
     }
@@ -61,7 +79,42 @@ impl SnapshotPolicy {
 
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         let grown = self.written.txns > self.limit.txns || self.written.bytes > self.limit.bytes;
-        grown && self.in_flight.is_none() && self.not_before <= now
+        // A snapshot that makes room does not pause: writes would wait as long.
+        let makes_room = self.budget.fits && self.written.bytes > self.budget.log
+            || self.renews() && self.written.txns > 0;
+        (grown && self.not_before <= now || makes_room) && self.in_flight.is_none()
+    }
+
+    pub(crate) const fn set_budget(&mut self, budget: Budget) {
+        if budget.renewals == 0 {
+            self.renewed = 0;
+        }
+        self.budget = budget;
+    }
+
+    /// True if the disk has room for a snapshot, even in the critical state.
+    pub(crate) const fn fits(&self) -> bool {
+        self.budget.fits
+    }
+
+    const fn renews(&self) -> bool {
+        self.budget.fits && self.renewed < self.budget.renewals
+    }
+
+    /// True if a renewal would be due with one more transaction. A snapshot of the same zxid would replace no other.
+    pub(crate) const fn lacks_transaction(&self) -> bool {
+        self.renews() && self.written.txns == 0 && self.in_flight.is_none()
+    }
+
+    /// The most bytes of transactions that the log should hold after the newest complete snapshot.
+    pub(crate) const fn log_max(&self) -> u64 {
+        self.budget.log.saturating_mul(2)
+    }
+
+    /// True if a log with `unapplied` bytes after the tree may grow, or if no snapshot would end the wait.
+    pub(crate) const fn allows(&self, unapplied: u64) -> bool {
+        self.covering + self.written.bytes + unapplied <= self.log_max()
+            || !self.budget.fits && self.in_flight.is_none()
     }
 
     /// Sets whether the log on disk has transactions after the newest snapshot.
@@ -83,6 +136,8 @@ impl SnapshotPolicy {
 
     /// A snapshot is being written.
     pub(crate) fn began(&mut self, now: Instant) {
+        self.covering = self.written.bytes;
+        self.renewed += 1;
         self.rearm();
         self.lacking = false;
         self.in_flight = Some(now);
@@ -90,6 +145,7 @@ impl SnapshotPolicy {
 
     /// It is written, or failed.
     pub(crate) fn ended(&mut self, now: Instant) {
+        self.covering = 0;
         if let Some(began) = self.in_flight.take() {
             self.not_before = now.plus_ms(now.ms_since(began).saturating_mul(PAUSES));
         }
@@ -114,5 +170,36 @@ mod tests {
         policy.ended(at(300));
         assert!(!policy.is_due(at(899)));
         assert!(policy.is_due(at(900)));
+    }
+
+    #[test]
+    fn the_log_waits_at_twice_its_budget_until_the_snapshot_is_written() {
+        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 });
+        let now = Instant::default();
+        policy.set_budget(Budget { log: 100, fits: true, renewals: 0 });
+        policy.count(101);
+        assert!(policy.is_due(now));
+        policy.began(now);
+        assert_eq!([99, 100].map(|unapplied| policy.allows(unapplied)), [true, false]);
+        policy.ended(now.plus_ms(1_000));
+        assert!(policy.allows(200));
+        policy.count(500);
+        assert!(policy.is_due(now.plus_ms(1_000)), "without a pause");
+        policy.set_budget(Budget { log: 100, fits: false, renewals: 0 });
+        assert!(!policy.is_due(now) && policy.allows(0), "a snapshot that does not fit ends no wait");
+    }
+
+    #[test]
+    fn renewals_end_although_they_free_nothing() {
+        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 });
+        let now = Instant::default();
+        for round in 0..5 {
+            policy.set_budget(Budget { log: 100, fits: true, renewals: 4 });
+            assert_eq!((policy.is_due(now), policy.lacks_transaction()), (false, round < 4));
+            policy.count(1);
+            assert_eq!(policy.is_due(now), round < 4);
+            policy.began(now);
+            policy.ended(now);
+        }
     }
 }

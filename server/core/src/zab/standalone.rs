@@ -3,13 +3,12 @@
 use super::base::{Ctx, RoleResult};
 use super::primary::Primary;
 use crate::input::{ClientCommand, ConnId};
-use crate::session::Expiries;
 use crate::time::Instant;
 
 /// The standalone role. Zxids go on where the log ends, into the next epoch when the counter runs out.
 #[derive(Debug)]
 pub(crate) struct Standalone {
-    primary: Primary,
+    pub primary: Primary,
 }
 
 impl Standalone {
@@ -44,10 +43,6 @@ impl Standalone {
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.primary.next_deadline()
-    }
-
-    pub(crate) fn session_expiries(&self) -> Expiries {
-        self.primary.session_expiries()
     }
 
     pub(crate) fn session_count(&self) -> u64 {

@@ -65,9 +65,12 @@ mod tests {
     use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 
     use super::*;
+    use crate::zab::journal::WindowLimit;
+
+    const THREE: WindowLimit = WindowLimit { txns: 3, weight: 1 << 20 };
 
     fn journal(zxids: &[i64]) -> Journal {
-        let mut journal = Journal::new(3);
+        let mut journal = Journal::new(THREE);
         for zxid in zxids {
             let header = TxnHeader { client_id: 0, cxid: 0, zxid: Zxid(*zxid), time: 0, op: -1 };
             journal.push(Arc::new(LoggedTxn::new(header, Txn::Error { err: 0 }, None)));
@@ -106,7 +109,7 @@ mod tests {
     #[test]
     fn an_empty_window_is_never_a_range() {
         // ZOOKEEPER-3526, 4352: a server that has loaded a snapshot and nothing else knows no range at all.
-        let mut journal = Journal::new(3);
+        let mut journal = Journal::new(THREE);
         journal.replace_history(Zxid(E2 + 5));
         journal.installed(Zxid(E2 + 5), Zxid(E2 + 5));
         assert_eq!(plan(&journal, Zxid(E2 + 4), Zxid(E2 + 5)), SyncPlan::Log);

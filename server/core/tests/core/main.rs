@@ -1,5 +1,6 @@
 //! The core by its public interface: elections, whole ensembles of peers, the request pipeline, the tree.
 
+mod audit;
 mod dice;
 mod extreme_numbers;
 mod fast_leader_election;
@@ -9,9 +10,11 @@ mod prep_auth;
 mod prep_checks;
 mod prep_close_session;
 mod prep_digest;
+mod prep_limits;
 mod prep_multi;
 mod prep_support;
 mod session_tracker;
+mod space;
 mod tree_fuzzy;
 mod tree_golden;
 mod tree_images;

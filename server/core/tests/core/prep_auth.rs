@@ -165,7 +165,7 @@ fn containers_and_ttl_nodes_become_due_in_batches() {
     assert_eq!(manager.due(&leader.tree, leader.now).len(), 0);
     leader.now.mono = manager.next_deadline();
     let rest = manager.due(&leader.tree, leader.now);
-    assert_eq!(rest.last().map(|path| &**path), Some("/ttl"));
+    assert_eq!((first.last().map(|path| &**path), rest.len()), (Some("/ttl"), 5));
     for path in first.iter().chain(&rest) {
         let request = delete_request(path, ME);
         leader.session = request.session;
@@ -189,5 +189,36 @@ fn a_container_that_was_never_used_goes_only_if_a_time_is_set() {
         later.mono = manager.next_deadline();
         later.wall_ms += 60_000;
         assert_eq!(manager.due(&leader.tree, later).len(), expected, "{limit}");
+    }
+}
+
+/// Fault: the list was cut behind the first containers by name, so other nodes stayed while new ones kept it full.
+#[test]
+fn every_due_node_gets_its_turn_although_more_become_due_than_the_rate_allows() {
+    fn add_due(leader: &mut Leader, name: &str) {
+        let container = format!("/{name}-lock");
+        leader.ok(&create_as(OpCode::CreateContainer, &container, 4, Some(vec![Acl::open()])));
+        leader.ok(&create(&format!("{container}/x")));
+        leader.ok(&delete(&format!("{container}/x"), -1));
+        leader.ok(&create_ttl(&format!("/{name}-lease"), 5, 1));
+        leader.now.wall_ms += 10;
+    }
+    // A batch of one node, and of two.
+    for container_max_per_minute in [600, 1_200] {
+        let mut leader = Leader::new();
+        let rules = Rules { container_max_per_minute, container_check_ms: 100, ..Rules::default() };
+        let mut manager = ContainerManager::new(&rules, leader.now);
+        let mut gone = Vec::new();
+        for name in ["z", "a"] {
+            add_due(&mut leader, name);
+        }
+        for round in 0..2 {
+            add_due(&mut leader, &format!("b{round}"));
+            leader.now.mono = leader.now.mono.plus_ms(100);
+            gone.extend(manager.due(&leader.tree, leader.now));
+        }
+        for oldest in ["/z-lock", "/z-lease"] {
+            assert!(gone.iter().any(|path| &**path == oldest), "{oldest} is not in {gone:?}");
+        }
     }
 }

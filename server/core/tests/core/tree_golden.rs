@@ -65,7 +65,7 @@ impl Run {
         let named = |(conn, event): &(ConnId, zk_jute::request::WatcherEvent)| {
             format!("! {} {} {}", self.names[conn], event.kind, event.path)
         };
-        let mut events: Vec<String> = applied.events.iter().map(named).collect();
+        let mut events: Vec<String> = applied.events.clone().into_pairs().iter().map(named).collect();
         events.sort();
         events.iter().for_each(|event| writeln!(self.out, "{event}").unwrap());
         self.totals();

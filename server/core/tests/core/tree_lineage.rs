@@ -34,7 +34,11 @@ fn a_later_state_contradicts_nothing() {
     let own = after(&DataTree::new(), 1, 1, "+/a +/a/b +/c =/c");
     for steps in ["", "=/c", "-/a/b", "-/a/b +/a/b", "-/a/b -/a +/a +/d =/"] {
         let later = after(&own, 2, 2, steps);
-        assert_eq!((own.contradiction(&later), own.shares_origin(&later)), (None, true), "{steps}");
+        assert_eq!(
+            (own.outline().contradiction(&later), own.outline().shares_origin(&later)),
+            (None, true),
+            "{steps}"
+        );
     }
 }
 
@@ -45,12 +49,12 @@ fn a_fork_is_named_by_a_node() {
         [("+/a/c", "", "/a"), ("+/a/c", "+/a/d", "/a"), ("-/a/b", "", "/a"), ("=/a/b", "=/a/b", "/a/b")]
     {
         let (own, other) = (after(&shared, 1, 2, ours), after(&shared, 2, 3, theirs));
-        assert_eq!(own.contradiction(&other), Some(path), "{ours} and {theirs}");
+        assert_eq!(own.outline().contradiction(&other), Some(path), "{ours} and {theirs}");
     }
 }
 
 #[test]
 fn the_same_writes_at_another_time_are_another_history() {
     let [own, other] = [1, 2].map(|time| after(&DataTree::new(), 1, time, "+/a"));
-    assert!(own.has_data() && !DataTree::new().has_data() && !own.shares_origin(&other));
+    assert!(own.has_data() && !DataTree::new().has_data() && !own.outline().shares_origin(&other));
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use zk_core::Shared;
 use zk_core::config::Rules;
 use zk_core::input::ConnId;
-use zk_core::tree::{ReadContext, ReadReply, process_read};
+use zk_core::tree::{Answer, ReadContext, process_read};
 use zk_core::watch::{by_path, by_session, remove_conn};
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
@@ -16,6 +16,13 @@ use zk_jute::{ErrorCode, OpCode, SessionId, Zxid};
 
 const ME: ConnId = ConnId(1);
 const OTHER: ConnId = ConnId(2);
+
+/// A reply as its client decodes it.
+struct ReadReply {
+    zxid: Zxid,
+    result: Result<Response, ErrorCode>,
+    events: Vec<WatcherEvent>,
+}
 
 struct Server {
     shared: Arc<Shared>,
@@ -46,7 +53,7 @@ impl Server {
         let logged = LoggedTxn { header, txn, digest: None, bytes: Bytes::new() };
         let applied = self.shared.tree.write().apply(&logged, &mut self.shared.watches.lock());
         assert_eq!(applied.err, 0);
-        applied.events
+        applied.events.into_pairs()
     }
 
     fn create(&mut self, path: &str, acl: &[Acl], ephemeral: bool) -> Vec<(ConnId, WatcherEvent)> {
@@ -65,7 +72,19 @@ impl Server {
 
     fn read_as(&self, conn: ConnId, ids: &[Id], request: &Request) -> ReadReply {
         let context = ReadContext { conn, session: SessionId(7), ids, rules: &self.rules };
-        process_read(&self.shared, context, request)
+        let reply = process_read(&self.shared, context, request);
+        let result = reply.result.map(|answer| match answer {
+            Answer::Whole(response) => response,
+            Answer::InPieces(mut pieces) => {
+                let mut body = Vec::new();
+                while let until = body.len() + 7
+                    && !pieces.encode(&mut body, until)
+                {}
+                assert_eq!(body.len(), pieces.encoded_len());
+                Response::decode(request.op(), &mut zk_jute::Reader::new(body.into())).expect("a response")
+            }
+        });
+        ReadReply { zxid: reply.zxid, result, events: reply.events }
     }
 
     fn read(&self, request: &Request) -> Result<Response, ErrorCode> {

@@ -45,7 +45,7 @@ fn surrogate_len(bytes: &[u8]) -> Option<usize> {
 /// plane was written, which decodes to something else than `text`.
 pub(super) fn encode_java_text(text: &str, out: &mut Vec<u8>) -> bool {
     // Four-byte sequences are the only ones on which UTF-8 and upstream differ.
-    if !text.bytes().any(|b| b >= 0xf0) {
+    if text.is_ascii() || !text.bytes().any(|b| b >= 0xf0) {
         out.extend_from_slice(text.as_bytes());
         return false;
     }

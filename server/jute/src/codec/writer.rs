@@ -71,6 +71,12 @@ impl<'a> Writer<'a> {
         self.out[at..at + 4].copy_from_slice(&len.to_be_bytes());
     }
 
+    /// Bytes that [`Self::string`] writes after the length.
+    pub fn text_len(value: &str) -> usize {
+        value.len()
+            + if value.is_ascii() { 0 } else { 2 * value.bytes().filter(|byte| *byte >= 0xf0).count() }
+    }
+
     /// Jute's null string.
     pub fn null_string(&mut self) {
         self.i32(-1);

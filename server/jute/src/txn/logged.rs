@@ -7,7 +7,48 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::consts::ErrorCode;
 use crate::ids::Zxid;
 
+/// Encoded bytes of header and digest, and of a usual operation beside its text and data.
+const FRAME: usize = TxnHeader::ENCODED_LEN + TxnDigest::ENCODED_LEN;
+const ENTRY: usize = 40;
+/// Bytes of a parsed operation, and of what a leader remembers of it until it is applied.
+const PARSED_ENTRY: usize = 640;
+
+impl Txn {
+    /// Bytes of the paths, the data and the text of new nodes' ACLs. The encoded transaction has at least as many.
+    pub fn payload_len(&self) -> usize {
+        let len = |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len);
+        match self {
+            Self::Create { path, data, acl, .. }
+            | Self::CreateTtl { path, data, acl, .. }
+            | Self::CreateContainer { path, data, acl, .. } => {
+                path.len()
+                    + len(data)
+                    + acl.iter().map(|acl| acl.id.scheme.len() + acl.id.id.len()).sum::<usize>()
+            }
+            Self::SetData { path, data, .. } => path.len() + len(data),
+            Self::Delete { path } | Self::Check { path, .. } | Self::SetAcl { path, .. } => path.len(),
+            Self::CloseSession { paths } => paths.iter().flatten().map(|path| path.len()).sum(),
+            Self::Multi(entries) => entries.iter().map(|(_, txn)| txn.payload_len()).sum(),
+            Self::CreateSession { .. } | Self::Error { .. } => 0,
+        }
+    }
+
+    /// The operations in it.
+    const fn entries(&self) -> usize {
+        match self {
+            Self::Multi(entries) => entries.len(),
+            Self::CloseSession { paths: Some(paths) } => paths.len() + 1,
+            _ => 1,
+        }
+    }
+}
+
 impl LoggedTxn {
+    /// Bytes of memory that it takes at most. At a leader, it also holds the request that it came from.
+    pub const fn weight(&self) -> usize {
+        2 * self.bytes.len() + self.txn.entries() * PARSED_ENTRY
+    }
+
     /// Serializes a new transaction.
     ///
     /// `txn` becomes what the bytes decode to. The two differ only for text outside the basic plane (in ACL ids; paths
@@ -18,7 +59,8 @@ impl LoggedTxn {
     /// If the header's `op` does not belong to `txn`.
     pub fn new(header: TxnHeader, txn: Txn, digest: Option<TxnDigest>) -> Self {
         assert!(txn.fits(header.op), "header {header:?} must agree with its transaction");
-        let mut out = Vec::new();
+        // A vector that grows would keep up to twice the bytes.
+        let mut out = Vec::with_capacity(FRAME + txn.payload_len() + txn.entries() * ENTRY);
         let mut w = Writer::new(&mut out);
         header.encode(&mut w);
         txn.encode(&mut w);

@@ -87,6 +87,9 @@ impl Committed {
     /// `node`'s tree moved from `from` to `to`.
     pub fn applied(&mut self, node: i64, from: Zxid, to: Zxid, ledgers: &Ledgers) -> Result<(), Violation> {
         let Some(ledger) = ledgers.get(&node) else { return Ok(()) };
+        if ledger.base == ledger.received && ledger.base <= to {
+            self.commit_image(node, ledger, ledgers)?;
+        }
         self.check_base(node, to, ledger)?;
         // Up to the base it is the image that speaks.
         for entry in ledger.range(from.max(ledger.base), to) {
@@ -101,6 +104,23 @@ impl Committed {
             return Err(Violation::new("AppliedIsLogged", text));
         }
         Ok(())
+    }
+
+    /// The learner that completes the quorum of NEWLEADER may have its leader's image before any member has applied the
+    /// transactions in it. A quorum must have them then, and must have entered the epoch of that leader.
+    fn commit_image(&mut self, node: i64, ledger: &Ledger, ledgers: &Ledgers) -> Result<(), Violation> {
+        if ledger.base <= self.last() {
+            return Ok(());
+        }
+        let all = || ledgers.iter().chain(&self.lost);
+        let entered = |voter: &&i64| all().any(|(id, other)| id == *voter && other.current >= ledger.current);
+        if self.voters.iter().filter(entered).count() * 2 <= self.voters.len() {
+            return Ok(());
+        }
+        let logs = all().map(|(_, other)| other.range(self.last(), ledger.base));
+        let whole = logs.filter(|log| log.last().is_some_and(|last| last.zxid == ledger.base));
+        let entries = whole.max_by_key(|log| log.len()).unwrap_or_default().to_vec();
+        entries.iter().try_for_each(|entry| self.commit(node, entry, ledgers))
     }
 
     /// An image that `node` starts from must hold committed transactions only.

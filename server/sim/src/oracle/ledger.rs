@@ -40,6 +40,8 @@ pub enum Doubt {
 pub struct Ledger {
     /// Where the member's image ends; a transaction up to it that the log does not show counts as held.
     pub base: Zxid,
+    /// Where the last image ends that came from a leader.
+    pub received: Zxid,
     /// Ends of earlier images that a truncation could fall back to.
     older_bases: Vec<Zxid>,
     /// Kept from before the image too: a truncation may go back behind it.
@@ -85,7 +87,8 @@ impl Ledger {
     pub fn install(&mut self, zxid: Zxid, tail: Vec<Entry>) {
         let durable = tail.len();
         let (accepted, current) = (self.accepted, self.current);
-        *self = Self { base: zxid, entries: tail, durable, accepted, current, ..Self::default() };
+        *self =
+            Self { base: zxid, received: zxid, entries: tail, durable, accepted, current, ..Self::default() };
     }
 
     /// The same member without its log.

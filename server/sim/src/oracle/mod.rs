@@ -12,6 +12,7 @@ pub mod fences;
 pub mod leadership;
 pub mod ledger;
 pub mod members;
+pub mod memory;
 pub mod model;
 pub mod replies;
 pub mod streams;

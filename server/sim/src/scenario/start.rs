@@ -1,7 +1,7 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
+//! [max-buffer BYTES] [replay-bytes BYTES] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
 use super::player::Player;
@@ -42,6 +42,7 @@ impl Player {
                 "snap-count" => options.snap_count = number(words.next())?,
                 "commit-log" => options.commit_log_count = number(words.next())? as usize,
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
+                "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,
                 "purge" => options.purge = true,
@@ -91,6 +92,8 @@ fn plain(voters: u64) -> Options {
         log_sync_factor: -1.0,
         concurrent_syncs: 10,
         purge: false,
+        volume: None,
+        prealloc: 4096,
         delays: Delays { least: MS, most: MS },
         disk_least: MS,
         disk_most: MS,
@@ -106,6 +109,8 @@ fn plain(voters: u64) -> Options {
         image_parts: (0, 0),
         epoch_span: EpochSpan::default(),
         intake: IntakeLimits::default(),
+        replay_bytes: usize::MAX,
+        little_memory: false,
         ..Options::swarm(0)
     }
 }

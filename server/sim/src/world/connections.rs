@@ -75,12 +75,15 @@ impl World {
         server.conn.drive(local, &mut server.input);
         let commands: Vec<_> = server.conn.drain_commands().collect();
         let output = Bytes::copy_from_slice(server.conn.output());
+        let more = server.conn.output_full();
         server.conn.consume_output(output.len());
         let reason = server.conn.closing().cloned();
         let closed = reason.is_some();
         let (client, connection) = (server.client, server.connection);
         if closed && let Some(process) = &mut node.proc {
             process.conns.remove(&conn);
+        } else if more && let Some(process) = &mut node.proc {
+            process.waken.insert(conn);
         }
         if let Some(CloseReason::Internal(text)) = reason {
             let text = format!("{id} closed a connection of client {client}: {text}");

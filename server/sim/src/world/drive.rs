@@ -49,7 +49,15 @@ impl World {
             }
         }
         self.trace.step(now, id, &text, digest.0);
+        self.check_memory(id);
         self.carry_out(id, effects);
+    }
+
+    fn check_memory(&mut self, id: i64) {
+        let node = self.nodes.iter_mut().find(|node| node.id == id).filter(|_| self.options.little_memory);
+        let Some(process) = node.and_then(|node| node.proc.as_mut()) else { return };
+        let (facts, tree) = (process.peer.facts(), process.shared.tree.read());
+        self.oracles.check(process.guarded.check(id, &facts, &tree, &self.options));
     }
 
     /// After an input: tells the oracles where the tree is, wakes connections, sets the next tick.

@@ -113,6 +113,15 @@ impl World {
         if matches!(&op, zk_core::effect::PersistOp::Mark(zk_core::acts::Mark::Resync { .. })) {
             self.node_mut(id).wiped = true;
         }
+        let holds_tree = |process: &crate::node::Proc| {
+            process.storage.snapshot.is_some() || process.shared.tree.read().last_processed() != Zxid::ZERO
+        };
+        if matches!(op, zk_core::effect::PersistOp::Load { .. })
+            && self.node(id).proc.as_ref().is_some_and(holds_tree)
+        {
+            self.oracles
+                .check(Err(Violation::new("OneTree", format!("{id} reads its disk beside the old tree"))));
+        }
         if let Some(process) = &mut self.node_mut(id).proc {
             process.storage.push(io, op);
         }
@@ -168,8 +177,9 @@ impl World {
             | Observation::DiskFault(_)
             | Observation::Committed { .. }
             | Observation::Acknowledged { .. }
-            | Observation::EphemeralsDeleted { .. }
+            | Observation::Audited(_)
             | Observation::QuotaExceeded { .. }
+            | Observation::MemoryGuard { .. }
             | Observation::Note(_) => {}
         }
         if self.transcript.is_some() {
@@ -242,9 +252,7 @@ fn observation_line(observation: &Observation) -> String {
         Observation::DiskFault(text) => format!("disk fault: {text}"),
         Observation::SnapshotStarted { zxid } => format!("snapshot at {zxid}"),
         Observation::SessionExpired(session) => format!("session {session} expired"),
-        Observation::EphemeralsDeleted { session, paths } => {
-            format!("session {session} takes {} nodes with it", paths.len())
-        }
+        Observation::Audited(audited) => format!("{audited:?}"),
         Observation::Configured { members } => {
             let role = |id| if members.is_voter(id) { "" } else { ":observer" };
             let list: Vec<String> = members.members.keys().map(|id| format!("{id}{}", role(*id))).collect();
@@ -253,6 +261,7 @@ fn observation_line(observation: &Observation) -> String {
         Observation::QuotaExceeded { namespace } => format!("a quota refuses a write below /{namespace}"),
         Observation::Committed { zxid } => format!("committed {zxid}"),
         Observation::Acknowledged { by, zxid } => format!("{by} has {zxid}"),
+        Observation::MemoryGuard { full, .. } => format!("memory is full: {full}"),
         Observation::Note(text) => text.to_string(),
     }
 }

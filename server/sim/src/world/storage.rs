@@ -80,13 +80,14 @@ impl World {
             let text = format!("{id} takes its history for another than the leader's, because of {path}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
+        self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { hold: Some(_), .. }));
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match op {
             PersistOp::Truncate { zxid } => ledger.doubt = Some(Doubt::Truncate(*zxid)),
             PersistOp::InstallSnapshot { image, tail, .. } => {
                 ledger.doubt = Some(Doubt::Install(image.last_processed(), entries_of(tail)));
             }
-            PersistOp::Load => {}
+            PersistOp::Load { .. } => {}
             _ => ledger.doubt = None,
         }
         let Some(process) = &mut self.node_mut(id).proc else { return };
@@ -102,7 +103,9 @@ impl World {
     }
 
     fn persisted(&mut self, id: i64, io: IoId, result: Result<Persisted, DiskError>) {
-        self.input(id, Input::Persisted { io, result });
+        self.input_only(id, Input::Persisted { io, result });
+        self.measure_space(id);
+        self.settle(id);
     }
 
     /// The ledger follows an operation that is done.
@@ -113,7 +116,7 @@ impl World {
             (PersistOp::InstallSnapshot { image, tail, .. }, _) => {
                 ledger.install(image.last_processed(), entries_of(tail));
             }
-            (PersistOp::Load, Persisted::Loaded(found)) => self.recovered(id, found),
+            (PersistOp::Load { .. }, Persisted::Loaded(found)) => self.recovered(id, found),
             _ => {}
         }
     }
@@ -125,9 +128,11 @@ impl World {
             self.node_mut(id).wiped = true;
             return self.oracles.set_aside(id);
         }
-        let base = found.tree.last_processed();
-        let tail: Vec<Entry> = found.tail.iter().map(|txn| Entry::new(txn.zxid(), &txn.bytes)).collect();
-        let node = self.node(id);
+        self.counters.long_logs += u64::from(found.replayed.count > 0);
+        let (base, node) = (found.replayed.from, self.node(id));
+        let replayed = node.proc.iter().flat_map(|process| process.storage.replayed.iter().cloned());
+        let rest = found.tail.iter().map(|txn| Entry::new(txn.zxid(), &txn.bytes));
+        let tail: Vec<Entry> = replayed.chain(rest).collect();
         // No member uses the data in a quarantine or in a copy.
         let relied_on = |path: &String| path.contains("/version-2/log.");
         let undurable =
@@ -160,8 +165,8 @@ impl World {
     /// acknowledged.
     pub(super) fn check_durable(&mut self, id: i64, zxid: Zxid) {
         let copy = self.node(id).disk.durable_copy();
-        let mut storage = Storage::open(&copy, false, false);
-        let found = match storage.carry_out(&PersistOp::Load) {
+        let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
+        let found = match storage.carry_out(&PersistOp::Load { hold: None, readers: false }) {
             Ok(Persisted::Loaded(found)) => found.last_logged,
             Ok(Persisted::Done) => return,
             Err(error) => {
@@ -202,6 +207,7 @@ impl World {
         let Some(process) = &mut self.node_mut(id).proc else { return };
         let Some((zxid, result)) = process.storage.publish_snapshot() else { return };
         if !self.power_cut_if_dark(id) {
+            self.measure_space(id);
             self.input(id, Input::SnapshotDone { zxid, result });
         }
     }

@@ -35,6 +35,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("apply_tail_at_load", "zk1549_uncommitted_tail_in_snapshot", "CommittedOnQuorum"),
     ("apply_tail_at_load", "zk1549_leader_with_tail_sends_snap", "CommittedOnQuorum"),
     ("apply_tail_at_load", "snap_and_its_tail_are_one_step", "CommittedOnQuorum"),
+    ("replay_is_committed", "long_log_is_cut_below_its_end", "CommittedOnQuorum"),
+    ("tentative_image_to_all", "long_log_of_a_leader_and_learners_far_behind", "CommittedSnapshot"),
     ("keep_memory_after_failed_sync", "zk5094_interrupted_snap", "DurableBeforeAck"),
     ("observer_master_skips", "zk5088_observer_master_uncommitted_proposal", "StreamWithoutGap"),
     ("placeholder_range", "zk2846_hole_below_a_snapshot", "settle"),
@@ -64,8 +66,14 @@ const PAIRS: &[(&str, &str, &str)] = &[
 
 /// Mutants that need short epochs, small limits or every kind of node. Scenarios have none of these, so a sweep catches
 /// them.
-const SWEEP_ONLY: [&str; 4] =
-    ["epoch_not_entered", "backlog_ends_role", "persistent_watch_once", "logged_history_unproven"];
+const SWEEP_ONLY: [&str; 6] = [
+    "epoch_not_entered",
+    "backlog_ends_role",
+    "persistent_watch_once",
+    "logged_history_unproven",
+    "guard_of_leader_only",
+    "guard_ignores_outstanding",
+];
 
 fn play(name: &str) -> Played {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios").join(format!("{name}.txt"));

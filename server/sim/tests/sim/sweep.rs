@@ -1,7 +1,9 @@
 //! The sweep that every change must pass, and the determinism without which no failing seed could be replayed.
 
+use zk_sim::clock::MS;
+use zk_sim::net::Delays;
 use zk_sim::options::Options;
-use zk_sim::run::{quiet_panics, run};
+use zk_sim::run::{Report, quiet_panics, run};
 use zk_sim::sweep::Sweep;
 
 /// Seeds of the sweep; `SIM_SEEDS` asks for more or less.
@@ -34,6 +36,7 @@ fn the_core_passes_the_sweep() {
         ("DIFFs", counters.diffs),
         ("TRUNCs", counters.truncs),
         ("SNAPs", counters.snaps),
+        ("long logs", counters.long_logs),
         ("snapshots", counters.snapshots),
         ("expired sessions", counters.expired),
     ] {
@@ -70,5 +73,31 @@ fn keeping_the_trace_does_not_change_the_run() {
             (bare.steps, bare.committed, bare.counters),
             "seed {seed}"
         );
+    }
+}
+
+/// Neither `snapCount` nor a periodic purge helps, and each run logs more than its volume holds.
+#[test]
+fn members_stay_within_small_volumes() {
+    for seed in 0..4 {
+        let options = Options {
+            volume: Some(64 << 10),
+            prealloc: 0,
+            snap_count: 100_000,
+            purge: false,
+            faults: Vec::new(),
+            acts: Vec::new(),
+            delays: Delays { least: MS, most: 2 * MS },
+            disk_least: MS,
+            disk_most: 3 * MS,
+            clients: 4,
+            think: 10 * MS,
+            safety: 8_000 * MS,
+            ..Options::swarm(seed)
+        };
+        let Report { violation, committed, .. } = run(options, false);
+        // Other tests silence panics.
+        println!("seed {seed}: {committed} transactions, {violation:?}");
+        assert!(violation.is_none() && committed > 1_000);
     }
 }

@@ -9,20 +9,20 @@ use zk_jute::SessionId;
 
 use crate::admin::context::Admin;
 use crate::admin::json::merge;
-use crate::admin::session_names::SessionNames;
+use crate::admin::viewer::Viewer;
 use crate::net::connections::ConnView;
 
-/// `connections`. Without `names`, the part of `stats` about connections, which has no sessions.
-pub(super) fn connections(admin: &Admin, names: Option<&SessionNames>) -> Value {
+/// `connections`. Without `viewer`, the part of `stats` about connections, which has no sessions.
+pub(super) fn connections(admin: &Admin, viewer: Option<&Viewer>) -> Value {
     let (secure, plain): (Vec<_>, Vec<_>) = admin.connections.all().into_iter().partition(|conn| conn.secure);
     let list = |conns: Vec<Arc<ConnView>>| -> Vec<Value> {
-        conns.iter().filter_map(|conn| connection(conn, names)).collect()
+        conns.iter().filter_map(|conn| connection(conn, viewer)).collect()
     };
     json!({ "connections": list(plain), "secure_connections": list(secure) })
 }
 
 /// `None` for a connection that has sent nothing yet.
-fn connection(conn: &ConnView, names: Option<&SessionNames>) -> Option<Value> {
+fn connection(conn: &ConnView, viewer: Option<&Viewer>) -> Option<Value> {
     let info = conn.info()?;
     let value = json!({
         "remote_socket_address": conn.remote.to_string(),
@@ -31,9 +31,9 @@ fn connection(conn: &ConnView, names: Option<&SessionNames>) -> Option<Value> {
         "packets_received": info.packets_received,
         "packets_sent": info.packets_sent,
     });
-    let Some(names) = names else { return Some(value) };
+    let Some(viewer) = viewer else { return Some(value) };
     let more = json!({
-        "session_id": names.name(info.session),
+        "session_id": viewer.session(info.session),
         "last_operation": info.last_op,
         "established": info.established_ms,
         "session_timeout": info.timeout_ms,
@@ -59,23 +59,28 @@ pub(super) fn watch_summary(admin: &Admin) -> Value {
 }
 
 /// `watches`.
-pub(super) fn watches(admin: &Admin, names: &SessionNames) -> Value {
+pub(super) fn watches(admin: &Admin, viewer: &Viewer) -> Value {
     let report = by_session(&admin.shared.watches);
-    let paths = |paths: BTreeSet<Arc<str>>| paths.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let paths = |paths: BTreeSet<Arc<str>>| {
+        paths.iter().filter(|path| viewer.sees(path)).map(ToString::to_string).collect::<Vec<_>>()
+    };
     let report: BTreeMap<String, _> = report
         .into_iter()
-        .map(|(session, watched)| (names.name(session).to_string(), paths(watched)))
+        .map(|(session, watched)| (viewer.session(session).to_string(), paths(watched)))
         .collect();
     json!({ "session_id_to_watched_paths": report })
 }
 
 /// `watches_by_path`.
-pub(super) fn watches_by_path(admin: &Admin, names: &SessionNames) -> Value {
+pub(super) fn watches_by_path(admin: &Admin, viewer: &Viewer) -> Value {
     let report = by_path(&admin.shared.watches);
     let ids = |sessions: BTreeSet<SessionId>| {
-        sessions.into_iter().map(|session| names.name(session)).collect::<Vec<_>>()
+        sessions.into_iter().map(|session| viewer.session(session)).collect::<Vec<_>>()
     };
-    let report: BTreeMap<String, _> =
-        report.into_iter().map(|(path, sessions)| (path.to_string(), ids(sessions))).collect();
+    let report: BTreeMap<String, _> = report
+        .into_iter()
+        .filter(|(path, _)| viewer.sees(path))
+        .map(|(path, sessions)| (path.to_string(), ids(sessions)))
+        .collect();
     json!({ "path_to_session_ids": report })
 }

@@ -18,12 +18,12 @@ use super::context::{Admin, Picture};
 use super::environment::environment;
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, merge};
-use super::session_names::SessionNames;
 use super::transfer::Transfer;
+use super::viewer::Viewer;
 use super::{disk_view, expiry, member, monitor, trace_mask};
 use crate::config::{text_without_secrets, without_secrets};
 
-type Run = fn(&Admin, &Facts, &Arguments, &SessionNames) -> Value;
+type Run = fn(&Admin, &Facts, &Arguments, &Viewer) -> Value;
 
 /// A command. The first name is the primary one. `needs_server` if it needs a role that serves, `tells_of_disk` if
 /// its answer contains the state of the disk.
@@ -59,9 +59,9 @@ const COMMANDS: &[Command] = &[
         admin.connections.all().iter().for_each(|conn| conn.reset());
         json!({})
     }),
-    needs_server(&["connections", "cons"], |admin, _, _, names| clients::connections(admin, Some(names))),
+    needs_server(&["connections", "cons"], |admin, _, _, viewer| clients::connections(admin, Some(viewer))),
     needs_server(&["dirs"], |admin, _, _, _| stats::dirs(admin)).with_disk(),
-    needs_server(&["dump"], |admin, _, _, names| expiry::json(admin, names)),
+    needs_server(&["dump"], |admin, _, _, viewer| expiry::json(admin, viewer)),
     always(&["environment", "env", "envi"], |_, _, _, _| {
         environment()
             .into_iter()
@@ -79,7 +79,7 @@ const COMMANDS: &[Command] = &[
     needs_server(&["last_snapshot", "lsnp"], |admin, _, _, _| stats::last_snapshot(admin)),
     needs_server(&["leader", "lead"], |admin, facts, _, _| quorum::leader(admin, facts)),
     always(&[MEMBER], |admin, facts, _, _| member::member(admin, facts)).with_disk(),
-    always(&["monitor", "mntr"], |admin, facts, _, _| monitor_values(admin, facts)),
+    always(&["monitor", "mntr"], |admin, facts, _, viewer| monitor_values(admin, facts, viewer)),
     needs_server(&["observer_connection_stat_reset", "orst"], |_, _, _, _| json!({})),
     needs_server(&["observers", "obsr"], |admin, facts, _, _| quorum::observers(admin, facts)),
     needs_server(&["ruok"], |_, _, _, _| json!({})),
@@ -97,8 +97,8 @@ const COMMANDS: &[Command] = &[
     always(&["system_properties", "sysp"], |admin, _, _, _| json!(without_secrets(&admin.config.properties))),
     needs_server(&["voting_view"], |admin, _, _, _| quorum::voting_view(admin)),
     needs_server(&["watch_summary", "wchs"], |admin, _, _, _| clients::watch_summary(admin)),
-    needs_server(&["watches", "wchc"], |admin, _, _, names| clients::watches(admin, names)),
-    needs_server(&["watches_by_path", "wchp"], |admin, _, _, names| clients::watches_by_path(admin, names)),
+    needs_server(&["watches", "wchc"], |admin, _, _, viewer| clients::watches(admin, viewer)),
+    needs_server(&["watches_by_path", "wchp"], |admin, _, _, viewer| clients::watches_by_path(admin, viewer)),
     always(&["zabstate"], |admin, facts, _, _| quorum::zabstate(admin, facts)),
 ];
 
@@ -129,7 +129,7 @@ pub(super) fn run(
     picture: &Picture,
     name: &str,
     arguments: &Arguments,
-    sessions: &SessionNames,
+    viewer: &Viewer,
 ) -> (StatusCode, Value) {
     let facts = &picture.facts;
     let failed = |name: &str, error: String| json!({ "command": name, "error": error });
@@ -139,7 +139,7 @@ pub(super) fn run(
     if command.needs_server && !facts.serving && !facts.read_only {
         return (StatusCode::OK, failed(name, NOT_SERVING.to_owned()));
     }
-    let data = (command.run)(admin, facts, arguments, sessions);
+    let data = (command.run)(admin, facts, arguments, viewer);
     let error = if command.names[0] == MEMBER {
         // The operator must notice old facts: a leader that hangs would otherwise seem to lead for ever. An old state
         // of the disk has a field of its own.
@@ -150,10 +150,11 @@ pub(super) fn run(
     (StatusCode::OK, merge(json!({ "command": command.names[0], "error": error }), data))
 }
 
-fn monitor_values(admin: &Admin, facts: &Facts) -> Value {
+fn monitor_values(admin: &Admin, facts: &Facts, viewer: &Viewer) -> Value {
     let mut values = Map::new();
     values.extend(monitor::texts(admin, facts).into_iter().map(|(name, value)| (name.to_owned(), value)));
     values.extend(monitor::all(admin, facts).into_iter().map(|(name, value)| (name, value.json())));
+    values.retain(|name, _| viewer.sees_metric(name));
     values.into()
 }
 

@@ -7,19 +7,22 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::Json;
-use axum::extract::Query;
+use axum::extract::{Extension, Query};
 use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
+use tracing::info;
 use zk_jute::Zxid;
 use zk_store::FileDisk;
 use zk_store::log_piece::{self, Bookmark, Wanted};
 
 use super::refusal::{Authorized, Refusal, require_serving};
+use crate::acts::http::Caller;
 use crate::disk::store_config::store_config;
+use crate::net::log_limit::LogLimit;
 
 const PIECE_BYTES: usize = 8 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -27,6 +30,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The end of the last piece. The lock also limits the reads to one at a time.
 static BOOKMARK: Mutex<Option<Bookmark>> = Mutex::const_new(None);
+/// The agent of a backup asks all the time, so each caller gets one line in ten minutes.
+static LINES: LogLimit = LogLimit::new(Duration::from_secs(600));
 
 #[derive(Deserialize)]
 pub(super) struct Arguments {
@@ -35,11 +40,17 @@ pub(super) struct Arguments {
 
 pub(super) async fn piece(
     Authorized(admin): Authorized,
+    Extension(caller): Extension<Caller>,
     Query(Arguments { after }): Query<Arguments>,
 ) -> Result<Vec<u8>, Refusal> {
     let mut kept = BOOKMARK.lock().await;
     require_serving(&admin).await?;
     let until = admin.shared.tree.read().last_processed();
+    let from = caller.address();
+    // The address is the cause too, so that the lines of some callers do not hide another caller.
+    if let Some(since_last_line) = LINES.admit(from.ip(), &from.ip().to_string()) {
+        info!(caller = %from, %after, since_last_line, "sending transactions from the log");
+    }
     let store = store_config(&admin.config.storage);
     let read = spawn_blocking(move || {
         let bookmark = kept.take();

@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-use crate::acts::http::shows_token;
+use crate::acts::http::{Caller, check_token};
 use crate::admin::context::Admin;
 
 /// Why a request was not carried out.
@@ -40,10 +40,11 @@ impl FromRequestParts<Arc<Admin>> for Authorized {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, admin: &Arc<Admin>) -> Result<Self, Refusal> {
-        match shows_token(admin, &parts.headers).await {
-            true => Ok(Self(admin.clone())),
-            false => Err(Refusal(StatusCode::UNAUTHORIZED, "the token is missing or wrong".to_owned())),
+        let Err(why) = check_token(admin, &parts.headers).await else { return Ok(Self(admin.clone())) };
+        if let Some(caller) = parts.extensions.get::<Caller>() {
+            caller.log_refusal(parts.uri.path(), &why);
         }
+        Err(Refusal(StatusCode::UNAUTHORIZED, "the token is missing or wrong".to_owned()))
     }
 }
 

@@ -56,12 +56,12 @@ pub(super) async fn install(
             "this member has data, or follows another ensemble: restore into a new ensemble",
         ));
     }
-    let mut image = receive(&caller, body).await.map_err(Refusal::invalid)?;
+    let mut image = receive(&admin, &caller, body).await.map_err(Refusal::invalid)?;
     let (zxid, nodes) = (image.last_processed(), image.node_count());
     info!(%zxid, nodes, keep_sessions, caller = %caller.address(), "beginning with a snapshot");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     image.advance_to(first_zxid(zxid, now.as_secs(), earlier_restores));
-    let restore = Act::Restore { image: Image(Arc::new(image)), keep_sessions };
+    let restore = Act::Restore { image: Image(Arc::new(image)), keep_sessions, caller: None };
     admin.acts.ask_core(restore).await.map_err(|failure| conflict(&failure.error))?;
     Ok(Json(json!({ "zxid": zxid.to_string() })))
 }

@@ -12,7 +12,6 @@ use zk_jute::{OpCode, SessionId, Writer};
 
 use super::refusal::Refusal;
 use crate::admin::context::Admin;
-use crate::audit::Trail;
 use crate::driver::handle::{Handle, Message};
 use crate::driver::mailbox::Mailbox;
 
@@ -37,8 +36,7 @@ impl Session {
     /// The caller must limit the time of this and of [`Self::write`].
     pub(super) async fn open(admin: &Admin) -> Result<Self, Refusal> {
         let (conn, inbox) = (admin.connections.internal_id(), Arc::<Inbox>::default());
-        let mailbox =
-            Arc::new(Mailbox::new(inbox.clone(), admin.config.peer.rules.audit.then(Trail::default)));
+        let mailbox = Arc::new(Mailbox::new(inbox.clone()));
         admin.driver.send(Message::ClientOpened { conn, mailbox: mailbox.clone() });
         let mut opened = Self { driver: admin.driver.clone(), conn, inbox, mailbox, id: None, xid: 0 };
         opened.command(ClientCommand::CreateSession { timeout_ms: TIMEOUT_MS });
@@ -82,7 +80,6 @@ impl Session {
             body,
             auth: vec![id("super", "zk-operator")],
         };
-        self.mailbox.trail.iter().for_each(|trail| trail.ask(&request));
         self.command(ClientCommand::Request(request));
     }
 
@@ -102,7 +99,6 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.mailbox.trail.iter().for_each(Trail::tell);
         self.send(&(OpCode::CloseSession, Request::CloseSession));
         self.command(ClientCommand::Disconnected);
     }

@@ -7,14 +7,14 @@ use axum::Json;
 use axum::extract::State;
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-use zk_core::config::Member;
+use zk_core::config::{HostPort, Member};
 use zk_member_api::{Source, SourceServer, SourceSummary};
 
 use super::refusal::Refusal;
 use crate::admin::context::Admin;
+use crate::net::dial::MemberDialer;
 
 /// The address of a deleted pod gives no answer at all. Writes wait for this time twice during a promotion.
 const LIMIT: Duration = Duration::from_millis(500);
@@ -44,8 +44,8 @@ pub(super) async fn look(State(admin): State<Arc<Admin>>) -> Result<Json<Source>
 
 async fn ask(member: &Member, thorough: bool) -> SourceServer {
     let connect = async |port: Option<u16>| {
-        let host = member.line.election.first()?.host.as_str();
-        timeout(LIMIT, TcpStream::connect((host, port?))).await.ok()?.ok()
+        let address = HostPort { host: member.line.election.first()?.host.clone(), port: port? };
+        MemberDialer { keep_alive: false, tls: None }.connect(&[address], LIMIT).await.ok()
     };
     let (client, election) = tokio::join!(
         connect(member.line.client.as_ref().map(|address| address.port)),

@@ -13,4 +13,5 @@ mod operations;
 mod recovery;
 mod resync;
 mod self_check;
+mod space;
 mod unusable;

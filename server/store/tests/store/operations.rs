@@ -270,7 +270,11 @@ fn the_limit_for_records_is_the_configurations_for_logs_and_for_snapshots() {
     assert_eq!((found.snapshot_zxid, found.last_logged), (Some(zxid(1, 2)), zxid(1, 3)));
     let error =
         Store::open(disk.clone(), with(2000)).recover(Image::default).expect_err("neither can be read");
-    assert!(error.to_string().contains("snapshot.100000002"), "{error}");
+    assert!(error.to_string().contains("Set jute.maxbuffer to 3050"), "{error}");
+    let without_logs = disk.fork();
+    remove(&without_logs, "log.100000001");
+    let error = refused_with(&without_logs, with(2000)).to_string();
+    assert!(error.contains("snapshot.100000002") && error.contains("jute.maxbuffer"), "{error}");
     remove(&disk, "snapshot.100000002");
     let error = Store::open(disk, with(2000)).recover(Image::default).expect_err("the log cannot be read");
     assert!(error.to_string().contains("longer than the 2000 that jute.maxbuffer allows"), "{error}");

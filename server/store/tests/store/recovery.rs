@@ -221,23 +221,67 @@ fn history_without_a_damaged_snapshot_must_pass_exactly_through_its_zxid() {
     assert_eq!(recovered(&disk).1.last_logged, zxid(2, 2));
 }
 
+/// Notes the transactions that a recovery applies.
+struct Applied {
+    rejects: bool,
+    zxids: Vec<Zxid>,
+}
+
+impl zk_jute::image::LogSink for Applied {
+    type Database = Vec<Zxid>;
+
+    fn txn(&mut self, txn: &zk_jute::txn::LoggedTxn) {
+        self.zxids.push(txn.zxid());
+    }
+
+    fn finish(self, rest: &[zk_jute::txn::LoggedTxn]) -> Result<Vec<Zxid>, String> {
+        if self.rejects { Err(format!("rejected with {} after it", rest.len())) } else { Ok(self.zxids) }
+    }
+}
+
+#[test]
+fn only_the_end_of_a_long_log_and_what_is_held_stay_in_memory() {
+    use zk_jute::image::Hold;
+    let disk = two_logs();
+    remove(&disk, "snapshot.100000003");
+    let split = |replay_bytes, hold| {
+        let mut store = Store::open(disk.clone(), StoreConfig { replay_bytes, ..config() });
+        let open = |_, _| Ok(Applied { rejects: false, zxids: Vec::new() });
+        let found = store.recover_as(hold, Image::default, open)?;
+        let all = found.image.iter().copied().chain(found.tail.iter().map(|txn| txn.header.zxid));
+        assert!(all.eq((1..=6).map(|counter| zxid(1, counter))));
+        Ok::<_, StoreError>(found.tail.len())
+    };
+    let hold = |counter, bytes| Some(Hold { after: zxid(1, counter), bytes });
+    let cases =
+        [(1 << 20, None, 6), (1300, None, 2), (0, None, 1), (0, hold(2, 1 << 20), 4), (0, hold(2, 1300), 2)];
+    for (replay_bytes, hold, stay) in cases {
+        assert_eq!(split(replay_bytes, hold).expect("usable"), stay, "{replay_bytes} {hold:?}");
+    }
+
+    // A record that contradicts one that has left the memory.
+    log(&mut recovered(&disk).0, 1, 7..=9);
+    let newest = read(&disk, "log.100000007");
+    let mixed = [&newest[..log_len(&disk, "log.100000007")], &other_txn_log()[16..]].concat();
+    write(&disk, "log.100000007", &mixed);
+    let error = split(0, None).expect_err("two histories");
+    assert!(error.to_string().contains("different transaction 0x100000006"), "{error}");
+}
+
 /// The fault: an image that is not what it claims ended the start although an older one was there.
 #[test]
 fn a_snapshot_that_its_reader_rejects_is_replaced_by_an_older_one_and_is_not_one_that_a_purge_keeps() {
     let disk = two_logs();
     let rejecting = |disk: &MemDisk, bad: Vec<Zxid>| {
         let mut store = Store::open(disk.clone(), config());
-        let found = store.recover_as(Image::default, |image, at, log| match at {
-            Some((at, footer)) if bad.contains(&at) => {
-                assert_eq!(footer.last_processed, Some(at));
-                Err(format!("rejected with {} after it", log.len()))
-            }
-            _ => Ok(image),
+        let found = store.recover_as(None, Image::default, |_, at| {
+            assert!(at.is_none_or(|(at, footer)| footer.last_processed == Some(at)));
+            Ok(Applied { rejects: at.is_some_and(|(at, _)| bad.contains(&at)), zxids: Vec::new() })
         });
         found.map(|found| (store, found))
     };
     let (mut store, found) = rejecting(&disk, vec![zxid(1, 3)]).expect("the older one does");
-    assert_eq!((found.snapshot_zxid, zxids(&found).len()), (Some(Zxid::ZERO), 6));
+    assert_eq!((found.snapshot_zxid, found.tail.len()), (Some(Zxid::ZERO), 6));
     let file = path("snapshot.100000003");
     assert_eq!(found.repairs, [Repair::SnapshotSkipped { file, why: "rejected with 3 after it".to_owned() }]);
     for at in 4..=5 {
@@ -261,7 +305,7 @@ fn logs_without_any_snapshot_are_history_only_if_they_begin_at_the_beginning() {
     log(&mut store, 4, 1..=3);
     assert_eq!(zxids(&recovered(&disk).1).len(), 3, "this store knows that 4:1 was the first ever");
     remove(&disk, "origin");
-    assert!(matches!(refused(&disk), StoreError::Gap { .. }));
+    assert!(refused(&disk).to_string().contains("set snapshot.trust.empty=true"));
     let trusting = StoreConfig { trust_empty: true, ..config() };
     assert_eq!(recovered_with(&disk, trusting).1.last_logged, zxid(4, 3));
     assert_eq!(recovered(&disk).1.last_logged, zxid(4, 3), "it has to be vouched for once only");

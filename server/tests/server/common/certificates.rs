@@ -78,7 +78,8 @@ impl Authority {
         std::fs::write(self.list(), list.der()).expect("write");
     }
 
-    fn sign(&self, name: &str, mut params: CertificateParams) -> PathBuf {
+    /// As [`Self::issue`], with any parameters.
+    pub fn sign(&self, name: &str, mut params: CertificateParams) -> PathBuf {
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "Zoo");
         params.distinguished_name.push(DnType::CommonName, name);

@@ -3,6 +3,7 @@
 
 pub mod blocks;
 pub mod certificates;
+pub mod cgroup;
 pub mod client;
 pub mod ensemble;
 pub mod ports;

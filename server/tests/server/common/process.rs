@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::cgroup::Cgroup;
 use super::client::{Client, admin};
 pub use super::ports::free_port;
 
@@ -20,6 +21,8 @@ pub struct Member {
     pub config: PathBuf,
     pub client_port: u16,
     pub admin_port: u16,
+    /// Processes start in it.
+    pub cgroup: Option<Cgroup>,
     child: Option<Child>,
     log: Arc<Mutex<String>>,
     /// Reads the log of the process, and ends with it.
@@ -48,6 +51,7 @@ impl Member {
             config,
             client_port,
             admin_port,
+            cgroup: None,
             child: None,
             log: Arc::default(),
             reader: None,
@@ -61,7 +65,18 @@ impl Member {
     /// Starts the process without waiting for it to serve.
     pub fn spawn(&mut self, arguments: &[&str]) {
         assert!(self.child.is_none(), "one process at a time");
-        let mut child = server(&["start", "--config", self.config.to_str().expect("path")])
+        let mut command = server(&["start", "--config", self.config.to_str().expect("path")]);
+        if let Some(cgroup) = &self.cgroup {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", r#"echo $$ > "$0" && exec "$@""#]).arg(cgroup.entrance());
+            shell
+                .arg(command.get_program())
+                .args(command.get_args())
+                .env_remove("RUST_LOG")
+                .env_remove("JVMFLAGS");
+            command = shell;
+        }
+        let mut child = command
             .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -103,7 +118,16 @@ impl Member {
         i32::try_from(self.child.as_ref().expect("running").id()).expect("pid")
     }
 
-    fn signal(&self, signal: rustix::process::Signal) {
+    /// The most resident memory that the process has had.
+    pub fn peak_bytes(&self) -> usize {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("status");
+        let kib = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse().ok());
+        kib.map(|kib: usize| kib << 10).expect("VmHWM")
+    }
+
+    pub fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_raw(self.pid()).expect("pid");
         rustix::process::kill_process(pid, signal).expect("signal");
     }

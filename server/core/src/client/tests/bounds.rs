@@ -138,21 +138,6 @@ fn output_can_be_sent_in_pieces() {
     assert!(rig.conn.output().is_empty());
 }
 
-/// The events are lost, so no reply may show a zxid beyond them: the client asks for them when it is back.
-#[test]
-fn a_client_that_never_reads_its_events_is_disconnected() {
-    let mut rig = Rig::connected();
-    rig.create("/a");
-    let inbox = rig.conn.inbox();
-    let event = WatcherEvent { kind: 3, state: 3, path: "/a".into() };
-    for _ in 0..=Inbox::LIMIT {
-        inbox.push(ClientMessage::Event { zxid: Zxid(1), event: event.clone() });
-    }
-    rig.send(1, &get("/a", false));
-    assert_eq!(rig.conn.closing(), Some(&CloseReason::SlowReader(Inbox::LIMIT)));
-    assert!(rig.output().is_empty());
-}
-
 #[test]
 fn the_inbox_asks_for_a_wake_up_once() {
     let inbox = Inbox::default();

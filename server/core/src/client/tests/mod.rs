@@ -3,6 +3,7 @@
 mod bounds;
 mod handshake;
 mod login;
+mod memory;
 mod order;
 mod requests;
 
@@ -172,10 +173,10 @@ fn apply(shared: &Shared, inbox: &super::Inbox, zxid: Zxid, op: OpCode, txn: Txn
     let mut tree = shared.tree.write();
     let applied = tree.apply(&LoggedTxn::new(header, txn, None), &mut shared.watches.lock());
     assert_eq!(applied.err, 0);
-    for (conn, event) in applied.events {
+    applied.events.deliver(&shared.backlog, |conn, delivery| {
         assert_eq!(conn, CONN);
-        inbox.push(ClientMessage::Event { zxid, event });
-    }
+        inbox.push(ClientMessage::of_events(zxid, delivery));
+    });
 }
 
 fn create_txn(path: &str) -> Txn {

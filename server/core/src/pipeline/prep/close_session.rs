@@ -58,6 +58,8 @@ impl Step<'_> {
         for path in paths {
             let node = self.overlay.get(self.tree, path).expect("an ephemeral of the session must exist");
             self.remove(path, &node);
+            // Nothing here is undone, and the notes for that would hold a copy of the parent for each node.
+            self.overlay.checkpoint();
         }
     }
 }

@@ -11,6 +11,8 @@
 //! The roles in `zab` import this folder. It imports none of them.
 
 mod close_session;
+mod growth;
+mod guard;
 mod multi;
 mod overlay;
 mod write;
@@ -25,12 +27,13 @@ use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 
 use self::overlay::Overlay;
 use crate::config::{Membership, Rules};
+use crate::mutants::mutant;
 use crate::session::SessionTracker;
 use crate::time::Now;
 use crate::tree::{DIGEST_VERSION, DataTree};
 
 pub use self::close_session::SPLIT_CXID;
-pub use self::overlay::OUTSTANDING_RECORD_OVERHEAD;
+pub use self::guard::Guard;
 
 /// Longest transaction that is proposed, in bytes: what every member reads back from its log and from its leader with
 /// upstream's defaults (`jute.maxbuffer` + `zookeeper.jute.maxbuffer.extrasize`, which is as much again and never below
@@ -68,15 +71,14 @@ pub struct Prep {
     overlay: Overlay,
     /// See [`Prep::set_next_members`].
     next_members: Option<Result<Membership, ErrorCode>>,
-    /// The disk is nearly full: requests that add data are refused.
-    full: bool,
+    pub guard: Guard,
     over_quota: Option<Arc<str>>,
 }
 
 /// What the checks of one transaction look at.
 struct Step<'a> {
     rules: &'a Rules,
-    full: bool,
+    guard: &'a mut Guard,
     overlay: &'a mut Overlay,
     tree: &'a DataTree,
     sessions: &'a mut SessionTracker,
@@ -90,8 +92,8 @@ struct Step<'a> {
 impl Prep {
     /// Nothing outstanding.
     pub fn new(rules: Rules) -> Self {
-        let overlay = Overlay::new(rules.digest_enabled);
-        Self { overlay, rules, next_members: None, full: false, over_quota: None }
+        let overlay = Overlay::new(&rules);
+        Self { overlay, rules, next_members: None, guard: Guard::default(), over_quota: None }
     }
 
     /// Sets what the next `reconfig` makes of the members, or its error. The leader calls this, because only it knows
@@ -100,9 +102,11 @@ impl Prep {
         self.next_members = Some(next);
     }
 
-    /// Whether requests that add data are refused, with SYSTEMERROR, which clients of every release know.
-    pub const fn set_full(&mut self, full: bool) {
-        self.full = full;
+    /// True if the guard refuses writes that add data, where the tree may have `data_max` counted bytes.
+    pub fn is_memory_full(&self, tree: &DataTree, data_max: usize) -> bool {
+        let mut guard = self.guard;
+        guard.set_room(data_max, false);
+        guard.is_memory_full(self.overlay.footprint(tree))
     }
 
     /// The first element of the path that the last request was refused for, if a quota was the reason.
@@ -112,7 +116,7 @@ impl Prep {
 
     /// Forgets everything outstanding, at the start of leadership.
     pub fn reset(&mut self, tree: &DataTree) {
-        self.overlay = Overlay::new(self.rules.digest_enabled);
+        self.overlay = Overlay::new(&self.rules);
         self.overlay.begin(tree);
     }
 
@@ -144,7 +148,7 @@ impl Prep {
         self.overlay.begin(tree);
         let mut step = Step {
             rules: &self.rules,
-            full: self.full,
+            guard: &mut self.guard,
             overlay: &mut self.overlay,
             tree,
             sessions,
@@ -185,11 +189,13 @@ impl Step<'_> {
             Request::Multi(ops) => self.multi(ops),
             // Upstream logs a check only inside a multi.
             Request::Check { .. } => Err(ErrorCode::Unimplemented),
-            Request::SetAcl { path, acl, version } => self.set_acl(path, acl.as_deref(), *version),
+            Request::SetAcl { path, acl, version } => {
+                self.set_acl(path, acl.as_deref(), *version).and_then(|txn| self.check_room().map(|()| txn))
+            }
             Request::DeleteContainer { path } => self.delete_container(path),
             Request::CreateSession { timeout_ms } => Ok(self.create_session(*timeout_ms)),
             Request::Reconfig { .. } => self.reconfig(),
-            other => self.change(other),
+            other => self.change(other).and_then(|txn| self.check_room().map(|()| txn)),
         }
     }
 
@@ -246,8 +252,13 @@ impl Step<'_> {
         TxnHeader { client_id: self.request.session.0, cxid, zxid: self.zxid, time: self.now.wall_ms, op }
     }
 
-    fn check_room(&self) -> Result<(), ErrorCode> {
-        if self.full { Err(ErrorCode::SystemError) } else { Ok(()) }
+    /// Judges what the present transaction adds in all. Its own checks come first, so a `create` of a node that exists
+    /// gets its usual error.
+    fn check_room(&mut self) -> Result<(), ErrorCode> {
+        let grown = self.overlay.grown();
+        let size = self.overlay.footprint(self.tree).saturating_sub(grown);
+        self.guard
+            .admit(if mutant!("guard_ignores_outstanding") { self.tree.footprint() } else { size }, grown)
     }
 
     fn check_session(&mut self) -> Result<(), ErrorCode> {

@@ -14,11 +14,12 @@ impl Step<'_> {
     /// [`ErrorCode::MarshallingError`] if the operations are fine but too large together to be read back.
     pub(super) fn multi(&mut self, ops: &[Request]) -> Result<Txn, ErrorCode> {
         let limit = txn_limit(self.rules.max_buffer);
-        let (mut entries, mut size) = (Vec::with_capacity(ops.len()), 0);
+        let (mut entries, mut size, mut first_growth) = (Vec::with_capacity(ops.len()), 0, None);
         for (index, op) in ops.iter().enumerate() {
             match self.change(op) {
                 Ok(txn) => {
-                    size += size_at_least(&txn);
+                    size += txn.payload_len();
+                    first_growth = first_growth.or((self.overlay.grown() > 0).then_some(index));
                     entries.push((op.op() as i32, txn));
                 }
                 Err(code) => {
@@ -30,6 +31,10 @@ impl Step<'_> {
             if size > limit {
                 return Err(ErrorCode::MarshallingError);
             }
+        }
+        if let Err(code) = self.check_room() {
+            self.overlay.rollback();
+            return Ok(failed(ops.len(), first_growth.unwrap_or(0), code));
         }
         Ok(Txn::Multi(entries))
     }
@@ -45,19 +50,4 @@ fn failed(count: usize, at: usize, code: ErrorCode) -> Txn {
         (OpCode::Error as i32, Txn::Error { err: err as i32 })
     };
     Txn::Multi((0..count).map(entry).collect())
-}
-
-/// A lower bound of the bytes that an entry takes.
-fn size_at_least(txn: &Txn) -> usize {
-    match txn {
-        Txn::Create { path, data, acl, .. }
-        | Txn::CreateTtl { path, data, acl, .. }
-        | Txn::CreateContainer { path, data, acl, .. } => {
-            let acl: usize = acl.iter().map(|acl| acl.id.scheme.len() + acl.id.id.len()).sum();
-            path.len() + data.as_ref().map_or(0, bytes::Bytes::len) + acl
-        }
-        Txn::SetData { path, data, .. } => path.len() + data.as_ref().map_or(0, bytes::Bytes::len),
-        Txn::Delete { path } | Txn::Check { path, .. } | Txn::SetAcl { path, .. } => path.len(),
-        Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. } | Txn::Multi(_) => 0,
-    }
 }

@@ -13,10 +13,12 @@ use foldhash::fast::FixedState;
 use zk_jute::records::{Acl, StatPersisted};
 use zk_jute::{SessionId, Zxid};
 
-use crate::tree::{DataTree, EphemeralType, node_digest};
+use super::growth::{Growth, Pending};
+use crate::config::Rules;
+use crate::tree::{DataTree, EphemeralType, node_digest, node_footprint};
 
-/// Bytes that one outstanding change takes at most beside the node's path, data and ACL (record, slot, log entry).
-pub const OUTSTANDING_RECORD_OVERHEAD: usize = 400;
+/// Changes that the overlay keeps room for while nothing is outstanding.
+const KEPT_CAPACITY: usize = 16_384;
 
 /// A node as it will be.
 #[derive(Clone, Debug)]
@@ -37,6 +39,13 @@ impl NodeRecord {
 
     pub(super) fn ephemeral_type(&self) -> EphemeralType {
         EphemeralType::of(self.stat.ephemeral_owner)
+    }
+
+    /// What the node counts in memory and in a quota.
+    fn size(&self, path: &str) -> Growth {
+        let bytes = self.data.as_ref().map_or(0, Bytes::len);
+        let memory = node_footprint(path, bytes, self.children > 0, self.ephemeral_type());
+        Growth { memory: memory.cast_signed(), nodes: 1, bytes: bytes as i64 }
     }
 
     fn session(&self) -> Option<SessionId> {
@@ -64,6 +73,7 @@ struct Change {
     path: Arc<str>,
     /// Session whose ephemerals changed with it.
     session: Option<SessionId>,
+    growth: Growth,
 }
 
 #[derive(Debug)]
@@ -77,6 +87,7 @@ struct Undo {
 #[derive(Debug)]
 pub(super) struct Overlay {
     digest_enabled: bool,
+    enforce_quota: bool,
     nodes: HashMap<Arc<str>, Slot, FixedState>,
     owned: HashMap<SessionId, Owned, FixedState>,
     /// Oldest first; exactly what `committed` has to drop.
@@ -86,18 +97,23 @@ pub(super) struct Overlay {
     /// What to restore if the current transaction fails, newest last.
     undo: Vec<Undo>,
     undo_digest: i64,
+    undo_memory: isize,
+    pending: Pending,
 }
 
 impl Overlay {
-    pub(super) fn new(digest_enabled: bool) -> Self {
+    pub(super) fn new(rules: &Rules) -> Self {
         Self {
-            digest_enabled,
+            digest_enabled: rules.digest_enabled,
+            enforce_quota: rules.enforce_quota,
             nodes: HashMap::default(),
             owned: HashMap::default(),
             log: VecDeque::new(),
             digest: 0,
             undo: Vec::new(),
             undo_digest: 0,
+            undo_memory: 0,
+            pending: Pending::default(),
         }
     }
 
@@ -107,6 +123,33 @@ impl Overlay {
         if self.log.is_empty() {
             self.digest = tree.digest();
         }
+        if self.enforce_quota {
+            self.pending
+                .follow(tree.quota_roots(), self.log.iter().map(|change| (&*change.path, change.growth)));
+        }
+    }
+
+    /// The counted bytes of the tree after everything outstanding.
+    pub(super) fn footprint(&self, tree: &DataTree) -> usize {
+        tree.footprint().saturating_add_signed(self.pending.memory())
+    }
+
+    /// The counted bytes that the changes since the last checkpoint add in all.
+    pub(super) fn grown(&self) -> usize {
+        usize::try_from(self.pending.memory() - self.undo_memory).unwrap_or(0)
+    }
+
+    /// The last change takes `bytes` beside its node.
+    pub(super) fn add_footprint(&mut self, bytes: usize) {
+        if let Some(last) = self.log.back_mut().filter(|_| bytes > 0) {
+            last.growth.memory += bytes.cast_signed();
+            self.pending.count(&last.path, Growth { memory: bytes.cast_signed(), ..Growth::default() }, 1);
+        }
+    }
+
+    /// Nodes and bytes that outstanding changes add to the quota that covers `path`.
+    pub(super) fn in_quota_of(&self, path: &str) -> (i64, i64) {
+        self.pending.in_quota_of(path)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -127,6 +170,12 @@ impl Overlay {
             if let Some(session) = change.session {
                 self.drop_owned(session, &change);
             }
+            self.pending.count(&change.path, change.growth, -1);
+        }
+        if self.log.is_empty() && self.log.capacity() > 4 * KEPT_CAPACITY {
+            self.undo = Vec::new();
+            self.log.shrink_to(KEPT_CAPACITY);
+            self.nodes.shrink_to(KEPT_CAPACITY);
         }
     }
 
@@ -144,12 +193,14 @@ impl Overlay {
     pub(super) fn checkpoint(&mut self) {
         self.undo.clear();
         self.undo_digest = self.digest;
+        self.undo_memory = self.pending.memory();
     }
 
     /// Back to the last checkpoint.
     pub(super) fn rollback(&mut self) {
         while let Some(undo) = self.undo.pop() {
-            self.log.pop_back().expect("every change to undo must be in the log");
+            let change = self.log.pop_back().expect("every change to undo must be in the log");
+            self.pending.count(&change.path, change.growth, -1);
             if let Some((session, previous)) = undo.owned {
                 let owned = self.owned.entry(session).or_default();
                 match previous {
@@ -197,13 +248,13 @@ impl Overlay {
         after.digest = self.node_digest(&path, after.data.as_ref(), &after.stat);
         let session = if before.is_none() { after.session() } else { None };
         self.move_digest(before.map_or(0, |record| record.digest), after.digest);
-        self.record(path, zxid, Some(Arc::new(after)), session.map(|session| (session, true)));
+        self.record(path, zxid, (before, Some(Arc::new(after))), session.map(|session| (session, true)));
     }
 
     /// Deletes a node. `before` is what [`Self::get`] returned for it.
     pub(super) fn delete(&mut self, path: Arc<str>, zxid: Zxid, before: &NodeRecord) {
         self.move_digest(before.digest, 0);
-        self.record(path, zxid, None, before.session().map(|session| (session, false)));
+        self.record(path, zxid, (Some(before), None), before.session().map(|session| (session, false)));
     }
 
     /// Paths of the ephemerals of `session` after everything outstanding, in order.
@@ -223,9 +274,17 @@ impl Overlay {
         &mut self,
         path: Arc<str>,
         zxid: Zxid,
-        record: Option<Arc<NodeRecord>>,
+        (before, record): (Option<&NodeRecord>, Option<Arc<NodeRecord>>),
         owned: Option<(SessionId, bool)>,
     ) {
+        let [old, new] =
+            [before, record.as_deref()].map(|node| node.map(|node| node.size(&path)).unwrap_or_default());
+        let growth = Growth {
+            memory: new.memory - old.memory,
+            nodes: new.nodes - old.nodes,
+            bytes: new.bytes - old.bytes,
+        };
+        self.pending.count(&path, growth, 1);
         let slot = self.nodes.insert(path.clone(), Slot { zxid, record });
         let owned = owned.map(|(session, gained)| {
             let changes = self.owned.entry(session).or_default();
@@ -233,7 +292,7 @@ impl Overlay {
         });
         let session = owned.map(|(session, _)| session);
         self.undo.push(Undo { path: path.clone(), slot, owned });
-        self.log.push_back(Change { zxid, path, session });
+        self.log.push_back(Change { zxid, path, session, growth });
     }
 
     const fn move_digest(&mut self, before: i64, after: i64) {

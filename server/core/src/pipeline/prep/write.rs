@@ -43,7 +43,6 @@ impl CreateMode {
 
 impl Step<'_> {
     pub(super) fn create(&mut self, create: &CreateRequest) -> Result<Txn, ErrorCode> {
-        self.check_room()?;
         let mode = CreateMode::from_flags(create.flags)?;
         self.check_ttl(create, mode)?;
         if mode.ephemeral {
@@ -80,6 +79,7 @@ impl Step<'_> {
         };
         let record = NodeRecord::new(stat, acl.as_slice().into(), create.data.clone());
         self.overlay.put(path.clone(), self.zxid, None, record);
+        self.overlay.add_footprint(self.tree.footprint_of_new(&acl));
         Ok(create_txn(create, mode, path, acl, cversion.wrapping_add(1)))
     }
 
@@ -184,7 +184,6 @@ impl Step<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> Result<Txn, ErrorCode> {
-        self.check_room()?;
         self.check_session()?;
         validate(path)?;
         let node = self.node(path)?;
@@ -216,6 +215,7 @@ impl Step<'_> {
         after.stat.aversion = version;
         after.acl = acl.as_slice().into();
         self.overlay.put(path.clone(), self.zxid, Some(&node), after);
+        self.overlay.add_footprint(self.tree.footprint_of_new(&acl));
         Ok(Txn::SetAcl { path: path.clone(), acl, version })
     }
 
@@ -267,7 +267,7 @@ impl Step<'_> {
         self.overlay.get(self.tree, path).ok_or(ErrorCode::NoNode)
     }
 
-    /// Looks at the committed tree only, as upstream does: outstanding changes may overshoot a quota.
+    /// Counts outstanding changes too. Upstream looks at the committed tree only, so they can pass its quotas.
     fn check_quota(
         &mut self,
         path: &str,
@@ -279,7 +279,7 @@ impl Step<'_> {
             return Ok(());
         }
         let bytes = data.map_or(0, Bytes::len) as i64 - before.map_or(0, Bytes::len) as i64;
-        self.tree.check_quota(path, bytes, nodes).inspect_err(|_| {
+        self.tree.check_quota(path, (nodes, bytes), self.overlay.in_quota_of(path)).inspect_err(|_| {
             *self.over_quota = path::top(path).map(Arc::from);
         })
     }

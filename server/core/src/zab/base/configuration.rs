@@ -56,6 +56,7 @@ impl Base {
     pub(crate) fn set_members(&mut self, members: Configurations, out: &mut dyn Sink) {
         self.quorum = QuorumVerifier::of(&members);
         self.members = members;
+        self.memory.keep_voters(&self.quorum);
         out.emit(Effect::Members(self.members.clone()));
     }
 
@@ -84,6 +85,7 @@ impl Base {
         let version = self.members.committed.version;
         let logged = self.journal.history(self.journal.applied(), last_logged);
         let logged = logged.filter_map(|txn| Membership::proposed_by(txn).ok().flatten()).last();
+        let logged = logged.or_else(|| self.replayed_members());
         let members = &self.members;
         let seen = match (&members.seen, logged.filter(|logged| logged.version > version)) {
             (_, Some(logged)) => Some(Arc::new(logged)),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 
 use super::Ctx;
+use super::load_state::LoadState;
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation};
 use crate::input::Recovery;
@@ -53,6 +54,7 @@ impl Ctx<'_> {
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current
         {
+            base.load = LoadState::default();
             base.adopt_tree((**image).clone(), self.now);
             base.journal.installed(image.last_processed(), *end);
             base.snapshots.lacks(false);
@@ -80,7 +82,7 @@ impl Ctx<'_> {
         base.snapshots.lacks(!recovery.tail.is_empty());
         base.committed_before = base.committed_before.max(recovery.committed).min(recovery.last_logged);
         base.journal.reset(&mut recovery);
-        base.adopt_tree(recovery.tree, self.now);
-        base.recall_members(recovery.last_logged, self.out);
+        self.take_loaded(recovery.tree, recovery.replayed);
+        self.base.recall_members(recovery.last_logged, self.out);
     }
 }

@@ -1,25 +1,33 @@
 //! What every role shares: configuration, journal, epochs, the disk stream, clients, and the only code that changes the
 //! tree. It imports no role.
 
+mod admission;
+mod audit;
 mod configuration;
 mod durable;
+mod load_state;
 mod local_sessions;
+mod space;
+mod tentative;
 
 use std::sync::Arc;
 
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
+use zk_jute::{Epoch, OpCode, ServerId, Zxid};
 
+use self::load_state::{LoadState, TreePlace};
 use super::QuorumVerifier;
 use super::clients::Clients;
 use super::io_stream::IoStream;
-use super::journal::Journal;
+use super::journal::{Journal, WindowLimit};
+use super::memory::Memory;
 use super::resync_state::Resync;
 use super::snapshot_policy::{SnapshotPolicy, Written};
+use super::trail::Trail;
 use crate::Shared;
 use crate::acts::Mark;
 use crate::config::{Configurations, Membership, PeerConfig};
-use crate::effect::{Effect, Observation, PersistOp, Sink};
+use crate::effect::{ClientMessage, Effect, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
@@ -28,9 +36,6 @@ use crate::tree::DataTree;
 
 /// Bytes of a node in a snapshot, beside its path and data.
 const STORED_NODE: usize = 80;
-
-/// Most bytes of transactions that are read from the logs for one learner. They stay in memory until they are sent.
-const LOG_SYNC_MAX: usize = 256 << 20;
 
 /// Why a role ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,6 +78,8 @@ pub(crate) struct Base {
     epochs: Epochs,
     pub io: IoStream,
     pub clients: Clients,
+    /// Present with `audit.enable`.
+    pub trail: Option<Trail>,
     /// Present while a role serves and `localSessionsEnabled`.
     pub local: Option<LocalSessions>,
     snapshots: SnapshotPolicy,
@@ -81,6 +88,7 @@ pub(crate) struct Base {
     fence: Option<Arc<str>>,
     /// Room on the disk.
     pub room: Room,
+    pub memory: Memory,
     /// Set if the data was set aside, now or before the last start.
     pub resync: Option<Resync>,
     needs_image: bool,
@@ -88,6 +96,7 @@ pub(crate) struct Base {
     pub refuted: bool,
     /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
     committed_before: Zxid,
+    load: LoadState,
     last_link: u64,
     /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
     #[cfg(feature = "mutants")]
@@ -109,20 +118,26 @@ impl Base {
         Self {
             quorum: QuorumVerifier::of(&members),
             members,
-            journal: Journal::new(config.commit_log_count),
+            journal: Journal::new(WindowLimit {
+                txns: config.commit_log_count,
+                weight: config.memory.window,
+            }),
             epochs: Epochs::default(),
             io: IoStream::default(),
             clients: Clients::default(),
+            trail: config.rules.audit.then(Trail::default),
             local: None,
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
             digest_mismatches: 0,
             no_history: false,
             fence: None,
             room: Room::Enough,
+            memory: Memory::new(config.memory),
             resync: None,
             needs_image: false,
             refuted: false,
             committed_before: Zxid::ZERO,
+            load: LoadState::default(),
             last_link: 0,
             #[cfg(feature = "mutants")]
             held: None,
@@ -189,6 +204,10 @@ impl Base {
         self.no_history = false;
     }
 
+    pub(crate) const fn is_writing_snapshot(&self) -> bool {
+        self.snapshots.is_in_flight()
+    }
+
     /// A periodic snapshot was written, or failed.
     pub(crate) fn snapshot_ended(&mut self, now: Instant) {
         self.snapshots.ended(now);
@@ -218,8 +237,12 @@ impl Base {
 
     /// Makes `tree` the database.
     pub(crate) fn adopt_tree(&mut self, tree: DataTree, now: Now) {
-        *self.shared.tree.write() = tree;
+        // Readers of the new tree do not wait while the old one is freed.
+        let old = std::mem::replace(&mut *self.shared.tree.write(), tree);
+        drop(old);
+        self.load.tree = TreePlace::Shared;
         self.publish_configuration(now);
+        self.count_memory();
     }
 
     /// The role ended. Only the mutant `no_drain_before_election` still holds a transaction then, and loses it.
@@ -248,9 +271,8 @@ impl Ctx<'_> {
 
     /// How many bytes of transactions a learner may get from the logs instead of a snapshot; 0 for none.
     pub(crate) fn log_sync_limit(&self) -> usize {
-        let tree = self.base.shared.tree.read();
-        let snapshot = tree.approximate_data_size() + (tree.node_count() * STORED_NODE) as u64;
-        ((snapshot as f64 * self.base.config.log_sync_factor) as usize).min(LOG_SYNC_MAX)
+        let snapshot = self.base.snapshot_bytes();
+        ((snapshot as f64 * self.base.config.log_sync_factor) as usize).min(self.base.memory.history_max())
     }
 
     pub(crate) fn observe(&mut self, observation: Observation) {
@@ -262,10 +284,10 @@ impl Ctx<'_> {
         if let Ok(Some(seen)) = Membership::proposed_by(&txn) {
             self.see_members(seen);
         }
-        let op = PersistOp::Append { zxid: txn.header.zxid, bytes: txn.bytes.clone() };
+        let (zxid, bytes) = (txn.header.zxid, txn.bytes.clone());
         self.base.journal.handed_over(&txn, self.now.mono);
         self.base.journal.push(txn);
-        self.base.io.submit(op, self.out);
+        self.append_or_hold(zxid, bytes);
     }
 
     /// Ends the role if the disk has not completed an append within syncLimit: the other members go on without this
@@ -286,6 +308,7 @@ impl Ctx<'_> {
     /// Events and replies are emitted while the tree's write lock is held: a connection that sees the new tree already
     /// has them in its inbox.
     pub(crate) fn apply_committed(&mut self) -> Vec<Arc<LoggedTxn>> {
+        self.share_if_committed();
         let ready = self.base.journal.take_applicable();
         if ready.is_empty() {
             return ready;
@@ -295,17 +318,18 @@ impl Ctx<'_> {
             let mut tree = shared.tree.write();
             let mut watches = shared.watches.lock();
             for txn in &ready {
-                if self.base.config.rules.audit && txn.header.op == OpCode::CloseSession as i32 {
-                    let session = SessionId(txn.header.client_id);
-                    let paths = tree.ephemerals_of(session).cloned().collect();
-                    self.out.emit(Effect::Observe(Observation::EphemeralsDeleted { session, paths }));
+                if self.base.trail.is_some() {
+                    self.audit_ephemerals(&tree, txn);
                 }
-                let applied = tree.apply(&expiry_or_mutant(txn, self.base.config.my_id), &mut watches);
-                for (conn, event) in &applied.events {
-                    let message =
-                        crate::effect::ClientMessage::Event { zxid: txn.header.zxid, event: event.clone() };
-                    Clients::tell(*conn, message, self.out);
+                let mut applied = tree.apply(&expiry_or_mutant(txn, self.base.config.my_id), &mut watches);
+                if applied.events.has_burst() {
+                    // The memory of the deleted nodes goes to their events.
+                    self.base.memory.count(&tree, &mut watches, &shared.backlog);
                 }
+                let zxid = txn.header.zxid;
+                std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
+                    Clients::tell(conn, ClientMessage::of_events(zxid, delivery), self.out);
+                });
                 if let Some((expected, actual)) = applied.digest_mismatch {
                     self.base.digest_mismatches += 1;
                     self.out.emit(Effect::Observe(Observation::DigestMismatch {
@@ -317,9 +341,13 @@ impl Ctx<'_> {
                 if let Some(resync) = &mut self.base.resync {
                     resync.applied(txn, applied.digest_mismatch);
                 }
+                if let Some(trail) = &mut self.base.trail {
+                    trail.applied(txn, &applied, self.out);
+                }
                 self.base.clients.applied(txn, &applied, self.out);
                 self.base.snapshots.count(txn.bytes.len());
             }
+            self.base.memory.count(&tree, &mut watches, &shared.backlog);
         }
         self.observe(Observation::Committed { zxid: self.base.journal.applied() });
         self.snapshot_if_due();
@@ -328,20 +356,24 @@ impl Ctx<'_> {
 
     /// Starts a periodic snapshot of what is applied. The log is rolled first, in the disk stream. The new file then
     /// holds what comes after the snapshot, and a purge can remove the older files.
-    fn snapshot_if_due(&mut self) {
+    pub(crate) fn snapshot_if_due(&mut self) {
         if self.base.snapshots.is_due(self.now.mono) {
             self.snapshot_now();
         }
     }
 
     /// Starts a snapshot whether it is due or not, and returns its zxid. Returns `None` if another one is being
-    /// written, or if the disk is so full that the log needs the rest.
+    /// written, if the disk is so full that the log needs the rest, or if the tree is released or tentative.
     pub(crate) fn snapshot_now(&mut self) -> Option<Zxid> {
-        if self.base.snapshots.is_in_flight() || self.base.room == Room::Critical {
+        if self.base.snapshots.is_in_flight()
+            || self.base.room == Room::Critical && !self.base.snapshots.fits()
+        {
             return None;
         }
+        let TreePlace::Shared = self.base.load.tree else { return None };
         let image = Box::new(self.base.shared.tree.read().clone());
         self.base.snapshots.began(self.now.mono);
+        self.base.memory.snapshot_began();
         self.base.io.submit(PersistOp::RollLog, self.out);
         let zxid = image.last_processed();
         self.observe(Observation::SnapshotStarted { zxid });
@@ -357,6 +389,7 @@ impl Ctx<'_> {
         }
         // A quorum has the history of this member now, so each doubt ends.
         (self.base.needs_image, self.base.refuted) = (false, false);
+        self.base.load.hold = None;
         self.begin_local_sessions();
         self.base.shared.set_serving(clients);
         let zxid = self.base.journal.applied();

@@ -10,6 +10,7 @@ mod handover;
 mod reconfig;
 mod reconfig_state;
 mod requests;
+mod tentative;
 #[cfg(test)]
 mod tests;
 
@@ -73,6 +74,8 @@ pub(crate) struct Leader {
     pub reconfig: ReconfigState,
     /// Set while the leader hands over: it takes no new requests.
     handover: Option<Handover>,
+    /// Voters that wait for a snapshot of a tentative tree, and where their logs end.
+    withheld: BTreeMap<ServerId, Zxid>,
 }
 
 /// A handover under way. The leader takes no new requests meanwhile.
@@ -106,6 +109,7 @@ impl Leader {
             check_quorum: false,
             reconfig: ReconfigState::begin(ctx),
             handover: None,
+            withheld: BTreeMap::new(),
         };
         leader.choose_epoch(ctx)?;
         Ok(leader)
@@ -241,7 +245,7 @@ impl Leader {
     pub(crate) fn synchronize_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, logged: Vec<LoggedTxn>) {
         let committed = self.history_end(ctx);
         let new_leader = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
-        let waits = self.reconfig.holds_synchronization();
+        let waits = self.reconfig.holds_synchronization() || self.withholds_image(ctx, link, &logged);
         if let Some(handler) = self.handlers.get_mut(&link) {
             if waits {
                 handler.state = HandlerState::Agreed;
@@ -273,6 +277,7 @@ impl Leader {
         }
         let synced = self.handlers.values().filter(|handler| handler.is_synced());
         if !ctx.base.quorum().is_quorum(synced.map(|handler| handler.sid).chain([ctx.base.my_id()])) {
+            self.offer_image_again(ctx);
             return Ok(());
         }
         assert!(ctx.base.journal.durable() >= self.initial_end, "a leader starts from a drained log");
@@ -397,6 +402,7 @@ impl Leader {
         self.hand_over(ctx)?;
         if self.phase != Phase::Broadcast {
             if self.deadline <= ctx.now.mono {
+                self.reload_for_waiting(ctx);
                 return Err(RoleEnd::because(format!("no quorum in {:?} within initLimit", self.phase)));
             }
             return Ok(());

@@ -68,6 +68,9 @@ impl Leader {
     fn packet(&mut self, ctx: &mut Ctx<'_>, link: LinkId, packet: &QuorumPacket) -> RoleResult {
         let Some(handler) = self.handlers.get_mut(&link) else { return Ok(()) };
         handler.last_heard = ctx.now.mono;
+        if packet.kind == PacketType::Ping && handler.is_synced() {
+            ctx.base.heard_of_memory(handler.sid, packet);
+        }
         let result = match (handler.state, packet.kind) {
             (HandlerState::Connected, PacketType::FollowerInfo | PacketType::ObserverInfo) => {
                 self.introduce(ctx, link, packet)
@@ -103,6 +106,7 @@ impl Leader {
             Ok(introduced) => introduced,
             Err(refusal) => return Ok(Err(refusal)),
         };
+        ctx.base.heard_of_memory(info.server_id, packet);
         // A member that connects again has lost its earlier link, even if this leader has not noticed yet.
         if let Some(older) = self.link_of(info.server_id) {
             self.drop_learner(ctx, older, "connected again");

@@ -7,7 +7,7 @@ use zk_jute::{Epoch, ErrorCode, ServerId, Writer, Zxid};
 use super::{Leader, Phase};
 use crate::Shared;
 use crate::config::reconfig::Change;
-use crate::config::{Configurations, EpochSpan, Membership, PeerConfig, Rules};
+use crate::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules};
 use crate::effect::{Effect, Observation};
 use crate::election::{Round, Vote};
 use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
@@ -47,6 +47,7 @@ fn config(voters: i64) -> PeerConfig {
         observer_master: false,
         wait_unusable: false,
         epoch_span: EpochSpan::default(),
+        memory: MemoryBudget::default(),
         intake: IntakeLimits::default(),
         seed: 1,
         rules: Rules::default(),

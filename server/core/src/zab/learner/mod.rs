@@ -22,7 +22,7 @@ use super::base::{Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
 use super::observer_master::ObserverMaster;
-use super::own_history::OwnHistory;
+use super::own_history::OutlinedHistory;
 use super::packets::{bare, with_data};
 use crate::config::Membership;
 use crate::effect::{Effect, Observation, PersistOp, Port};
@@ -102,9 +102,10 @@ pub(crate) struct Learner {
     /// The next leader for each committed reconfiguration that is not applied or not in force here. With a slow disk
     /// there may be several.
     designated: BTreeMap<Zxid, ServerId>,
-    /// The image of a SNAP, until NEWLEADER says that what follows it is complete, and the history that it
-    /// replaces.
-    image: Option<(Box<DataTree>, OwnHistory)>,
+    /// The image of a SNAP, until NEWLEADER says that what follows it is complete.
+    image: Option<Box<DataTree>>,
+    /// The history that the image replaces, from SNAP on.
+    replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
     /// After DIFF or TRUNC, the next digest must prove that the leader continues the history of this member.
@@ -137,6 +138,7 @@ impl Learner {
             agreed: None,
             designated: BTreeMap::new(),
             image: None,
+            replaced: None,
             lacks_after: None,
             awaits_proof: false,
             skip_until: Zxid::ZERO,
@@ -204,7 +206,9 @@ impl Learner {
         };
         let data = Writer::build(|writer| info.encode(writer));
         let kind = if self.observer { PacketType::ObserverInfo } else { PacketType::FollowerInfo };
-        self.send(ctx, with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
+        let packet =
+            ctx.base.memory.reporting(with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
+        self.send(ctx, packet);
         self.stage = Stage::AwaitingLeaderInfo;
     }
 

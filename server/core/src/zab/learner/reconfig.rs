@@ -31,7 +31,8 @@ impl Learner {
         let agreed = if only_proposed {
             let journal = &ctx.base.journal;
             let history = journal.history(journal.applied(), self.sync_committed);
-            history.filter_map(|txn| Membership::proposed_by(txn).ok().flatten()).last()
+            let logged = history.filter_map(|txn| Membership::proposed_by(txn).ok().flatten()).last();
+            logged.or_else(|| ctx.base.replayed_members().filter(|_| self.image.is_none()))
         } else {
             Some(members)
         };

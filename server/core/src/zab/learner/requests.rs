@@ -70,7 +70,7 @@ impl Learner {
         } else if upgrade == SessionUpgrade::Forbidden {
             ctx.base.clients.waiting_for_refusal(session, conn, xid);
         } else {
-            ctx.base.clients.waiting(session, conn, xid);
+            ctx.base.clients.waiting(session, conn, xid, body.len());
         }
         if let SessionUpgrade::Needed(timeout_ms) = upgrade {
             self.sessions.touch(session, timeout_ms);
@@ -82,7 +82,10 @@ impl Learner {
     /// Answers PING with the sessions that were heard from.
     pub(super) fn answer_ping(&mut self, ctx: &mut Ctx<'_>) {
         let touched = self.sessions.drain();
-        self.send(ctx, with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched)));
+        let ping = with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched));
+        ctx.base.count_memory();
+        let ping = ctx.base.memory.reporting(ping);
+        self.send(ctx, ping);
     }
 
     /// The leader has answered whether a client may resume its session: a client of this member, or of an observer.

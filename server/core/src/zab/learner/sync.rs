@@ -16,11 +16,14 @@ use zk_jute::{Reader, Zxid};
 
 use super::{Learner, Stage};
 use crate::config::Membership;
-use crate::effect::PersistOp;
+use crate::effect::{Keep, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
+
+/// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
+const OUTLINED_PER_MS: u64 = 200;
 
 impl Learner {
     /// The first packet after ACKEPOCH: DIFF, TRUNC or SNAP.
@@ -33,6 +36,11 @@ impl Learner {
                 self.lacks_after =
                     packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.stage = Stage::AwaitingImage(packet.zxid);
+                // Memory may have no room for two trees. If the synchronization fails, the disk is read again anyway.
+                let nodes = ctx.base.applied_tree().node_count() as u64;
+                self.replaced = Some(OwnHistory::of(ctx.base).outlined());
+                ctx.base.release_tree();
+                self.deadline = self.deadline.plus_ms(nodes / OUTLINED_PER_MS);
                 return Ok(());
             }
             _ if claimed_nothing => {
@@ -63,6 +71,7 @@ impl Learner {
                 "TRUNC to {zxid}, which is not within the log up to {end}"
             )));
         }
+        require_in_memory(ctx, zxid)?;
         let own = OwnHistory::of(ctx.base);
         let refuted = own.is_committed_after(zxid);
         if let Some(keep) = own.cut_at(zxid).map_err(|why| ask_for_image(ctx, refuted, &why))? {
@@ -82,7 +91,7 @@ impl Learner {
         };
         // The snapshot carries no zxid; the adapter took it from the SNAP packet.
         assert_eq!(image.last_processed(), zxid, "the image is the one that SNAP announced");
-        self.image = Some((image, OwnHistory::of(ctx.base)));
+        self.image = Some(image);
         ctx.base.journal.replace_history(zxid);
         self.sync_committed = zxid;
         self.stage = Stage::Syncing;
@@ -90,25 +99,30 @@ impl Learner {
     }
 
     /// Enters the leader's epoch on disk, together with the image and every transaction that came after it if there is one.
-    fn persist_epoch(&mut self, ctx: &mut Ctx<'_>) {
+    fn persist_epoch(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         let current = self.epoch;
-        let Some((image, own)) = self.image.take() else {
+        let Some((image, own)) = self.image.take().zip(self.replaced.take()) else {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
-            return;
+            return Ok(());
         };
         let after = image.last_processed();
         let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
         if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
+            if matches!(keep, Keep::History { .. }) {
+                let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
+                require_in_memory(ctx, shared)?;
+            }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
             ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
-            return;
+            return Ok(());
         }
         ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
+        Ok(())
     }
 
     /// Packets between the start of the synchronization and UPTODATE.
@@ -145,7 +159,7 @@ impl Learner {
         self.require_epoch(ctx, zxid)?;
         // A Java leader chooses the zxid of the snapshot after it has begun to send new transactions, so some in the
         // snapshot may come again.
-        if self.image.as_ref().is_some_and(|(image, _)| zxid <= image.last_processed()) {
+        if self.image.as_ref().is_some_and(|image| zxid <= image.last_processed()) {
             return Ok(());
         }
         let after = ctx.base.journal.appended();
@@ -195,8 +209,7 @@ impl Learner {
         if mutant!("newleader_ack_early") {
             self.new_leader_durable(ctx);
         }
-        self.persist_epoch(ctx);
-        Ok(())
+        self.persist_epoch(ctx)
     }
 
     /// Packets of the broadcast phase.
@@ -246,6 +259,18 @@ impl Learner {
             Err(error) => Err(self.stream_fault(ctx, format!("REVALIDATE: {error}"))),
         }
     }
+}
+
+/// Ends the role if a tentative tree has transactions after `zxid`, which the leader may lack. The member reads its disk
+/// again and leaves them out of the tree, as many as a running member can have without a commit.
+fn require_in_memory(ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
+    if ctx.base.reload_after(zxid, ctx.base.config.intake.unapplied_bytes.min(ctx.base.memory.unlogged_max()))
+    {
+        return Err(RoleEnd::because(format!(
+            "the leader may lack the log after {zxid}, so this member reads its disk again"
+        )));
+    }
+    Ok(())
 }
 
 /// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: it is proven that this

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zk_core::config::{Configurations, EpochSpan, Membership, PeerConfig, Rules};
+use zk_core::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules};
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, PersistOp, Port};
 use zk_core::facts::Facts;
 use zk_core::input::{
@@ -50,6 +50,8 @@ struct Node {
 }
 
 pub(crate) struct World {
+    /// A snapshot ends only when the test says so.
+    pub(crate) snapshots_hang: bool,
     now_ms: u64,
     nodes: BTreeMap<i64, Node>,
     /// Our end of a link -> the other member and its end.
@@ -80,6 +82,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         observer_master: true,
         wait_unusable: true,
         epoch_span: EpochSpan::default(),
+        memory: MemoryBudget::default(),
         intake: IntakeLimits::default(),
         seed: id.unsigned_abs(),
         rules,
@@ -120,6 +123,7 @@ impl World {
     fn build(count: i64, membership: Option<Configurations>, rules: &Rules) -> Self {
         let mut world = Self {
             now_ms: 0,
+            snapshots_hang: false,
             nodes: BTreeMap::new(),
             links: BTreeMap::new(),
             next_accepted: LinkId::ACCEPTED,
@@ -241,11 +245,12 @@ impl World {
                     }
                 }
                 Effect::Halt(reason) => self.node(id).halted = Some(reason),
-                Effect::Members(_)
-                | Effect::Observe(_)
-                | Effect::Acted { .. }
-                | Effect::CloseAllClients
-                | Effect::Snapshot { .. } => {}
+                Effect::Members(_) | Effect::Observe(_) | Effect::Acted { .. } | Effect::CloseAllClients => {}
+                Effect::Snapshot { .. } if self.snapshots_hang => {}
+                Effect::Snapshot { image } => {
+                    let zxid = image.last_processed();
+                    self.node(id).inputs.push_back(Input::SnapshotDone { zxid, result: Ok(()) });
+                }
             }
         }
     }
@@ -419,7 +424,11 @@ impl World {
     }
 
     pub(crate) fn drain(&mut self, id: i64) {
-        self.node(id).inputs.push_back(Input::Drain);
+        self.input(id, Input::Drain);
+    }
+
+    pub(crate) fn input(&mut self, id: i64, input: Input) {
+        self.node(id).inputs.push_back(input);
         self.settle();
     }
 }
@@ -428,7 +437,7 @@ impl Disk {
     /// Refuses what the store refuses.
     fn carry_out(&mut self, op: PersistOp) -> Persisted {
         match op {
-            PersistOp::Load => return Persisted::Loaded(Box::new(self.recovery())),
+            PersistOp::Load { .. } => return Persisted::Loaded(Box::new(self.recovery())),
             PersistOp::Append { bytes, .. } => {
                 let txn = LoggedTxn::decode(bytes).expect("a transaction");
                 assert!(txn.header.zxid > self.last() && txn.header.zxid.epoch() <= self.accepted);
@@ -469,6 +478,7 @@ impl Disk {
         let at: Zxid = self.image.last_processed();
         Recovery {
             tree: self.image.clone(),
+            replayed: zk_core::replay::Replayed::default(),
             tail: self.log.iter().filter(|txn| txn.header.zxid > at).cloned().collect(),
             last_logged: self.last(),
             committed: Zxid::ZERO,

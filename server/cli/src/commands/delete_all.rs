@@ -1,0 +1,126 @@
+//! `deleteall`: deletes a subtree from the leaves up, while other clients may delete and create nodes in it.
+
+use zk_jute::ErrorCode;
+use zk_jute::request::{MultiResult, Request, Response};
+
+use super::call::{Call, Done, number, unexpected};
+use super::walk;
+use crate::client::{Client, Refusal};
+use crate::failure::Failure;
+use crate::output::complain;
+
+/// Bytes of paths in one transaction. `jute.maxbuffer` is 1 MiB, and each deletion needs 21 bytes more.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+/// How often the subtree is read, if other clients create nodes in it.
+const ROUNDS: usize = 10;
+
+pub(super) fn run(call: &mut Call<'_>) -> Done {
+    let batch: i32 = number(call.arguments.get("b"), 1000, "-b argument must be an int value")?;
+    let batch = usize::try_from(batch).unwrap_or(0);
+    let root = call.word(0).to_owned();
+    for round in 0..ROUNDS {
+        let paths = match leaves_first(call.client, &root) {
+            Err(Failure::Call(error)) if round > 0 && error.is(ErrorCode::NoNode) => return Ok(()),
+            paths => paths?,
+        };
+        match delete(call.client, &paths, batch)? {
+            Outcome::Deleted => return Ok(()),
+            Outcome::NewChildren => {}
+            Outcome::Refused => {
+                complain("Failed to delete some node(s) in the subtree!");
+                call.out.note("deleted", "", false);
+                return Ok(());
+            }
+        }
+    }
+    Err(Failure::Other(format!(
+        "{} after {ROUNDS} attempts: stop the clients that create nodes below it",
+        Refusal::new(ErrorCode::NotEmpty as i32, &root)
+    )))
+}
+
+/// What became of a list of nodes.
+#[derive(PartialEq, Eq)]
+enum Outcome {
+    Deleted,
+    /// Some nodes stay, because another client has created children below them.
+    NewChildren,
+    /// The server refused a transaction for another reason, such as an ACL.
+    Refused,
+}
+
+/// `root` and all nodes below it, each after its children. Only `root` has to exist.
+fn leaves_first(client: &Client, root: &str) -> Result<Vec<String>, Failure> {
+    let mut paths = vec![root.to_owned()];
+    let mut next = 0;
+    while let Some(path) = paths.get(next) {
+        let names = match walk::children(client, path, false) {
+            Err(Failure::Call(error)) if next > 0 && error.is(ErrorCode::NoNode) => Vec::new(),
+            names => names?,
+        };
+        let below: Vec<String> = names.iter().map(|name| walk::join(path, name)).collect();
+        paths.extend(below);
+        next += 1;
+    }
+    paths.reverse();
+    Ok(paths)
+}
+
+/// Deletes up to `batch` nodes in one transaction. With 0, each node has its own request.
+fn delete(client: &Client, paths: &[String], batch: usize) -> Result<Outcome, Failure> {
+    if batch == 0 {
+        return delete_each(client, paths);
+    }
+    let (mut rest, mut outcome) = (paths, Outcome::Deleted);
+    while !rest.is_empty() {
+        let (now, later) = rest.split_at(batch_len(rest, batch));
+        if let Some(refusal) = delete_together(client, now)? {
+            if !refusal.is(ErrorCode::NoNode) && !refusal.is(ErrorCode::NotEmpty) {
+                return Ok(Outcome::Refused);
+            }
+            if delete_each(client, now)? == Outcome::NewChildren {
+                outcome = Outcome::NewChildren;
+            }
+        }
+        rest = later;
+    }
+    Ok(outcome)
+}
+
+fn delete_each(client: &Client, paths: &[String]) -> Result<Outcome, Failure> {
+    let mut outcome = Outcome::Deleted;
+    for path in paths {
+        match client.ask(path, |path| Request::Delete { path, version: -1 }) {
+            Err(error) if error.is(ErrorCode::NotEmpty) => outcome = Outcome::NewChildren,
+            Err(error) if !error.is(ErrorCode::NoNode) => return Err(error.into()),
+            _ => {}
+        }
+    }
+    Ok(outcome)
+}
+
+/// How many of `paths` fit into one transaction, at least one.
+fn batch_len(paths: &[String], limit: usize) -> usize {
+    let mut bytes = 0;
+    let fits = paths.iter().take(limit).take_while(|path| {
+        bytes += path.len();
+        bytes <= BATCH_BYTES_MAX
+    });
+    fits.count().max(1)
+}
+
+/// Returns why the server refused the transaction, if it did.
+fn delete_together(client: &Client, paths: &[String]) -> Result<Option<Refusal>, Failure> {
+    let deletes = paths.iter().map(|path| {
+        let path = client.absolute(path)?.into();
+        Ok(Request::Delete { path, version: -1 })
+    });
+    let request = Request::Multi(deletes.collect::<Result<_, Failure>>()?);
+    let found = client.ask_server(&request)?;
+    let Response::Multi(results) = found else { return Err(unexpected(&found)) };
+    // The operations before the refused one have the code 0.
+    Ok(results.iter().find_map(|result| match result {
+        MultiResult::Error(code) if *code != 0 => Some(Refusal::new(*code, "")),
+        _ => None,
+    }))
+}

@@ -1,0 +1,70 @@
+//! How a member divides the memory that it may use.
+
+const MIB: usize = 1 << 20;
+
+/// Bytes for each purpose. Some buffers may also use memory that the data does not need yet: see [`Self::spare`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MemoryBudget {
+    /// What the process may use.
+    pub limit: usize,
+    /// The tree, by [`crate::tree::DataTree::footprint`].
+    pub data: usize,
+    /// Requests of all clients that are not answered.
+    pub requests: usize,
+    /// Answers and events that wait for all clients.
+    pub backlog: usize,
+    pub watches: usize,
+    /// Applied transactions that stay in memory for a DIFF.
+    pub window: usize,
+    /// Committed transactions that wait for a learner. All learners share their bytes.
+    pub lag: usize,
+    /// Packets of the leader that the core has not taken.
+    pub received: usize,
+    /// Old versions of nodes that a snapshot still has to write.
+    pub image: usize,
+}
+
+impl MemoryBudget {
+    /// The budget of a process that may use `limit` bytes. The buffers take less than 30 % of it. The program, the
+    /// connections and the largest transaction take the 48 MiB.
+    pub fn of(limit: usize) -> Self {
+        let share = |divisor: usize, most: usize| (limit / divisor).clamp(MIB, most * MIB);
+        Self {
+            limit,
+            data: (limit / 10 * 7).saturating_sub(48 * MIB).max(limit / 4),
+            requests: share(32, 100),
+            backlog: share(32, 256),
+            watches: share(32, 1024),
+            window: share(64, 64),
+            lag: share(32, 64),
+            received: share(64, 32),
+            image: share(64, 1024),
+        }
+    }
+
+    /// What is left for the tree while the watches take `watches` bytes.
+    pub const fn data_beside(&self, watches: usize) -> usize {
+        self.data.saturating_sub(watches.saturating_sub(self.watches / 2))
+    }
+
+    /// What the watches may take beside a tree of `data` bytes. A full tree leaves room for some more than there are.
+    pub const fn watches_beside(&self, data: usize) -> usize {
+        self.watches + self.data.saturating_sub(data)
+    }
+
+    /// True if writes may have to wait for the snapshot of a tree of `data` bytes, because it holds too many old nodes.
+    pub const fn may_wait_for_image(&self, data: usize) -> bool {
+        data >= self.image + Self::spare(self.data, data)
+    }
+
+    /// What each of `backlog`, `lag` and `image` may add, if the tree takes `data` bytes of `room`.
+    pub const fn spare(room: usize, data: usize) -> usize {
+        room.saturating_sub(data) / 3
+    }
+}
+
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self::of(64 << 30)
+    }
+}

@@ -1,0 +1,62 @@
+//! What the outstanding transactions add to the memory and to each quota. Without it, a client that does not wait for
+//! its answers would pass both limits.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+
+use crate::tree::QuotaRoots;
+
+/// What one change adds. Each figure is negative if the change frees something.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) struct Growth {
+    /// Counted bytes of memory.
+    pub memory: isize,
+    /// As quotas count.
+    pub nodes: i64,
+    pub bytes: i64,
+}
+
+/// The sums of outstanding changes.
+#[derive(Debug, Default)]
+pub(super) struct Pending {
+    memory: isize,
+    /// Empty unless quotas are enforced.
+    roots: QuotaRoots,
+    /// Nodes and bytes. Bound: `roots`.
+    by_quota: HashMap<Arc<str>, (i64, i64), FixedState>,
+}
+
+impl Pending {
+    /// Counts a change at `path`. With a `sign` of -1, takes it out again.
+    pub(super) fn count(&mut self, path: &str, growth: Growth, sign: i8) {
+        self.memory += growth.memory * isize::from(sign);
+        if let Some(root) = self.roots.of(path) {
+            let (nodes, bytes) = self.by_quota.entry(root.clone()).or_default();
+            *nodes += growth.nodes * i64::from(sign);
+            *bytes += growth.bytes * i64::from(sign);
+        }
+    }
+
+    /// If the quotas have changed, counts all outstanding `changes` again.
+    pub(super) fn follow<'a>(
+        &mut self,
+        roots: &QuotaRoots,
+        changes: impl Iterator<Item = (&'a str, Growth)>,
+    ) {
+        if !self.roots.is_same(roots) {
+            *self = Self { roots: roots.clone(), ..Self::default() };
+            changes.for_each(|(path, growth)| self.count(path, growth, 1));
+        }
+    }
+
+    pub(super) const fn memory(&self) -> isize {
+        self.memory
+    }
+
+    /// Nodes and bytes for the quota that covers `path`.
+    pub(super) fn in_quota_of(&self, path: &str) -> (i64, i64) {
+        self.roots.of(path).and_then(|root| self.by_quota.get(root)).copied().unwrap_or_default()
+    }
+}

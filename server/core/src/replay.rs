@@ -1,0 +1,93 @@
+//! Applies the older part of the log while the disk is read, so that a start never holds a long log in memory.
+//!
+//! The tree that comes of it may hold transactions that are not committed. `zab/base/tentative.rs` decides what the
+//! member may do with it (invariant 20).
+
+use zk_jute::Zxid;
+use zk_jute::image::LogSink;
+use zk_jute::snapshot::SnapshotTail;
+use zk_jute::txn::LoggedTxn;
+
+use crate::config::Membership;
+use crate::tree::{DataTree, TreeBuilder};
+
+/// How many changes of epoch and digest mismatches a replay remembers.
+const REMEMBERED_MAX: usize = 64;
+
+/// What the protocol has to know of the transactions that a load has applied.
+#[derive(Debug, Default)]
+pub struct Replayed {
+    /// The zxid of the snapshot.
+    pub from: Zxid,
+    pub count: u64,
+    /// The tree of the snapshot, if clients in read-only mode may need it.
+    pub(crate) snapshot: Option<DataTree>,
+    /// The zxids before and after the last changes of epoch.
+    pub(crate) epoch_changes: Vec<(Zxid, Zxid)>,
+    /// The last configuration that they propose.
+    pub(crate) members: Option<Membership>,
+    /// The first transactions whose digest differs: the zxid, and the expected and the actual digest.
+    pub(crate) mismatches: Vec<(Zxid, i64, i64)>,
+    /// How many digests differ.
+    pub(crate) mismatched: u64,
+}
+
+/// A tree between its snapshot and the end of the log.
+#[derive(Debug)]
+pub struct Replay {
+    tree: DataTree,
+    replayed: Replayed,
+    /// Why the snapshot is not what its digest says.
+    refuted: Option<String>,
+}
+
+impl Replay {
+    /// Starts from the image that was read, which is that of `at` (`None`: there is none). With `readers`, the tree of
+    /// the image stays in memory too.
+    ///
+    /// # Errors
+    /// As [`TreeBuilder::finish`].
+    pub fn new(image: TreeBuilder, at: Option<(Zxid, SnapshotTail)>, readers: bool) -> Result<Self, String> {
+        let tree = at.map_or_else(|| Ok(DataTree::new()), |(zxid, tail)| image.finish(tail, zxid))?;
+        let (from, snapshot) = (tree.last_processed(), readers.then(|| tree.clone()));
+        Ok(Self { tree, replayed: Replayed { from, snapshot, ..Replayed::default() }, refuted: None })
+    }
+}
+
+impl LogSink for Replay {
+    type Database = (DataTree, Replayed);
+
+    fn txn(&mut self, txn: &LoggedTxn) {
+        if self.refuted.is_some() {
+            return;
+        }
+        let (before, zxid, replayed) = (self.tree.last_processed(), txn.zxid(), &mut self.replayed);
+        replayed.count += 1;
+        // A log without a snapshot may begin anywhere, and proves nothing about the zxids before it.
+        if zxid.epoch() != before.epoch() && zxid.follows(before) {
+            if replayed.epoch_changes.len() == REMEMBERED_MAX {
+                replayed.epoch_changes.remove(0);
+            }
+            replayed.epoch_changes.push((before, zxid));
+        }
+        if let Ok(Some(members)) = Membership::proposed_by(txn) {
+            replayed.members = Some(members);
+        }
+        match self.tree.replay(txn) {
+            Ok(None) => {}
+            Ok(Some((expected, actual))) => {
+                replayed.mismatched += 1;
+                if replayed.mismatches.len() < REMEMBERED_MAX {
+                    replayed.mismatches.push((zxid, expected, actual));
+                }
+            }
+            Err(why) => self.refuted = Some(why),
+        }
+    }
+
+    fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String> {
+        let confirmed = self.refuted.map_or_else(|| self.tree.confirm(rest), Err);
+        confirmed.map_err(|why| format!("{why} (digest.enabled=false loads it without comparing)"))?;
+        Ok((self.tree, self.replayed))
+    }
+}

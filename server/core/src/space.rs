@@ -1,0 +1,237 @@
+//! What follows from the space on the volumes: when it is low, when old files go, and how long a log may grow.
+//!
+//! A purge keeps `retain` snapshots and all logs after the oldest. So the log between two snapshots gets a share of the
+//! free space. The share shrinks as the volume fills, until each snapshot frees as much as the next log takes.
+
+/// The default limit for low space: a tenth of the volume, and at most 2 GiB.
+const LOW_SHARE: u64 = 10;
+const LOW_MOST: u64 = 2 << 30;
+/// The default limit for critical space: a fortieth of the volume, and at most 256 MiB.
+const CRITICAL_SHARE: u64 = 40;
+const CRITICAL_MOST: u64 = 256 << 20;
+/// A purge begins this much before the space is low: a fifth of the volume, and at most 2 GiB.
+const LEAD_SHARE: u64 = 5;
+const LEAD_MOST: u64 = 2 << 30;
+/// The shortest log between two snapshots, so that a volume with other files causes no snapshot for each write: a
+/// quarter of a snapshot, and a 256th of the volume up to 16 MiB.
+const SNAPSHOT_PER_LOG: u64 = 4;
+const SHORTEST_SHARE: u64 = 256;
+const SHORTEST_MOST: u64 = 16 << 20;
+/// A snapshot leaves this part of the critical space to the log.
+const LEFT_TO_LOG: u64 = 8;
+
+/// Room on the disk that holds the data, as the configuration judges it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub enum Room {
+    #[default]
+    Enough,
+    /// Little: an administrator should look at the disk.
+    Low,
+    /// Hardly any: requests that add data are refused.
+    Critical,
+}
+
+/// A file system, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Volume {
+    pub total: u64,
+    pub free: u64,
+}
+
+impl Volume {
+    /// A file system that does not report its size.
+    pub const UNKNOWN: Self = Self { total: u64::MAX, free: u64::MAX };
+}
+
+/// One measurement, with the settings that judge it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Space {
+    /// The volumes of `dataLogDir` and `dataDir`. Volumes of equal size count as one, which is the careful reading.
+    pub logs: Volume,
+    pub snapshots: Volume,
+    /// Bytes of the member's files.
+    pub log_bytes: u64,
+    pub snapshot_bytes: u64,
+    pub newest_snapshot_bytes: u64,
+    pub snapshot_count: u64,
+    /// `disk.lowBytes` and `disk.criticalBytes`; `None` for the default. If both are 0, no file goes for lack of space.
+    pub low: Option<u64>,
+    pub critical: Option<u64>,
+    /// `autopurge.snapRetainCount`.
+    pub retain: u64,
+}
+
+/// What the space allows a tree of a given size.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Budget {
+    /// Bytes of transactions after which a snapshot is due.
+    pub log: u64,
+    /// The snapshots fit that must be written before a purge can remove one.
+    pub fits: bool,
+    /// If the space is low and the retained files are larger than they must be: the snapshots that replace them all.
+    pub renewals: u64,
+}
+
+impl Budget {
+    /// Before the first measurement.
+    pub(crate) const UNKNOWN: Self = Self { log: u64::MAX, fits: false, renewals: 0 };
+}
+
+impl Space {
+    /// The state of the worse volume. A state improves only when the free space is a quarter above its limit, so that
+    /// it does not change with every write.
+    pub fn room(&self, before: Room) -> Room {
+        let within = |limit: fn(&Self, Volume) -> u64, room: Room| {
+            [self.logs, self.snapshots].into_iter().any(|volume| {
+                let limit = limit(self, volume);
+                volume.free < if before >= room { limit.saturating_add(limit / 4) } else { limit }
+            })
+        };
+        if within(Self::critical_of, Room::Critical) {
+            Room::Critical
+        } else if within(Self::low_of, Room::Low) {
+            Room::Low
+        } else {
+            Room::Enough
+        }
+    }
+
+    /// True if old files must go now, whatever `autopurge.purgeInterval` says.
+    pub fn wants_purge(&self) -> bool {
+        self.purge_marks().iter().any(|(volume, mark)| volume.free < *mark)
+    }
+
+    /// True if a purge that began at `before` has freed enough: half of each volume that was short. The other old files
+    /// stay for backups and for users who turned the periodic purge off.
+    pub fn relieves(&self, before: &Self) -> bool {
+        let mut both = self.purge_marks().into_iter().zip(before.purge_marks());
+        both.all(|((now, mark), (then, _))| then.free >= mark || now.free >= mark.max(now.total / 2))
+    }
+
+    /// True if writes may soon have to wait for a snapshot.
+    pub fn is_tight(&self) -> bool {
+        self.logs.free < LOW_MOST || self.wants_purge()
+    }
+
+    /// The budget for a tree whose snapshot takes `snapshot` bytes.
+    pub(crate) fn budget(&self, snapshot: u64) -> Budget {
+        let kept = self.retain.saturating_add(1);
+        let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
+        let fits =
+            missing.saturating_add(self.critical_of(self.snapshots) / LEFT_TO_LOG) <= self.snapshots.free;
+        if self.low_of(self.logs) == 0 {
+            return Budget { fits, ..Budget::UNKNOWN };
+        }
+        let shared = self.logs.total == self.snapshots.total;
+        let shortest =
+            (snapshot / SNAPSHOT_PER_LOG).max((self.logs.total / SHORTEST_SHARE).min(SHORTEST_MOST));
+        let (shortest, beside) =
+            if shared { (shortest, missing) } else { (shortest.min(self.logs.total / kept / 4), 0) };
+        let room = self.logs.free.saturating_sub(self.critical_of(self.logs)).saturating_sub(beside);
+        // A log can reach twice its budget while a snapshot is written.
+        let log = (room / kept / 2).max(shortest);
+
+        let renewals = kept.saturating_add(1);
+        let is_low = |volume: Volume| volume.free < self.low_of(volume);
+        let long_logs = self.log_bytes / renewals / 2 > shortest;
+        let large_snapshots = self.snapshot_bytes / kept > snapshot.saturating_add(shortest);
+        let gains = is_low(self.logs) && long_logs || is_low(self.snapshots) && large_snapshots;
+        Budget { log, fits, renewals: if gains { renewals } else { 0 } }
+    }
+
+    /// Each volume, and the free space below which a purge begins. The next snapshot must fit above the low space.
+    fn purge_marks(&self) -> [(Volume, u64); 2] {
+        [(self.logs, 0), (self.snapshots, self.newest_snapshot_bytes)].map(|(volume, next)| {
+            let lead = (volume.total / LEAD_SHARE).min(LEAD_MOST).saturating_add(next);
+            let low = self.low_of(volume);
+            (volume, if low == 0 { 0 } else { low.saturating_add(lead) })
+        })
+    }
+
+    fn low_of(&self, volume: Volume) -> u64 {
+        self.low.unwrap_or((volume.total / LOW_SHARE).min(LOW_MOST)).max(self.critical_of(volume))
+    }
+
+    fn critical_of(&self, volume: Volume) -> u64 {
+        self.critical.unwrap_or((volume.total / CRITICAL_SHARE).min(CRITICAL_MOST))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    fn space(free: u64, total: u64) -> Space {
+        let volume = Volume { total, free };
+        Space {
+            logs: volume,
+            snapshots: volume,
+            log_bytes: 0,
+            snapshot_bytes: 0,
+            newest_snapshot_bytes: 0,
+            snapshot_count: 3,
+            low: None,
+            critical: None,
+            retain: 3,
+        }
+    }
+
+    #[test]
+    fn room_is_judged_by_share_or_by_setting_and_not_given_back_at_once() {
+        for (free, room) in [(99, Room::Low), (100, Room::Enough), (24, Room::Critical), (25, Room::Low)] {
+            assert_eq!(space(free, 1000).room(Room::Enough), room, "{free} of 1000");
+        }
+        assert_eq!(space(30, 1000).room(Room::Critical), Room::Critical, "just above the limit");
+        assert_eq!(space(32, 1000).room(Room::Critical), Room::Low);
+        assert_eq!(space(3 << 30, 1 << 50).room(Room::Enough), Room::Enough, "much is enough on any disk");
+        assert_eq!(space(u64::MAX, u64::MAX).room(Room::Enough), Room::Enough, "the system does not tell");
+        let set = |free| Space { low: Some(500), critical: Some(300), ..space(free, 1000) };
+        assert_eq!([400, 299].map(|free| set(free).room(Room::Enough)), [Room::Low, Room::Critical]);
+        let split = Space { snapshots: Volume { total: 20, free: 19 }, ..space(24, 1000) };
+        assert_eq!(
+            split.room(Room::Enough),
+            Room::Critical,
+            "the volume with more free bytes is the worse one"
+        );
+    }
+
+    #[test]
+    fn a_purge_begins_before_the_space_is_low_and_ends_at_half_of_the_volume() {
+        assert_eq!([29, 31].map(|free| space(free, 100).wants_purge()), [true, false]);
+        assert!(Space { newest_snapshot_bytes: 10, ..space(39, 100) }.wants_purge());
+        assert_eq!([49, 50].map(|free| space(free, 100).relieves(&space(29, 100))), [false, true]);
+        assert!(!space(5 << 30, 1 << 40).wants_purge(), "a large volume keeps its files");
+        let off = Space { low: Some(0), critical: Some(0), ..space(1, 100) };
+        assert!(!off.wants_purge() && off.budget(0).log == u64::MAX);
+    }
+
+    #[test]
+    fn the_retained_logs_and_snapshots_fit_each_volume() {
+        for (retain, snapshot) in [(3, 0), (3, 10 * MIB), (20, MIB)] {
+            let log = Space { retain, snapshot_count: 0, ..space(100 * MIB, 100 * MIB) }.budget(snapshot).log;
+            assert!(
+                log > MIB && (retain + 1) * (2 * log + snapshot) < 100 * MIB,
+                "{retain} of {snapshot}: {log}"
+            );
+        }
+        let split =
+            Space { snapshots: Volume { total: 1 << 40, free: 1 << 40 }, ..space(100 * MIB, 100 * MIB) };
+        assert!(
+            split.budget(1 << 30).log < 13 * MIB,
+            "a large tree does not lengthen the log on a small volume"
+        );
+        assert!(!Space { retain: 500, ..space(100 * MIB, 100 * MIB) }.budget(MIB).fits);
+        assert!(space(1 << 40, 1 << 40).budget(1 << 30).log > 4 << 30, "`snapSizeLimitInKb` comes first");
+    }
+
+    #[test]
+    fn low_space_asks_for_snapshots_only_if_they_replace_larger_files() {
+        let full = space(2 * MIB, 100 * MIB);
+        assert_eq!(Space { log_bytes: MIB, ..full }.budget(MIB).renewals, 0, "other files fill the volume");
+        assert_eq!(Space { log_bytes: 90 * MIB, ..full }.budget(MIB).renewals, 5);
+        assert_eq!(Space { snapshot_bytes: 90 * MIB, ..full }.budget(MIB).renewals, 5, "the tree has shrunk");
+        assert_eq!([MIB, 2 * MIB].map(|snapshot| full.budget(snapshot).fits), [true, false]);
+    }
+}

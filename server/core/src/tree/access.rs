@@ -1,0 +1,39 @@
+//! Whether the ACLs of all nodes together allow what a snapshot gives or a restore replaces.
+
+use zk_jute::consts::perms;
+use zk_jute::records::Id;
+
+use super::{CONFIG_NODE, DataTree, Node, ROOT, check_acl};
+use crate::config::Rules;
+
+impl DataTree {
+    /// True if `ids` have each of the five permissions on `node`.
+    fn grants_all(&self, node: &Node, ids: &[Id], rules: &Rules) -> bool {
+        perms::LETTERS.iter().all(|(_, perm)| check_acl(self.acl(node), *perm, ids, rules).is_ok())
+    }
+
+    /// True if `ids` can read every node. `getACL` shows the hashes of passwords only with the permission `a`, so a
+    /// node with a `digest` entry needs that too.
+    pub fn is_readable_by(&self, ids: &[Id], rules: &Rules) -> bool {
+        self.walk(ROOT, &mut |_, node| {
+            let acl = self.acl(node);
+            let has = |perm| check_acl(acl, perm, ids, rules).is_ok();
+            has(perms::READ) && (has(perms::ADMIN) || acl.iter().all(|entry| &*entry.id.scheme != "digest"))
+        })
+    }
+
+    /// True if `ids` have all permissions on every node. The node of the configuration is read-only in each new tree, so
+    /// for that node it is enough that `image` leaves it as it is.
+    pub fn is_replaceable_by(&self, image: &Self, ids: &[Id], rules: &Rules) -> bool {
+        let stays = |node: &Node| {
+            image.node(CONFIG_NODE).is_some_and(|twin| {
+                node.data().filter(|data| !data.is_empty()) == twin.data().filter(|data| !data.is_empty())
+                    && self.acl(node) == image.acl(twin)
+                    && node.child_paths().eq(twin.child_paths())
+            })
+        };
+        // This check comes first, because only it depends on `image`, and the walk takes long.
+        self.node(CONFIG_NODE).is_none_or(|node| stays(node) || self.grants_all(node, ids, rules))
+            && self.walk(ROOT, &mut |path, node| &**path == CONFIG_NODE || self.grants_all(node, ids, rules))
+    }
+}

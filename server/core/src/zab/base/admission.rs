@@ -1,0 +1,38 @@
+//! Keeps the count of the memory up to date, and accepts only the inputs that it has room for.
+
+use zk_jute::ServerId;
+use zk_jute::quorum::QuorumPacket;
+
+use super::Base;
+use crate::intake::AcceptedInputs;
+
+impl Base {
+    /// Watches come and go without a transaction, so each ping counts again.
+    pub(crate) fn count_memory(&mut self) {
+        let tree = self.shared.tree.read();
+        self.memory.count(&tree, &mut self.shared.watches.lock(), &self.shared.backlog);
+    }
+
+    /// Reads how much data a learner has room for.
+    pub(crate) fn heard_of_memory(&mut self, from: ServerId, packet: &QuorumPacket) {
+        self.memory.heard(from, packet, &self.quorum);
+    }
+
+    /// The inputs that a member accepts while it serves. `orders`: it leads, or is standalone.
+    pub(crate) fn accepted_inputs(&self, orders: bool) -> AcceptedInputs {
+        let (limits, journal, memory) = (&self.config.intake, &self.journal, &self.memory);
+        let logs = journal.unlogged_count() < limits.unlogged
+            && journal.unlogged_bytes() < limits.unlogged_bytes
+            && journal.unlogged_weight() < memory.unlogged_max();
+        // Each change makes a snapshot hold one more old node, until it is written.
+        let changes = !(self.snapshots.is_in_flight() && memory.is_image_full());
+        let requests = self.clients.outstanding() < limits.requests && self.has_room_for_requests();
+        if orders {
+            let proposes = journal.unapplied_bytes() < limits.unapplied_bytes
+                && journal.unapplied_weight() < memory.proposed_max();
+            AcceptedInputs { requests: requests && logs && changes && proposes, links: logs }
+        } else {
+            AcceptedInputs { requests, links: logs && changes }
+        }
+    }
+}

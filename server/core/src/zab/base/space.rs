@@ -1,0 +1,76 @@
+//! Keeps the log within its budget: snapshots for lack of space, and appends that wait for them.
+
+use zk_jute::Zxid;
+
+use super::{Base, Ctx, STORED_NODE};
+use crate::effect::PersistOp;
+use crate::space::Space;
+use crate::time::Instant;
+
+impl Base {
+    /// The volumes were measured.
+    pub(crate) fn space_measured(&mut self, space: &Space) {
+        self.snapshots.set_budget(space.budget(self.snapshot_bytes()));
+    }
+
+    /// An estimate of a snapshot of the tree, without compression.
+    pub(super) fn snapshot_bytes(&self) -> u64 {
+        let tree = self.applied_tree();
+        tree.approximate_data_size() + (tree.node_count() * STORED_NODE) as u64
+    }
+
+    /// True if the transactions after `after` are too large for a DIFF. A learner writes no snapshot during a
+    /// synchronization, and its volume is taken to be like this member's.
+    pub(crate) fn overfills_a_learner(&self, after: Zxid, until: Zxid) -> bool {
+        let bytes: u64 = self.journal.history(after, until).map(|txn| txn.bytes.len() as u64).sum();
+        bytes > self.snapshots.log_max() && bytes > self.snapshot_bytes()
+    }
+
+    /// True if old files can go only after another snapshot, and no transaction has come since the last one.
+    pub(crate) fn needs_transaction_for_space(&self) -> bool {
+        self.snapshots.lacks_transaction() && self.journal.backlog() == 0
+    }
+
+    /// True if the writes of this member's clients that are under way leave room for more. Otherwise clients could pile
+    /// up more than the snapshots make room for while an append may wait.
+    pub(crate) const fn has_room_for_requests(&self) -> bool {
+        self.clients.outstanding_bytes() as u64 <= self.snapshots.log_max() / 2
+    }
+
+    /// When the oldest held append goes to the disk in any case. The wait must not end the role.
+    pub(crate) fn hold_deadline(&self) -> Option<Instant> {
+        let since = self.io.held_since()?;
+        Some(since.plus_ms(self.ticks_ms(self.config.sync_limit.max(1)) / 2))
+    }
+
+    /// True if the log may grow. `coming`: bytes in the journal that are neither held nor handed to the disk.
+    fn log_may_grow(&self, coming: usize) -> bool {
+        let unapplied = self.journal.unapplied_bytes().saturating_sub(self.io.held_bytes() + coming);
+        self.snapshots.allows(unapplied as u64)
+    }
+}
+
+impl Ctx<'_> {
+    /// Hands the newest transaction of the journal to the disk, or holds it back until a snapshot has made room.
+    pub(super) fn append_or_hold(&mut self, zxid: Zxid, bytes: bytes::Bytes) {
+        if self.base.io.held_since().is_none() && self.base.log_may_grow(bytes.len()) {
+            self.base.io.submit(PersistOp::Append { zxid, bytes }, self.out);
+        } else {
+            self.base.io.hold(zxid, bytes, self.now.mono);
+        }
+    }
+
+    /// Hands held appends to the disk as far as the budget allows. A wait needs a snapshot that ends it. Another one can
+    /// begin only while the role `serves` and `reads_links`, which bring commits and acknowledgements.
+    pub(crate) fn release_appends(&mut self, serves: bool, reads_links: bool) {
+        if serves {
+            self.snapshot_if_due();
+        }
+        let in_vain = !serves || !reads_links && !self.base.snapshots.is_in_flight();
+        while let Some(deadline) = self.base.hold_deadline()
+            && (in_vain || deadline <= self.now.mono || self.base.log_may_grow(0))
+        {
+            self.base.io.release_one(self.out);
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! A leader whose tree is tentative, and learners that need it as a snapshot (invariant 20).
+//!
+//! A learner writes the snapshot, the transactions after it and the epoch in one step. If that learner completes the
+//! quorum of NEWLEADER, the same step commits the history, so the snapshot holds nothing else. Other learners wait.
+
+use zk_jute::ServerId;
+use zk_jute::txn::LoggedTxn;
+
+use super::Leader;
+use crate::input::LinkId;
+use crate::mutants::mutant;
+use crate::zab::base::Ctx;
+use crate::zab::learner_handler::HandlerState;
+use crate::zab::sync_plan::{SyncPlan, plan};
+
+impl Leader {
+    /// True if the learner at `link` needs a snapshot and may not get one yet. `logged` is what the logs had for it.
+    pub(super) fn withholds_image(&mut self, ctx: &Ctx<'_>, link: LinkId, logged: &[LoggedTxn]) -> bool {
+        let Some(handler) = self.handlers.get(&link).filter(|_| ctx.base.is_tentative()) else {
+            return false;
+        };
+        let (sid, last_logged, journal) = (handler.sid, handler.last_logged, &ctx.base.journal);
+        let needs_image = match plan(journal, last_logged, self.initial_end) {
+            SyncPlan::Snap => true,
+            SyncPlan::Log => logged.last().is_none_or(|last| last.zxid() < journal.history_base()),
+            SyncPlan::Diff { .. } | SyncPlan::Trunc { .. } => false,
+        };
+        let withholds = needs_image && !self.is_quorum_with(ctx, [sid]) && !mutant!("tentative_image_to_all");
+        if withholds && ctx.base.quorum().is_voter(sid) {
+            self.withheld.insert(sid, last_logged);
+        } else {
+            self.withheld.remove(&sid);
+        }
+        withholds
+    }
+
+    /// Another learner is synchronized, so one that waits may complete the quorum now.
+    pub(super) fn offer_image_again(&mut self, ctx: &mut Ctx<'_>) {
+        for link in self.links_in(HandlerState::Agreed) {
+            let waits = |sid| self.withheld.contains_key(&sid) && self.is_quorum_with(ctx, [sid]);
+            if self.handlers.get(&link).is_some_and(|handler| waits(handler.sid)) {
+                self.synchronize(ctx, link);
+            }
+        }
+    }
+
+    /// No quorum was synchronized in time. If it needs several of the voters that wait, the next load leaves out of the
+    /// tree what the nearest of them lacks, or else all that is not known to be committed.
+    pub(super) fn reload_for_waiting(&self, ctx: &mut Ctx<'_>) {
+        let (committed, applied) = (ctx.base.known_committed(), ctx.base.journal.applied());
+        if !self.withheld.is_empty() && self.is_quorum_with(ctx, self.withheld.keys().copied()) {
+            let nearest = self.withheld.values().copied().filter(|last| *last < applied).max();
+            ctx.base.reload_after(nearest.unwrap_or(committed).max(committed), usize::MAX);
+        }
+    }
+
+    /// True if this leader, its synchronized learners and `others` are a quorum.
+    fn is_quorum_with(&self, ctx: &Ctx<'_>, others: impl IntoIterator<Item = ServerId>) -> bool {
+        let synced = self.handlers.values().filter(|handler| handler.is_synced()).map(|handler| handler.sid);
+        let members: Vec<ServerId> = synced.chain(others).chain([ctx.base.my_id()]).collect();
+        ctx.base.quorum().is_quorum(members.iter().copied())
+    }
+}

@@ -1,0 +1,125 @@
+//! The guard for memory and disk, and hard quotas. Both count writes in flight.
+
+use zk_core::config::Rules;
+use zk_jute::ErrorCode::{NodeExists, QuotaExceeded, SystemError};
+use zk_jute::records::Acl;
+use zk_jute::request::Request;
+
+use crate::dice::Dice;
+use crate::prep_support::*;
+
+fn fill(leader: &mut Leader, below: &str, code: zk_jute::ErrorCode) -> usize {
+    let codes: Vec<i32> = (0..2000).map(|index| leader.code(&create(&format!("{below}/{index}")))).collect();
+    let made = codes.iter().take_while(|code| **code == 0).count();
+    assert!(codes[made..].iter().all(|refused| *refused == n(code)));
+    made
+}
+
+fn only_growth_is_refused(leader: &mut Leader) {
+    for grows in [
+        create("/new"),
+        set_data("/0", b"data and more", -1),
+        set_acl("/0", vec![acl(31, "ip", "10.0.0.1")], -1),
+    ] {
+        assert_eq!(leader.code(&grows), n(SystemError), "{grows:?}");
+    }
+    let multi = Request::Multi(vec![delete("/1", -1), create("/a"), create("/b"), check("/0", -1)]);
+    assert_eq!(multi_codes(&leader.ask(&multi)), Some(vec![0, 0, n(SystemError), -2]));
+    assert_eq!(leader.code(&create("/0")), n(NodeExists));
+    assert_eq!(multi_codes(&leader.ask(&Request::Multi(vec![create("/a"), delete("/1", -1)]))), None);
+    for same in [
+        set_data("/0", b"same", -1),
+        set_data("/0", b"", -1),
+        set_acl("/0", vec![Acl::open()], -1),
+        delete("/2", -1),
+    ] {
+        leader.ok(&same);
+    }
+    leader.session = STRANGER;
+    leader.ok(&Request::CreateSession { timeout_ms: 10_000 });
+    leader.ok(&Request::CloseSession);
+    leader.session = SESSION;
+}
+
+#[test]
+fn a_full_memory_refuses_only_growth_and_ends_with_deletes() {
+    const MOST: usize = 200_000;
+    let mut leader = Leader::new();
+    leader.prep.guard.set_room(MOST, false);
+    let made = fill(&mut leader, "", SystemError);
+    leader.commit_all();
+    assert!((MOST - 1000..=MOST).contains(&leader.tree.footprint()), "{}", leader.tree.footprint());
+    only_growth_is_refused(&mut leader);
+    assert!(leader.prep.is_memory_full(&leader.tree, MOST));
+    (3..made / 10).for_each(|index| leader.ok(&delete(&format!("/{index}"), -1)));
+    assert!(!leader.prep.is_memory_full(&leader.tree, MOST));
+    leader.ok(&create("/new"));
+}
+
+/// Fault: a full disk refused the empty set with which ClickHouse opens a session.
+#[test]
+fn a_full_disk_allows_the_same_writes() {
+    let mut leader = Leader::new();
+    ["/0", "/1", "/2"].iter().for_each(|path| leader.ok(&create(path)));
+    leader.prep.guard.set_room(1 << 30, true);
+    only_growth_is_refused(&mut leader);
+    assert!(!leader.prep.is_memory_full(&leader.tree, 1 << 30));
+}
+
+fn with_quota(limits: &'static [u8]) -> Leader {
+    let mut leader = Leader::with_rules(Rules { enforce_quota: true, ..Rules::default() });
+    for path in [
+        "/q",
+        "/zookeeper/quota/q",
+        "/zookeeper/quota/q/zookeeper_limits",
+        "/zookeeper/quota/q/zookeeper_stats",
+    ] {
+        leader.ok(&create(path));
+    }
+    leader.ok(&set_data("/zookeeper/quota/q/zookeeper_limits", limits, -1));
+    leader
+}
+
+/// Fault: pipelined creates made up to 1,000 nodes below a hard limit of 10.
+#[test]
+fn a_hard_quota_counts_writes_in_flight_and_each_part_of_a_multi() {
+    for limits in [&b"count=-1,bytes=-1=;countHardLimit=10"[..], b"count=-1,bytes=-1=;byteHardLimit=40"] {
+        let mut leader = with_quota(limits);
+        let multi = Request::Multi((0..10).map(|index| create(&format!("/q/m{index}"))).collect());
+        assert_eq!(multi_codes(&leader.ask(&multi)).expect("a refusal")[9], n(QuotaExceeded));
+        assert_eq!(fill(&mut leader, "/q", QuotaExceeded), 9);
+        assert_eq!(multi_codes(&leader.ask(&Request::Multi(vec![delete("/q/0", -1), create("/q/a")]))), None);
+    }
+}
+
+#[test]
+fn no_order_of_requests_and_commits_passes_a_limit_or_leaks_room() {
+    for seed in 0..200 {
+        let (mut dice, mut leader) = (Dice::new(seed), with_quota(b"count=-1,bytes=-1=;countHardLimit=8"));
+        let empty = leader.tree.footprint();
+        let most = empty + 9000;
+        leader.prep.guard.set_room(most, false);
+        let path = |dice: &mut Dice| format!("{}/{}", ["", "/q", "/q/0"][dice.below(3)], dice.below(8));
+        let request = |dice: &mut Dice| match dice.below(6) {
+            0 | 1 => delete(&path(dice), -1),
+            2 => set_data(&path(dice), &[0; 500][..dice.below(500)], -1),
+            3 => create_flags(&path(dice), 1),
+            _ => create(&path(dice)),
+        };
+        for _ in 0..300 {
+            match dice.below(4) {
+                0 => drop(leader.commit_one()),
+                1 => drop(leader.ask(&Request::Multi((0..3).map(|_| request(&mut dice)).collect()))),
+                _ => drop(leader.ask(&request(&mut dice))),
+            }
+            // The text of the quota's statistics grows with its numbers.
+            assert!(leader.tree.descendants("/q") < 8 && leader.tree.footprint() <= most + 16, "seed {seed}");
+        }
+        for below in ["/q/0", "/q", ""] {
+            (0..8).for_each(|index| drop(leader.ask(&delete(&format!("{below}/{index}"), -1))));
+        }
+        leader.commit_all();
+        assert_eq!(leader.tree.footprint(), empty, "seed {seed}");
+        assert_eq!(fill(&mut leader, "/q", QuotaExceeded), 7, "seed {seed}");
+    }
+}

@@ -1,0 +1,45 @@
+//! The guard for memory: under one leader, the znodes never grow beyond the room of a voter that it has synchronized.
+
+use zk_core::facts::{Facts, Role};
+use zk_core::tree::DataTree;
+
+use super::violation::Violation;
+use crate::options::Options;
+
+/// What is known of the present leadership of one process.
+#[derive(Debug, Default)]
+pub struct Guarded {
+    /// The room that counts for every transaction in flight, and the counted bytes of the znodes.
+    seen: Option<(usize, usize)>,
+}
+
+impl Guarded {
+    /// Call this after each input of member `id`.
+    pub fn check(
+        &mut self,
+        id: i64,
+        facts: &Facts,
+        tree: &DataTree,
+        options: &Options,
+    ) -> Result<(), Violation> {
+        if !facts.serving || !matches!(facts.role, Role::Leading | Role::Standalone) {
+            self.seen = None;
+            return Ok(());
+        }
+        let size = tree.footprint_without_sessions();
+        let (mut room, before) = self.seen.unwrap_or((options.memory(id).data, size));
+        if size > before && size > room {
+            return Err(Violation::new(
+                "DataFitsMemory",
+                format!("{id} let the data grow to {size} bytes, beyond {room}"),
+            ));
+        }
+        let idle = facts.sync_queue_depth == 0 && facts.zxid_applied == facts.zxid_logged;
+        if idle && !options.rules.reconfig_enabled {
+            let voters = facts.learners.iter().filter(|learner| learner.voter && learner.synced);
+            room = voters.map(|voter| options.memory(voter.sid.0).data).fold(room, usize::min);
+        }
+        self.seen = Some((room, size));
+        Ok(())
+    }
+}

@@ -1,0 +1,95 @@
+//! The memory for a snapshot on its way out or in over the admin port. Writes do not wait for such a snapshot, so it
+//! fails when memory has no room for it.
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::Sender;
+use tokio::time::timeout;
+use zk_core::Shared;
+use zk_core::config::MemoryBudget;
+use zk_core::tree::{DataTree, TreeBuilder};
+use zk_jute::image::SnapshotSink;
+use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
+
+use super::context::Admin;
+
+/// Time between two looks at the memory while the caller does not read.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+pub(super) struct ImageRoom {
+    shared: Arc<Shared>,
+    budget: MemoryBudget,
+    runtime: Handle,
+}
+
+impl ImageRoom {
+    pub(super) fn of(admin: &Admin) -> Self {
+        Self { shared: admin.shared.clone(), budget: admin.config.peer.memory, runtime: Handle::current() }
+    }
+
+    /// Counted bytes that fit beside `tree`.
+    const fn beside(&self, tree: usize) -> usize {
+        self.budget.data.saturating_sub(tree) + self.budget.limit / 10
+    }
+
+    /// Sends a piece of `image`, unless the image holds too many nodes that the tree has given up. Blocks.
+    pub(super) fn send(&self, image: &DataTree, sender: &Sender<Bytes>, piece: Bytes) -> io::Result<()> {
+        loop {
+            let (outdated, size) = {
+                let tree = self.shared.tree.read();
+                (tree.outdated_bytes(), tree.footprint())
+            };
+            if outdated.abs_diff(image.outdated_bytes()).min(image.footprint()) > self.beside(size) {
+                return Err(io::Error::other(
+                    "too many znodes changed meanwhile, and memory has no room for their old versions: read faster, or give this server more memory",
+                ));
+            }
+            if let Ok(reserved) = self.runtime.block_on(async { timeout(LOOK_EVERY, sender.reserve()).await })
+            {
+                return reserved.map(|place| place.send(piece)).map_err(|_| ErrorKind::BrokenPipe.into());
+            }
+        }
+    }
+
+    pub(super) fn builder(&self) -> BoundedBuilder {
+        BoundedBuilder { builder: TreeBuilder::new(), most: self.beside(self.shared.tree.read().footprint()) }
+    }
+}
+
+/// Builds a tree of at most `most` counted bytes.
+pub(super) struct BoundedBuilder {
+    builder: TreeBuilder,
+    most: usize,
+}
+
+impl BoundedBuilder {
+    /// # Errors
+    /// The tree was too large.
+    pub(super) fn into_inner(self) -> Result<TreeBuilder, String> {
+        self.check().map(|()| self.builder)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if self.builder.footprint() <= self.most {
+            return Ok(());
+        }
+        Err(format!(
+            "the snapshot needs more than the {} MiB of memory that are free for it: give this server more memory",
+            self.most >> 20
+        ))
+    }
+}
+
+impl SnapshotSink for BoundedBuilder {
+    fn head(&mut self, head: SnapshotHead) {
+        self.builder.head(head);
+    }
+
+    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
+        self.builder.node(node).and_then(|()| self.check())
+    }
+}

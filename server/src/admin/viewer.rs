@@ -1,0 +1,77 @@
+//! What reports show to one caller: the [`SessionNames`], and which paths.
+//!
+//! A member with `admin.actsTokenFile`, as in a pod, shows a path only if a client without a login could find and read
+//! the node. Callers on this machine are no exception, because a proxy in the pod forwards requests from there. Other
+//! members show all paths, as upstream does.
+
+use std::iter::successors;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use zk_core::pipeline::auth::suffices;
+use zk_core::tree::path::parent;
+use zk_core::tree::{DataTree, Node, check_acl};
+use zk_jute::SessionId;
+use zk_jute::consts::perms;
+
+use super::authority::Authority;
+use super::context::Admin;
+use super::session_names::SessionNames;
+use crate::config::Config;
+use crate::config::tls::ClientAuth;
+
+/// The end of the name of each metric that has a series for each top node.
+const BY_TOP_NODE: &str = "_per_namespace";
+
+/// One caller of a report.
+#[derive(Debug)]
+pub(super) struct Viewer {
+    sessions: SessionNames,
+    /// The tree whose ACLs decide about paths; `None` if the caller may see all paths.
+    tree: Option<DataTree>,
+    config: Arc<Config>,
+}
+
+impl Viewer {
+    /// `authority` is what the credentials of the caller prove, if it has any.
+    pub(super) fn new(admin: &Admin, caller: IpAddr, authority: Option<&Authority>) -> Self {
+        let has_token = admin.config.admin.acts_token_file.is_some();
+        let sees_all = matches!(authority, Some(Authority::Token | Authority::AllNodes));
+        // In a pod, any client may be able to add itself to the ACL of `/`.
+        let trusted = sees_all || authority.is_some() && !has_token;
+        Self {
+            sessions: SessionNames::of(caller, trusted, &admin.names_secret),
+            tree: (has_token && !sees_all).then(|| admin.tree()),
+            config: admin.config.clone(),
+        }
+    }
+
+    /// The name of `session` for this caller.
+    pub(super) fn session(&self, session: SessionId) -> i64 {
+        self.sessions.name(session)
+    }
+
+    /// True if a report may show `path`. A watch can be on a missing node: then its parent decides.
+    pub(super) fn sees(&self, path: &str) -> bool {
+        let Some(tree) = &self.tree else { return true };
+        let is_open =
+            |node: &Node| check_acl(tree.acl(node), perms::READ, &[], &self.config.peer.rules).is_ok();
+        serves_without_login(&self.config)
+            && tree.node(path).is_none_or(is_open)
+            && successors(parent(path), |path| parent(path))
+                .all(|above| tree.node(above).is_some_and(is_open))
+    }
+
+    /// True if a report may show the series of a metric. The names of top nodes are no secret if every client can list `/`.
+    pub(super) fn sees_metric(&self, name: &str) -> bool {
+        !name.ends_with(BY_TOP_NODE) || self.sees("/")
+    }
+}
+
+/// True if a client needs neither a login nor a certificate.
+fn serves_without_login(config: &Config) -> bool {
+    let has_plain_port = config.client.address.is_some() && !config.protection.client_forced;
+    let needs_certificate =
+        config.protection.client.as_ref().is_some_and(|tls| tls.client_auth == ClientAuth::Need);
+    suffices(&[], &config.peer.rules) && (has_plain_port || !needs_certificate)
+}

@@ -1,0 +1,118 @@
+//! The memory that the process may use: a setting, or else the least of its cgroups' limits and the machine's memory.
+
+use std::path::{Path, PathBuf};
+
+use zk_core::config::MemoryBudget;
+
+use super::source::Settings;
+
+/// The program cannot run with less.
+const LIMIT_LEAST: i64 = 16 << 20;
+const BYTES_MAX: i64 = 1 << 50;
+
+pub(super) fn read_memory(settings: &mut Settings) -> MemoryBudget {
+    let found = available(|path| std::fs::read_to_string(path).ok());
+    let bytes = |value: Option<i64>| usize::try_from(value?).ok();
+    let set = bytes(settings.number_if_set("memory.limitBytes", LIMIT_LEAST..=BYTES_MAX));
+    if let Some((set, found)) = set.zip(found).filter(|(set, found)| set > found) {
+        let text = format!(
+            "memory.limitBytes={set} is more than the {found} bytes that the system gives this process: that is used"
+        );
+        settings.warn(settings.place("memory.limitBytes"), text);
+    }
+    let mut budget = set.into_iter().chain(found).min().map_or_else(MemoryBudget::default, MemoryBudget::of);
+    if let Some(data) = bytes(settings.number_if_set("memory.dataMaxBytes", 1..=BYTES_MAX)) {
+        if data > budget.data {
+            let text = format!(
+                "memory.dataMaxBytes={data} is more than the {} bytes that are safe with a limit of {}: load can get this server killed",
+                budget.data, budget.limit
+            );
+            settings.warn(settings.place("memory.dataMaxBytes"), text);
+        }
+        budget.data = data;
+    }
+    budget
+}
+
+/// `read` gives the text of a file of the system.
+fn available(read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
+    let text = |path: &str| read(Path::new(path)).unwrap_or_default();
+    let machine = text("/proc/meminfo").lines().find_map(|line| {
+        line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse::<usize>().ok()?.checked_mul(1024)
+    });
+    let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
+    // A cgroup without a limit has `max`, or a huge number.
+    let limits = files.iter().filter_map(|file| read(file)?.trim().parse().ok());
+    limits.chain(machine).filter(|bytes| *bytes > 0).min()
+}
+
+/// The files with the limits of this process's cgroup, and of the visible cgroups above it. See cgroups(7).
+fn limit_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
+    let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
+    let mut files = Vec::new();
+    for (mount, system) in mounts.lines().filter_map(|line| line.split_once(" - ")) {
+        let (mount, system): (Vec<&str>, Vec<&str>) =
+            (mount.split(' ').collect(), system.split(' ').collect());
+        let ([_, _, _, root, point, ..], [kind, _, options, ..]) = (&mount[..], &system[..]) else {
+            continue;
+        };
+        // Above `memory.high`, the kernel all but stops the process.
+        let names: &[&str] = match *kind {
+            "cgroup2" => &["memory.max", "memory.high"],
+            "cgroup" if has_memory(options) => &["memory.limit_in_bytes"],
+            _ => continue,
+        };
+        let own = cgroups.lines().find_map(|line| {
+            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+            if *kind == "cgroup2" { controllers.is_empty() } else { has_memory(controllers) }.then_some(path)
+        });
+        // In a container, the mount may show only the container's own cgroup.
+        let below = own.and_then(|own| Path::new(own).strip_prefix(root).ok()).unwrap_or(Path::new(""));
+        for dir in below.ancestors() {
+            files.extend(names.iter().map(|name| Path::new(point).join(dir).join(name)));
+        }
+    }
+    files
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MACHINE: (&str, &str) = ("/proc/meminfo", "MemTotal:        8000 kB\nMemFree: 1 kB\n");
+    const V2: (&str, &str) =
+        ("/proc/self/mountinfo", "30 24 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n");
+
+    fn found(files: &[(&str, &str)]) -> Option<usize> {
+        available(|path| {
+            files.iter().find(|(name, _)| path == Path::new(name)).map(|(_, text)| (*text).to_owned())
+        })
+    }
+
+    #[test]
+    fn the_least_limit_counts_in_both_versions_of_cgroups() {
+        assert_eq!((found(&[]), found(&[MACHINE])), (None, Some(8_192_000)));
+        let pod = [MACHINE, V2, ("/proc/self/cgroup", "0::/\n"), ("/sys/fs/cgroup/memory.max", "5000\n")];
+        assert_eq!(found(&pod), Some(5000));
+        let service = [
+            MACHINE,
+            V2,
+            ("/proc/self/cgroup", "0::/a.slice/zk.service\n"),
+            ("/sys/fs/cgroup/a.slice/zk.service/memory.max", "max\n"),
+            ("/sys/fs/cgroup/a.slice/memory.high", "4000\n"),
+        ];
+        assert_eq!(found(&service), Some(4000));
+        let docker = |limit| {
+            found(&[
+                MACHINE,
+                (
+                    "/proc/self/mountinfo",
+                    "9 8 0:7 /docker/ab /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n",
+                ),
+                ("/proc/self/cgroup", "5:cpu:/x\n4:memory:/docker/ab\n0::/\n"),
+                ("/sys/fs/cgroup/memory/memory.limit_in_bytes", limit),
+            ])
+        };
+        assert_eq!((docker("3000\n"), docker("9223372036854771712\n")), (Some(3000), Some(8_192_000)));
+    }
+}

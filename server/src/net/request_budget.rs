@@ -1,0 +1,70 @@
+//! The memory for the requests of all client connections. Connections get it in the order in which they ask.
+
+use std::pin::Pin;
+
+use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
+use zk_core::client::{CREDIT_LEAST, ClientConn};
+
+/// Bytes of requests that a connection may have without asking.
+pub const ALLOWANCE: usize = 16 << 10;
+
+/// One permit for each byte.
+#[derive(Debug)]
+pub struct RequestBudget(Semaphore);
+
+impl RequestBudget {
+    /// A budget of `bytes`, or as large as the longest request needs.
+    pub fn new(bytes: usize, request_max: usize) -> Self {
+        Self(Semaphore::new(bytes.max(request_max).max(CREDIT_LEAST)))
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.0.available_permits() > 0
+    }
+}
+
+type Turn<'a> = Pin<Box<dyn Future<Output = Result<SemaphorePermit<'a>, AcquireError>> + Send + 'a>>;
+
+/// What one connection has of the budget. It goes back when this is dropped.
+pub(super) struct Share<'a> {
+    budget: &'a Semaphore,
+    granted: usize,
+    /// Its place in the queue, which it keeps while it does other work.
+    turn: Option<Turn<'a>>,
+}
+
+impl<'a> Share<'a> {
+    pub(super) const fn of(budget: &'a RequestBudget) -> Self {
+        Self { budget: &budget.0, granted: 0, turn: None }
+    }
+
+    /// Takes back what `conn` no longer needs, and asks for what it wants.
+    pub(super) fn settle(&mut self, conn: &mut ClientConn) {
+        if self.granted > 0 {
+            let spare = conn.take_spare_credit();
+            self.granted -= spare;
+            self.budget.add_permits(spare);
+        }
+        match u32::try_from(conn.credit_wanted()).unwrap_or(u32::MAX) {
+            0 => self.turn = None,
+            wanted if self.turn.is_none() => self.turn = Some(Box::pin(self.budget.acquire_many(wanted))),
+            _ => {}
+        }
+    }
+
+    /// Waits for what the connection has asked for, and returns its bytes. If it has not asked, this does not return.
+    pub(super) async fn granted(&mut self) -> usize {
+        let Some(turn) = &mut self.turn else { return std::future::pending().await };
+        let permit = turn.await.expect("the budget is never closed");
+        let bytes = permit.num_permits();
+        permit.forget();
+        (self.turn, self.granted) = (None, self.granted + bytes);
+        bytes
+    }
+}
+
+impl Drop for Share<'_> {
+    fn drop(&mut self) {
+        self.budget.add_permits(self.granted);
+    }
+}

@@ -1,0 +1,59 @@
+//! Says why a TLS handshake with this server failed, and what helps.
+
+use std::io;
+
+use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
+
+/// The cause of `error`. `prefix` is that of the settings, such as `ssl.`. A cause has the same text at each attempt,
+/// because the limit of the log compares texts.
+pub(super) fn cause(error: &io::Error, prefix: &str) -> String {
+    let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
+        return match error.kind() {
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+                "it closed the connection: check that it trusts the certificate of this server".to_owned()
+            }
+            _ => error.to_string(),
+        };
+    };
+    match error {
+        Error::InvalidCertificate(fault) => of_certificate(fault, prefix),
+        Error::NoCertificatesPresented => {
+            format!("it showed no certificate: give it one from an authority in {prefix}trustStore.location")
+        }
+        Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            format!("it rejected the certificate of this server as expired: renew {prefix}keyStore.location")
+        }
+        Error::AlertReceived(
+            alert @ (AlertDescription::UnknownCA
+            | AlertDescription::BadCertificate
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::CertificateRevoked
+            | AlertDescription::UnsupportedCertificate
+            | AlertDescription::DecryptError),
+        ) => format!(
+            "it rejected the certificate of this server ({alert:?}): check its trust store, and the host name that it uses"
+        ),
+        Error::PeerIncompatible(why) => format!(
+            "it has no protocol version or cipher suite in common with this server ({why:?}): see {prefix}enabledProtocols and {prefix}ciphersuites"
+        ),
+        other => other.to_string(),
+    }
+}
+
+fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
+    match fault {
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "its certificate has expired: renew it".to_owned()
+        }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "its certificate is not valid yet: check the clocks".to_owned()
+        }
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            format!("no authority in {prefix}trustStore.location signed its certificate")
+        }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "its certificate is for another purpose: it needs the extended key usage clientAuth".to_owned()
+        }
+        other => format!("its certificate is not valid: {other}"),
+    }
+}

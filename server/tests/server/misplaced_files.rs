@@ -1,0 +1,125 @@
+//! Intact files in the wrong place, or without the files that belong to them. The refusal names the remedy, and the
+//! remedy works.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::common::ensemble::Ensemble;
+use crate::common::process::{Member, eventually, server};
+
+fn files(dir: &Path, prefix: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir.join("version-2")).expect("a data directory").flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+        .map(|e| e.path())
+        .collect()
+}
+
+fn configure(member: &Member, line: &str) {
+    let text = fs::read_to_string(&member.config).expect("configuration");
+    fs::write(&member.config, format!("{text}{line}\n")).expect("configuration");
+}
+
+fn refusal(member: &mut Member, names: &str) {
+    member.forget_log();
+    member.spawn(&[]);
+    assert_eq!(member.wait().code(), Some(3));
+    let log = member.log();
+    let last = log.lines().rfind(|line| line.contains("ERROR")).expect("an error");
+    assert!(last.contains(names), "{log}");
+    assert!(!log.contains("corrupt") && !last.contains("move version-2 away"), "{log}");
+}
+
+fn has_the_node(member: &mut Member) -> bool {
+    member.start().children("/").expect("children").contains(&"kept".to_owned())
+}
+
+/// A stopped server with one node, and its `dataLogDir`.
+fn with_log_volume(dir: &Path, stop: fn(&mut Member)) -> (Member, PathBuf) {
+    let logs = dir.join("logs");
+    let mut member = Member::new(dir, &format!("dataLogDir={}", logs.display()));
+    member.start().create("/kept", b"").expect("create");
+    stop(&mut member);
+    (member, logs)
+}
+
+/// Fault: after a kill the server started without its writes, and after a stop it called the data corrupt.
+#[test]
+fn a_new_log_volume_is_noticed_after_a_kill_and_after_a_stop() {
+    for stop in [Member::kill, |member: &mut Member| assert_eq!(member.terminate(), Some(0))] {
+        let dir = tempfile::tempdir().expect("directory");
+        let (mut member, logs) = with_log_volume(dir.path(), stop);
+        let unmounted = dir.path().join("unmounted");
+        fs::rename(&logs, &unmounted).expect("rename");
+        // The first attempt creates the directory, which must not satisfy the second.
+        for _ in 0..2 {
+            refusal(&mut member, "Set dataLogDir");
+        }
+        let check = server(&["check", member.data().to_str().expect("path")]).output().expect("check");
+        assert!(String::from_utf8_lossy(&check.stdout).contains("--log-dir") && !check.status.success());
+        fs::remove_dir_all(&logs).expect("remove");
+        fs::rename(&unmounted, &logs).expect("rename");
+        assert!(has_the_node(&mut member));
+    }
+}
+
+#[test]
+fn a_server_starts_without_lost_logs_when_the_mark_is_removed() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (mut member, logs) = with_log_volume(dir.path(), Member::kill);
+    fs::remove_dir_all(logs).expect("remove");
+    refusal(&mut member, "logs-elsewhere");
+    fs::remove_file(member.data().join("version-2/logs-elsewhere")).expect("remove");
+    assert!(!has_the_node(&mut member));
+}
+
+#[test]
+fn logs_that_a_stop_has_counted_on_are_missed_without_the_mark_too() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (mut member, logs) = with_log_volume(dir.path(), |member| assert_eq!(member.terminate(), Some(0)));
+    fs::remove_dir_all(logs).expect("remove");
+    fs::remove_file(member.data().join("version-2/logs-elsewhere")).expect("remove");
+    refusal(&mut member, "set dataLogDir");
+}
+
+#[test]
+fn logs_have_to_follow_a_new_log_directory() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (mut member, logs) = (Member::new(dir.path(), ""), dir.path().join("logs"));
+    member.start().create("/kept", b"").expect("create");
+    member.kill();
+    configure(&member, &format!("dataLogDir={}", logs.display()));
+    refusal(&mut member, "Move the log.* files");
+    for log in files(&member.data(), "log.") {
+        fs::rename(&log, logs.join("version-2").join(log.file_name().expect("name"))).expect("move");
+    }
+    assert!(has_the_node(&mut member));
+}
+
+#[test]
+fn a_member_without_a_snapshot_or_an_epoch_file_names_the_remedy_in_its_facts() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), "data.unusable=wait");
+    ensemble.start();
+    let member = &mut ensemble.members[0];
+    member.client().create("/kept", b"").expect("create");
+    member.kill();
+    let waits = |member: &mut Member, names: &str| {
+        member.spawn(&[]);
+        eventually("it waits", || member.role() == "unusable");
+        let error = member.facts().expect("facts")["data_error"].to_string();
+        assert!(error.contains(names) && !member.log().contains("corrupt"), "{error}");
+        member.kill();
+    };
+    let (epoch, aside) = (member.data().join("version-2/acceptedEpoch"), dir.path().join("aside"));
+    fs::rename(&epoch, &aside).expect("rename");
+    waits(member, "Put the file back");
+    fs::rename(&aside, &epoch).expect("rename");
+    // As ZooKeeper 3.4 leaves a member.
+    for file in [files(&member.data(), "snapshot."), files(&member.data(), "origin")].concat() {
+        fs::remove_file(file).expect("remove");
+    }
+    waits(member, "snapshot.trust.empty=true");
+    configure(member, "snapshot.trust.empty=true");
+    assert!(has_the_node(member));
+}
