@@ -83,7 +83,7 @@ stop() {
 print_command() {
   printf 'ZOOBINDIR=%q SERVER_JVMFLAGS=%q JVMFLAGS=%q ' "$ZOOBINDIR" "$SERVER_JVMFLAGS" "$JVMFLAGS"
   printf '%q ' "${server[@]}"
-  printf '> %q 2>&1 < /dev/null\n' "$output"
+  printf '>> %q 2>&1 < /dev/null\n' "$output"
 }
 
 echo "Using config: $ZOOCFG" >&2

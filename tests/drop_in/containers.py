@@ -1,14 +1,13 @@
 """Runs the image as a container engine does: each container has its own root, processes and network, and finds the others by name."""
 
-import io
 import os
 import shlex
 import shutil
 import signal
 import subprocess
-import tarfile
 from pathlib import Path
 
+from image import USER
 from zkharness.servers import logs, wait_until
 
 HOSTS = {f"zoo{number}": f"10.99.0.{number}" for number in (1, 2, 3)}
@@ -25,8 +24,9 @@ def children(process):
 class Engine:
     """The hosts of HOSTS, on a bridge that has no connection to this machine's network."""
 
-    def __init__(self, image, folder):
-        self.image, self.folder, self.processes = image, folder, []
+    def __init__(self, image, files, folder):
+        """`files` is the unpacked image. Each container gets hard links to them."""
+        self.image, self.files, self.folder, self.processes = image, files, folder, []
         self.hosts = folder / "hosts"
         self.hosts.write_text("127.0.0.1 localhost\n" + "".join(f"{address} {name}\n" for name, address in HOSTS.items()))
         hub = self.network("hub")
@@ -50,6 +50,14 @@ class Engine:
             self.processes.append(subprocess.Popen([*enter, *command], env=environment, stdout=log, stderr=log))
         return self.processes[-1]
 
+    def volumes(self, host, *paths, owner=USER):
+        """Folders to mount at `paths`. The same names give the same folders."""
+        mounts = {path: self.folder / f"{host}{path}" for path in paths}
+        for folder in mounts.values():
+            folder.mkdir(parents=True, exist_ok=True)
+            subprocess.run(["chown", "-R", str(owner), folder], check=True)
+        return mounts
+
     def close(self):
         for process in self.processes:
             for pid in children(process) if process.poll() is None else ():
@@ -61,12 +69,15 @@ class Engine:
 
 
 class Container:
-    """`docker run`. `mounts` maps paths in the container to paths of this machine."""
+    """`docker run`. `mounts` maps paths in the container to paths of this machine. `entrypoint` is the `command` of a pod."""
 
-    def __init__(self, engine, host="zoo1", command=None, mounts=None, user=None, **environment):
+    def __init__(self, engine, host="zoo1", command=None, mounts=None, user=None, entrypoint=None, read_only=False, **environment):
         image, self.root = engine.image, engine.folder / f"root-{len(engine.processes)}"
-        with tarfile.open(fileobj=io.BytesIO(image.layer())) as layer:
-            layer.extractall(self.root, numeric_owner=True)
+        subprocess.run(["cp", "-al", engine.files, self.root], check=True)
+        for path, source in (mounts or {}).items():
+            target = Path(f"{self.root}{path}")
+            (target if source.is_dir() else target.parent).mkdir(parents=True, exist_ok=True)
+            target.touch()
         shutil.copy(engine.hosts, self.root / "etc")
         for folder in ("dev", "proc"):
             (self.root / folder).mkdir()
@@ -74,7 +85,9 @@ class Container:
         self.environment = dict(entry.split("=") for entry in image.config(b"")["config"]["Env"]) | environment
         self.chroot = [shutil.which("chroot"), f"--userspec={user or image.user}", str(self.root)]
         steps = [["mount", "--bind", str(source), f"{self.root}{path}"] for path, source in {"/dev/null": "/dev/null", **(mounts or {})}.items()]
-        steps.append(["exec", *self.chroot, *image.entrypoint, *(command or image.command)])
+        if read_only:
+            steps = [["mount", "--rbind", str(self.root), str(self.root)], *steps, ["mount", "-o", "remount,bind,ro", str(self.root)]]
+        steps.append(["exec", *self.chroot, *(entrypoint or [*image.entrypoint, *(command or image.command)])])
         isolate = ["unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc"]
         self.process = engine.spawn(host, [*isolate, "sh", "-ec", "\n".join(map(shlex.join, steps))], self.environment)
         self.log = logs[-1]

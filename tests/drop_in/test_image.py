@@ -1,13 +1,11 @@
 """The image replaces the official one, and still runs what was written for zk-server's own arguments and paths."""
 
 import os
-import subprocess
-from pathlib import Path
 
 import pytest
-from containers import HOSTS, Container, Engine
-from image import IMAGES, USER
-from zkharness.servers import JAVA_SERVER, JVM_OPTIONS, server_binary
+from containers import HOSTS, Container
+from image import USER
+from zkharness.servers import JAVA_SERVER, JVM_OPTIONS
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="containers need root")
 
@@ -20,30 +18,9 @@ OFFICIAL = (
 ).split()
 
 
-@pytest.fixture(scope="module")
-def image():
-    return IMAGES["zk-server"](Path(server_binary()).parent)
-
-
-@pytest.fixture
-def engine(image, tmp_path):
-    made = Engine(image, tmp_path)
-    yield made
-    made.close()
-
-
-def volumes(engine, host, *paths):
-    """Volumes that belong to the user of both images."""
-    mounts = {path: engine.folder / f"{host}{path}" for path in paths}
-    for folder in mounts.values():
-        folder.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["chown", "-R", str(USER), folder], check=True)
-    return mounts
-
-
 def java(engine, host):
     """The Java server with the files that the official image gives it. The tests cannot pull that image."""
-    (volumes(engine, host, "/data", "/datalog")["/data"] / "myid").write_text(f"{host[-1]}\n")
+    (engine.volumes(host, "/data", "/datalog")["/data"] / "myid").write_text(f"{host[-1]}\n")
     config = engine.folder / f"{host}.cfg"
     config.write_text("\n".join(OFFICIAL).replace("=/data", f"={engine.folder}/{host}/data"))
     return engine.spawn(host, [JAVA_SERVER, "run", config], os.environ | {"ZKE_JVM_OPTS": f"{JVM_OPTIONS} -Djdk.net.hosts.file={engine.hosts}"})
@@ -66,7 +43,7 @@ def test_an_ensemble_changes_its_image_member_by_member_and_back(engine):
     for host in HOSTS:
         members[host].terminate()
         members[host].wait(30)
-        members[host] = Container(engine, host, mounts=volumes(engine, host, "/data", "/datalog"), ZOO_MY_ID=host[-1], ZOO_SERVERS=SERVERS)
+        members[host] = Container(engine, host, mounts=engine.volumes(host, "/data", "/datalog"), ZOO_MY_ID=host[-1], ZOO_SERVERS=SERVERS)
         members[host].until("zkServer.sh status")
         assert members[host].exec("cat /conf/zoo.cfg").split() == OFFICIAL
         check(f"ours-{host}", host)
@@ -85,6 +62,7 @@ def test_variables_and_probes_of_the_official_image_work(engine):
         "nc -z localhost 2181",
         "echo ruok | timeout 5 nc -w 5 localhost 2181 | grep imok",
         "wget -q -O - http://localhost:9090/commands/ruok",
+        "curl -sf http://localhost:9090/commands/ruok",
         "bash -c '</dev/tcp/localhost/2181'",
         "/apache-zookeeper-3.9.4-bin/bin/zkCli.sh ls /",
         "zkCleanup.sh -n 3",
@@ -106,6 +84,15 @@ def test_a_volume_of_root_is_taken_over_by_root_and_named_otherwise(engine, tmp_
     assert (tmp_path / "data/version-2").stat().st_uid == USER
 
 
+def test_an_entrypoint_of_the_user_starts_and_restarts_the_server_with_gosu(engine):
+    one = Container(engine, command=["sleep", "600"], user="0:0")
+    one.until("test -f /data/myid && echo configured")
+    for command in ("start", "restart"):
+        assert "STARTED" in one.exec(f"gosu zookeeper zkServer.sh {command}")
+        assert "Mode: standalone" in one.until("zkServer.sh status")
+    assert one.exec("stat -c %u /data/version-2") == f"{USER}\n"
+
+
 def test_the_image_runs_as_any_user_id_of_group_0(engine):
     """OpenShift runs a container as a user that the image does not know, in group 0."""
     assert "Mode: standalone" in Container(engine, user="1000680000:0").until("zkServer.sh status")
@@ -117,7 +104,7 @@ def test_what_was_written_for_the_released_image_works(engine, tmp_path, given):
     (tmp_path / "zoo.cfg").write_text("dataDir=/tmp/own\nclientPort=2181\n4lw.commands.whitelist=conf\n")
     options, data = {
         "nothing": ({}, "/data"),
-        "volume": ({"mounts": volumes(engine, "zoo1", "/var/lib/zookeeper")}, "/var/lib/zookeeper"),
+        "volume": ({"mounts": engine.volumes("zoo1", "/var/lib/zookeeper")}, "/var/lib/zookeeper"),
         "configuration": ({"mounts": {config: tmp_path / "zoo.cfg"}}, "/tmp/own"),
         "arguments": ({"command": ["--log-format", "json", "start", config]}, "/var/lib/zookeeper"),
     }[given]

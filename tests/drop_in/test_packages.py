@@ -55,6 +55,12 @@ def test_the_debian_package_serves_under_systemd_and_a_purge_keeps_the_data(syst
     assert "kept" in system(f"{SCRIPTS}/zkCli.sh get /a")
 
 
+def test_a_first_installation_reads_the_id_where_playbooks_for_debians_package_write_it(system):
+    system("dpkg -i /zkensemble_*.deb; cd /etc/zookeeper/conf; echo 7 >myid")
+    system("printf 'initLimit=5\\nsyncLimit=2\\nstandaloneEnabled=false\\nserver.7=127.0.0.1:2888:3888\\n' >>/etc/zookeeper/conf/zoo.cfg; systemctl start zookeeper")
+    assert "Mode: leader" in system(STATUS)
+
+
 def test_the_debian_package_keeps_id_settings_and_flags_of_debians(system):
     system(
         "dpkg --force-depends -i /java/*.deb; cd /etc/zookeeper/conf; echo 7 >myid; echo dataDir=/var/lib/zookeeper >>zoo.cfg;"

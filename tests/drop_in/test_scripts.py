@@ -58,7 +58,7 @@ def test_a_server_is_started_asked_restarted_and_stopped(home):
     assert "STOPPED" in home.run("zkServer.sh", "stop") and not listens(home.port) and not home.pid_file.exists()
     assert "no zookeeper to stop" in home.run("zkServer.sh", "stop")
     assert home.run("zkServer.sh", "version").startswith("Apache ZooKeeper, version 3.9.")
-    assert "zk-server start --config /other/z.cfg > " in home.run("zkServer.sh", "print-cmd", "/other/z.cfg")
+    assert "zk-server start --config /other/z.cfg >> " in home.run("zkServer.sh", "print-cmd", "/other/z.cfg")
 
 
 def test_restart_replaces_a_java_server_and_stop_spares_a_stranger(home, tmp_path):
