@@ -5,7 +5,7 @@
 pub(crate) fn meaning(code: i32) -> &'static str {
     match code {
         2 => " (the configuration is wrong)",
-        3 => " (the data on disk is corrupt)",
+        3 => " (the data on disk cannot be used)",
         4 => " (the disk is full)",
         5 => " (a port is in use)",
         6 => " (the disk failed)",

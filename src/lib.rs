@@ -19,6 +19,7 @@ pub mod metrics;
 pub mod page;
 pub mod plan;
 pub mod probe;
+mod redact;
 mod retries;
 pub mod summary;
 pub mod table;

@@ -26,7 +26,7 @@ pub use self::labels::Name;
 use self::labels::{Labels, labels};
 use self::resyncs::Resyncs;
 use crate::crd::{BackupStatus, ZkEnsemble, ZkEnsembleStatus};
-use crate::plan::{MemberFacts, MemberId, Phase};
+use crate::plan::{DiskState, MemberFacts, MemberId, Phase};
 use crate::watches::Watches;
 
 /// Label of the controller in its own metrics.
@@ -280,6 +280,31 @@ const SHOWN: &[Shown] = &[
         samples: |known| known.each(|facts| facts.disk_total_bytes.map(float)),
     },
     Shown {
+        name: "zk_ensemble_member_memory_limit_bytes",
+        help: "Memory that the member may use",
+        samples: |known| known.each(|facts| Some(float(facts.memory?.limit_bytes))),
+    },
+    Shown {
+        name: "zk_ensemble_member_memory_data_bytes",
+        help: "Memory that its znodes and sessions take",
+        samples: |known| known.each(|facts| Some(float(facts.memory?.data_bytes))),
+    },
+    Shown {
+        name: "zk_ensemble_member_memory_data_max_bytes",
+        help: "Size of the data from which the leader refuses more",
+        samples: |known| known.each(|facts| Some(float(facts.memory?.data_max_bytes))),
+    },
+    Shown {
+        name: "zk_ensemble_member_oom_killed_timestamp_seconds",
+        help: "When the member last ended, if it was killed for lack of memory",
+        samples: kills,
+    },
+    Shown {
+        name: "zk_ensemble_writes_refused",
+        help: "1 while the leader refuses writes that add data, by the resource that is full",
+        samples: refusals,
+    },
+    Shown {
         name: "zk_ensemble_member_epoch_files_healthy",
         help: "Whether the epoch files are readable and agree with memory",
         samples: |known| known.each(|facts| Some(f64::from(facts.epoch_trouble().is_none()))),
@@ -405,6 +430,22 @@ fn lags(known: &Known) -> Samples {
     members.filter_map(|row| Some((member(MemberId(row.id)), float(row.lag?.try_into().ok()?)))).collect()
 }
 
+fn kills(known: &Known) -> Samples {
+    let members = known.status.members.iter();
+    let times =
+        members.filter_map(|row| Some((row.id, row.oom_killed_at.as_ref()?.0.as_second().try_into().ok()?)));
+    times.map(|(id, seconds)| (member(MemberId(id)), float(seconds))).collect()
+}
+
+fn refusals(known: &Known) -> Samples {
+    let leaders = || known.facts.values().filter(|facts| facts.leads());
+    let all = [
+        ("memory", leaders().any(|facts| facts.memory.is_some_and(|memory| memory.full))),
+        ("disk", leaders().any(|facts| facts.disk() == DiskState::Critical)),
+    ];
+    all.map(|(resource, full)| (vec![("resource", resource.to_owned())], f64::from(full))).into()
+}
+
 impl Collector for Ensembles {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let all = self.0.lock();
@@ -427,14 +468,20 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::plan::{MemoryFacts, Role};
 
     /// An ensemble of three members. One answers, and one has no pod.
     fn finding() -> Finding {
         let text = "{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: { name: zoo, namespace: n }, spec: {},
-            status: { replicas: 2, synced: 2, members: [{ id: 1, lag: 0 }, { id: 2 }, { id: 3 }],
+            status: { replicas: 2, synced: 2, members: [{ id: 1, lag: 0 }, { id: 2, oomKilledAt: 1970-01-01T00:01:00Z }, { id: 3 }],
                 conditions: [{ type: Ready, status: 'False', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z }] } }";
-        let facts =
-            MemberFacts { disk_free_bytes: Some(1), disk_total_bytes: Some(2), ..MemberFacts::default() };
+        let facts = MemberFacts {
+            role: Role::Leader,
+            disk_free_bytes: Some(1),
+            disk_total_bytes: Some(2),
+            memory: Some(MemoryFacts { limit_bytes: 9, data_bytes: 4, data_max_bytes: 5, full: true }),
+            ..MemberFacts::default()
+        };
         Finding {
             ensemble: serde_yaml::from_str(text).expect("an ensemble"),
             facts: vec![(MemberId(1), Some(facts)), (MemberId(2), None)],
@@ -454,6 +501,12 @@ mod tests {
             "zk_ensemble_synced_voters{namespace=\"n\",ensemble=\"zoo\"} 2",
             "zk_ensemble_member_up{namespace=\"n\",ensemble=\"zoo\",member=\"1\"} 1",
             "zk_ensemble_member_up{namespace=\"n\",ensemble=\"zoo\",member=\"3\"} 0",
+            "zk_ensemble_member_memory_limit_bytes{namespace=\"n\",ensemble=\"zoo\",member=\"1\"} 9",
+            "zk_ensemble_member_memory_data_bytes{namespace=\"n\",ensemble=\"zoo\",member=\"1\"} 4",
+            "zk_ensemble_member_memory_data_max_bytes{namespace=\"n\",ensemble=\"zoo\",member=\"1\"} 5",
+            "zk_ensemble_member_oom_killed_timestamp_seconds{namespace=\"n\",ensemble=\"zoo\",member=\"2\"} 60",
+            "zk_ensemble_writes_refused{namespace=\"n\",ensemble=\"zoo\",resource=\"memory\"} 1",
+            "zk_ensemble_writes_refused{namespace=\"n\",ensemble=\"zoo\",resource=\"disk\"} 0",
             "zk_ensemble_steps_total{namespace=\"n\",ensemble=\"zoo\",step=\"restart\"} 1",
             "controller_runtime_reconcile_total{controller=\"zkensemble\",result=\"error\"} 1",
             "controller_runtime_reconcile_errors_total{controller=\"zkensemble\"} 1",

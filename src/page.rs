@@ -79,6 +79,7 @@ fn figures(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
         ("Zxid", status.zxid.clone()),
         ("Version", status.version.clone()),
         ("Fullest disk", status.disk.clone()),
+        ("Memory for data", status.memory.clone()),
         ("Divergent", Some(status.divergent.to_string())),
         ("Rollout", Some(format!("{} {}", rollout.phase, rollout.updated))),
         ("Last step", rollout.last_step.clone()),
@@ -169,7 +170,7 @@ mod tests {
             condition("MembersConsistent", "False", "members [2] differ from the majority"),
         ];
         let page = render(&[ensemble(&format!(
-            "{{ synced: 2, leader: zoo-0, conditions: [{}], rollout: {{ revision: new }}, members: [
+            "{{ synced: 2, leader: zoo-0, memory: 7%, conditions: [{}], rollout: {{ revision: new }}, members: [
                 {{ id: 1, name: zoo-0, role: leader, joined: true, state: in sync, revision: new, disk: 41% }},
                 {{ id: 2, name: zoo-1, role: follower, state: divergent, revision: old }} ] }}",
             conditions.join(", ")
@@ -177,6 +178,7 @@ mod tests {
         for part in [
             "serving, degraded",
             "2 of 3",
+            "<dt>Memory for data</dt><dd>7%</dd>",
             "MembersConsistent is false: members [2] differ from the majority",
             "<td class=\"state good\">in sync</td>",
             "<td class=\"state bad\">divergent</td>",

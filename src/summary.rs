@@ -31,6 +31,13 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
             _ => (Mood::Bad, "not serving"),
         };
     }
+    let has =
+        |kind, reason: Reason| status.condition(kind).is_some_and(|found| found.reason == reason.to_string());
+    if has(ConditionType::MemoryHealthy, Reason::MemoryFull)
+        || has(ConditionType::StorageHealthy, Reason::DiskFull)
+    {
+        return (Mood::Bad, "serving, refuses new data");
+    }
     if status.is_true(ConditionType::ReconciliationPaused) {
         return (Mood::Busy, "serving, paused");
     }

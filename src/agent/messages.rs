@@ -6,9 +6,10 @@ use std::io::ErrorKind;
 use zk_backup::Fault;
 use zk_plain::Plain;
 
+use super::cause::Cause;
 use super::store::Access;
 
-/// Characters of a message. Some servers answer with a whole page.
+/// Characters of a message.
 const MESSAGE_MAX: usize = 700;
 
 /// One line of a limited length.
@@ -17,24 +18,18 @@ pub(super) fn shortened(text: &str) -> String {
 }
 
 /// The fault for an error of the store during `operation`, such as `read`, of the object or folder `path`.
-///
-/// It keeps only the innermost cause, or the error code of the service. The rest has times and request ids that differ with
-/// each attempt, and URLs that may hold a signature. The library gives no type to the errors of a list.
 pub(super) fn explain(access: &Access, operation: &str, path: &str, error: &(dyn Error + 'static)) -> Fault {
-    let innermost = std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error);
-    let text = innermost.to_string();
-    let code =
-        // The second form is that of one key in a request that deletes several.
-        [("<Code>", "</Code>"), ("(code: ", ")")].iter().find_map(|(start, end)| Some(text.split_once(start)?.1.split_once(end)?.0));
-    let kind = innermost.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
-    let has_status = |all: &[&str]| all.iter().any(|status| text.contains(status));
-    let is_code = |all: &[&str]| code.is_some_and(|code| all.iter().any(|known| code.starts_with(known)));
+    let Cause { status, code, kind, text } =
+        Cause::of(error, access.spec.volume.is_some(), &access.credentials());
+    let has_status = |all: &[u16]| status.is_some_and(|status| all.contains(&status));
+    let is_code =
+        |all: &[&str]| code.as_ref().is_some_and(|code| all.iter().any(|known| code.starts_with(known)));
     let (path_field, credentials) = ("destinationPath", access.spec.credentials_field());
     let archived = is_code(&["InvalidObjectState", "BlobArchived"]);
     let (field, what, remedy) = if is_code(&["NoSuchBucket", "ContainerNotFound"]) {
         (path_field, "the bucket does not exist", "create it, or correct the path")
     } else if is_code(&["QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"])
-        || has_status(&["507 Insufficient"])
+        || has_status(&[507])
         || matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
     {
         (path_field, "the store is full", "give it more space, or lower retentionPolicy and minimumBackups")
@@ -46,7 +41,7 @@ pub(super) fn explain(access: &Access, operation: &str, path: &str, error: &(dyn
         )
     } else if is_code(&["KMS."]) {
         (path_field, "the key of the encryption cannot be used", "check the key and its policy")
-    } else if is_code(&["SlowDown", "ServerBusy"]) || has_status(&["429 Too Many", "503 Service"]) {
+    } else if is_code(&["SlowDown", "ServerBusy"]) || has_status(&[429, 503]) {
         (path_field, "the store is busy", "if this stays, check the store and its rate limits")
     } else if is_code(&["RequestTimeTooSkewed"]) {
         (path_field, "the store refuses the time of the request", "correct the clock of this machine")
@@ -54,7 +49,7 @@ pub(super) fn explain(access: &Access, operation: &str, path: &str, error: &(dyn
         (credentials, "the token has expired", "renew it")
     } else if is_code(&["BlobImmutable", "RetentionPolicyNotMet", "ObjectUnderActiveHold"]) {
         (path_field, "the object is locked", "make retentionPolicy longer than the lock of the bucket")
-    } else if is_code(&["AccessDenied"]) || has_status(&["401 Unauthorized", "403 Forbidden"]) {
+    } else if is_code(&["AccessDenied"]) || has_status(&[401, 403]) {
         (credentials, "the store refuses the credentials", "correct them, or their permissions")
     } else if access.spec.volume.is_some() {
         (path_field, "the volume cannot be used", "check the volume and the owner of its files")
@@ -68,7 +63,7 @@ pub(super) fn explain(access: &Access, operation: &str, path: &str, error: &(dyn
     // The name of a mark differs with each attempt.
     let path =
         path.split_once("/end.").map_or_else(|| path.to_owned(), |(folder, _)| format!("{folder}/end.*"));
-    let cause: String = code.unwrap_or(&text).chars().take(MESSAGE_MAX / 2).collect();
+    let cause: String = text.chars().take(MESSAGE_MAX / 2).collect();
     let message =
         format!("{}: {what} ({cause}), so it cannot {operation} {path}: {remedy}", access.name(field));
     if archived { Fault::Unreadable(message) } else { Fault::Failed(message) }
@@ -84,7 +79,9 @@ mod tests {
         let spec = serde_json::from_str(r#"{ "destinationPath": "s3://b" }"#).expect("a spec");
         let access = Access::of_pod("spec.backup", &spec, "/".as_ref());
         let answer = |status: &str, code: &str| {
-            std::io::Error::other(format!("{status}: <Error><Code>{code}</Code></Error>"))
+            std::io::Error::other(format!(
+                "Server returned non-2xx status code: {status}: <Error><Code>{code}</Code></Error>"
+            ))
         };
         for (error, expected) in [
             (answer("403 Forbidden", "QuotaExceeded"), "destinationPath: the store is full (QuotaExceeded)"),

@@ -7,6 +7,7 @@
 
 mod backup;
 mod bucket;
+mod cause;
 mod clock;
 pub(crate) mod destination;
 mod members;

@@ -148,6 +148,13 @@ impl Access {
         connection.map_err(|(field, why)| format!("{}: {why}", self.name(field)))
     }
 
+    /// The values that no message may show. Empty if they cannot be read.
+    pub(super) fn credentials(&self) -> Vec<String> {
+        let all = self.secrets().unwrap_or_default().into_iter();
+        let public = ["endpointCA", "s3Credentials.region"];
+        all.filter(|(field, _)| !public.contains(field)).map(|(_, value)| value).collect()
+    }
+
     fn secrets(&self) -> Result<Secrets, Wrong> {
         let root = match &self.origin {
             Origin::Pod { root, .. } => root,

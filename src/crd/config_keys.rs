@@ -19,7 +19,7 @@ pub struct ConfigKey {
     pub kind: ValueKind,
 }
 
-const fn number(name: &'static str, min: u32, max: u32) -> ConfigKey {
+const fn number(name: &'static str, min: u64, max: u64) -> ConfigKey {
     ConfigKey { name, kind: ValueKind::Number { min, max } }
 }
 
@@ -35,7 +35,8 @@ const fn text(name: &'static str, example: &'static str) -> ConfigKey {
     ConfigKey { name, kind: ValueKind::Text { example } }
 }
 
-const BILLION: u32 = 999_999_999;
+const BILLION: u64 = 999_999_999;
+const PEBIBYTE: u64 = 1 << 50;
 /// The default `minSessionTimeout` in ticks.
 const MIN_TICKS: u32 = 2;
 /// The default `maxSessionTimeout` in ticks.
@@ -109,6 +110,8 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     number("maxClientCnxns", 0, 10_000_000),
     number("maxCnxns", 0, 10_000_000),
     number("maxSessionTimeout", 1, BILLION),
+    number("memory.dataMaxBytes", 1 << 20, PEBIBYTE / 2),
+    number("memory.limitBytes", 64 << 20, PEBIBYTE / 2),
     number("minSessionTimeout", 1, BILLION),
     number("netty.server.outstandingHandshake.limit", 0, 10_000_000),
     number("nio.sessionlessCnxnTimeout", 1, BILLION),

@@ -10,7 +10,7 @@ const WORDS: &str = r"^([*]|[ ]*[0-9A-Za-z]+[ ]*(,[ ]*[0-9A-Za-z]+[ ]*)*)$";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueKind {
     /// A whole number in this range, both ends included.
-    Number { min: u32, max: u32 },
+    Number { min: u64, max: u64 },
     /// `true` or `false`.
     Bool,
     /// A comma-separated list of words, or `*`.
@@ -31,9 +31,9 @@ impl ValueKind {
     pub fn accepts(self, value: &str) -> bool {
         match self {
             Self::Number { min, max } => {
-                // Nine digits are enough for every limit, and keep `int()` in the CEL rule from failing.
-                let plain = (1..=9).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_digit());
-                plain && value.parse::<u32>().is_ok_and(|n| (min..=max).contains(&n))
+                let plain =
+                    (1..=digits(max)).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_digit());
+                plain && value.parse::<u64>().is_ok_and(|n| (min..=max).contains(&n))
             }
             Self::Fraction => match value.split_once('.').unwrap_or((value, "0")) {
                 (_, "") => false,
@@ -63,7 +63,10 @@ impl ValueKind {
     pub(super) fn rule(self, value: &str) -> String {
         match self {
             Self::Number { min, max } => {
-                format!("{value}.matches('^[0-9]{{1,9}}$') && int({value}) >= {min} && int({value}) <= {max}")
+                format!(
+                    "{value}.matches('^[0-9]{{1,{}}}$') && int({value}) >= {min} && int({value}) <= {max}",
+                    digits(max)
+                )
             }
             Self::Fraction => format!("{value}.matches('^(0([.][0-9]+)?|1([.]0+)?)$')"),
             Self::Text { .. } => format!(r"{value}.matches('^[!-~][ -~]*$') && !{value}.contains('\\')"),
@@ -91,4 +94,9 @@ impl std::fmt::Display for ValueKind {
 
 fn is_word(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric())
+}
+
+/// The most digits of a number up to `max`, with leading zeros. The bound keeps `int()` in the CEL rule from failing.
+fn digits(max: u64) -> usize {
+    max.to_string().len().max(9)
 }

@@ -40,6 +40,9 @@ pub struct ZkEnsembleStatus {
     /// Used share of the fullest disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<String>,
+    /// Size of the data, as a share of what the members have memory for. At 100%, the leader refuses writes that add data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<String>,
     /// Sizes of the largest volumes. `spec.storage` may be lowered to them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes: Option<VolumesStatus>,
@@ -237,6 +240,9 @@ pub struct MemberStatus {
     pub purged_at: Option<Time>,
     /// How often its process has ended without a request since the operator last started it.
     pub restarts: i32,
+    /// When its process last ended, if it was killed for lack of memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oom_killed_at: Option<Time>,
 }
 
 /// The conditions of an ensemble. `True` is the healthy state for all but `Progressing`, `Degraded` and
@@ -260,6 +266,9 @@ pub enum ConditionType {
     /// No member's disk is nearly full. Unknown while a member does not answer, unless another member's disk is nearly
     /// full.
     StorageHealthy,
+    /// The data fits into the memory of the members, and none was killed for lack of memory in the last hour. Unknown while
+    /// a member does not answer, unless one of these is false.
+    MemoryHealthy,
     /// Members can use their data, and their epoch files are readable and match the values in memory. Unknown while a
     /// member does not answer, unless another member has a fault.
     EpochFilesHealthy,
@@ -285,6 +294,8 @@ pub enum Reason {
     Bootstrapping,
     ClockWrong,
     DataUnusable,
+    /// The leader refuses writes that add data, because its disk is full.
+    DiskFull,
     DiskPressure,
     EpochFileUnhealthy,
     ExpansionNotSupported,
@@ -299,6 +310,8 @@ pub enum Reason {
     MemberNotReady,
     MembersDivergent,
     MembersOutdated,
+    /// The leader refuses writes that add data, because the members have no memory for more.
+    MemoryFull,
     /// The members observe the old ensemble, or take over from it.
     Migrating,
     MismatchSeen,
@@ -312,6 +325,8 @@ pub enum Reason {
     NotPaused,
     /// A restore found data on the volumes, and left it there.
     OldDataFound,
+    /// A member was killed for lack of memory.
+    OutOfMemory,
     PausedByAnnotation,
     QuorumLost,
     QuorumServing,

@@ -157,7 +157,7 @@ impl PassContext<'_> {
     async fn resign(&self, seen: &Seen, leader: MemberId, successor: Option<MemberId>) {
         if let Err(error) = self.ask(seen, leader, &Act::Resign { successor: successor.map(i64::from) }).await
         {
-            warn!(ensemble = self.ensemble.name(), %error, "the leader drains without having resigned");
+            warn!(namespace = self.namespace(), ensemble = self.ensemble.name(), %error, "the leader drains without having resigned");
         }
     }
 
@@ -167,7 +167,7 @@ impl PassContext<'_> {
         let tls = self.member_tls(seen, member).await?;
         let answer = probe::act(host, POD_ADMIN_PORT, tls.as_ref(), token, act).await;
         let answer = answer.map_err(|source| Error::Act { member: member.0, source })?;
-        info!(ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
+        info!(namespace = self.namespace(), ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
         Ok(())
     }
 }

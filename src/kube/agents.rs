@@ -94,7 +94,7 @@ impl<'a> Agents<'a> {
             match removed {
                 Ok(()) => drop(self.deployed.0.remove(name)),
                 Err(error) => {
-                    warn!(ensemble = ensemble.name(), deployment = name, %error, "agent not removed")
+                    warn!(namespace = ensemble.metadata.namespace, ensemble = ensemble.name(), deployment = name, %error, "agent not removed")
                 }
             }
         }

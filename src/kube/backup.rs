@@ -7,6 +7,7 @@ use super::agents::Agents;
 use crate::crd::{BACKUP, BackupSpec, BackupStatus, ConditionType, DRILL, ZkEnsembleStatus};
 use crate::plan::agent::{Job, request};
 use crate::plan::{Timestamp, backup_health};
+use crate::redact;
 
 impl Agents<'_> {
     pub(super) async fn back_up(&mut self, spec: &BackupSpec, status: &mut ZkEnsembleStatus) {
@@ -17,7 +18,7 @@ impl Agents<'_> {
             drill: request(ensemble, DRILL),
         };
         let report = self.run(&job).await;
-        let destination = spec.store.destination_path.trim().trim_end_matches('/');
+        let destination = redact::urls(spec.store.destination_path.trim().trim_end_matches('/'));
         let path = format!("{destination}/{}/{}", ensemble.name(), ensemble.uid().unwrap_or_default());
         let before = status.backup.take().filter(|before| before.path == path);
         let before = before.unwrap_or(BackupStatus { path, ..BackupStatus::default() });

@@ -49,7 +49,7 @@ impl Cluster {
         };
         let recorder = self.recorder(&happening);
         if let Err(error) = recorder.publish(&event, &ensemble.object_ref(&())).await {
-            warn!(ensemble = ensemble.name(), reason = happening.reason, %error, "cannot write an event");
+            warn!(namespace = ensemble.metadata.namespace, ensemble = ensemble.name(), reason = happening.reason, %error, "cannot write an event");
         }
     }
 }

@@ -45,6 +45,7 @@ impl PassContext<'_> {
         let applier = self.applier();
         if applier.apply(manifest, &seen.marks, self.applied).await? {
             debug!(
+                namespace = self.namespace(),
                 ensemble = self.ensemble.name(),
                 kind = manifest.kind.kind,
                 name = manifest.name,
@@ -156,7 +157,7 @@ impl PassContext<'_> {
         let there = seen.marks.keys().filter(|(kind, _)| OPTIONAL.contains(kind) || *kind == POD_MONITOR);
         for (kind, name) in there {
             if !manifests.iter().any(|manifest| manifest.kind == *kind && manifest.name == *name) {
-                debug!(ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");
+                debug!(namespace = self.namespace(), ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");
                 self.applier().remove(*kind, name).await?;
                 self.applied.forget(*kind, name);
             }
@@ -174,7 +175,7 @@ impl PassContext<'_> {
         let found = self.cluster.template_of(self.ensemble.name(), component, set, revision).await?;
         if found.is_none() {
             warn!(
-                ensemble = self.ensemble.name(),
+                namespace = self.namespace(), ensemble = self.ensemble.name(),
                 %revision,
                 "no template of this revision is left: lost members get the one held now"
             );

@@ -104,7 +104,13 @@ impl Cluster {
         }
         self.run_agents(&blueprint(&ensemble, &plan, &seen), &seen, &mut memory.deployed, &mut plan.status)
             .await;
-        debug!(ensemble = ensemble.name(), summary = plan.summary, waits = why, "pass");
+        debug!(
+            namespace = ensemble.metadata.namespace,
+            ensemble = ensemble.name(),
+            summary = plan.summary,
+            waits = why,
+            "pass"
+        );
         self.tell_changes(&ensemble, &plan.status).await;
         memory.status = Some(plan.status.clone());
         let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
@@ -158,24 +164,32 @@ impl Cluster {
         agents.remove_others().await;
     }
 
-    /// Writes an event for each condition that changed.
+    /// Writes an event for each condition that changed, and for each further kill for lack of memory.
     async fn tell_changes(&self, ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) {
-        const TOLD: [ConditionType; 8] = [
+        const TOLD: [ConditionType; 9] = [
             ConditionType::Restored,
             ConditionType::BackupHealthy,
             ConditionType::Available,
             ConditionType::Progressing,
             ConditionType::MembersConsistent,
             ConditionType::StorageHealthy,
+            ConditionType::MemoryHealthy,
             ConditionType::EpochFilesHealthy,
             ConditionType::ScaleAllowed,
         ];
         /// Reasons of a rollout that does not continue until the user acts.
         const BAD: [&str; 2] = ["RolloutStalled", "NameTaken"];
+        let last_kill = |status: &ZkEnsembleStatus| {
+            status.members.iter().filter_map(|row| Some(row.oom_killed_at.as_ref()?.0)).max()
+        };
+        let killed = last_kill(status) > ensemble.status.as_ref().and_then(last_kill);
         for kind in TOLD {
             let Some(now) = status.condition(kind).filter(|now| now.status != "Unknown") else { continue };
             let before = ensemble.status.as_ref().and_then(|status| status.condition(kind));
-            if before.is_some_and(|before| before.reason == now.reason && before.status == now.status) {
+            let same =
+                before.is_some_and(|before| before.reason == now.reason && before.status == now.status);
+            let again = killed && kind == ConditionType::MemoryHealthy && now.status == "False";
+            if same && !again {
                 continue;
             }
             let good = now.status == "True"
@@ -256,7 +270,7 @@ impl<'a> PassContext<'a> {
             match self.step(step, plan, seen).await {
                 Ok(Outcome::Done) => {
                     info!(
-                        ensemble = self.ensemble.name(),
+                        namespace = self.namespace(), ensemble = self.ensemble.name(),
                         kind = step.kind(),
                         member = step.member().map(|id| id.0),
                         %step,

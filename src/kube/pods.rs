@@ -8,6 +8,8 @@ use crate::plan::{MemberFacts, ObservedMember, Process, Revision, Timestamp};
 
 /// Reasons for a waiting container that belong to a normal start.
 const ON_ITS_WAY: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+/// The reason of a container that the kernel killed for lack of memory.
+const OOM_KILLED: &str = "OOMKilled";
 
 /// The member in `pod`, with the facts that it reported.
 pub(super) fn observed(pod: &Pod, facts: Option<MemberFacts>, now: Timestamp) -> ObservedMember {
@@ -18,6 +20,7 @@ pub(super) fn observed(pod: &Pod, facts: Option<MemberFacts>, now: Timestamp) ->
         process: process(pod),
         created_at: pod.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0),
         restarts: endings(pod),
+        oom_killed_at: oom_killed_at(pod),
         unready: unready(pod),
         facts,
         node: None,
@@ -31,7 +34,7 @@ pub fn drain_overran(pod: &Pod) -> bool {
     const KILLED: i32 = 137;
     let ended = container(pod).and_then(|container| container.state.as_ref()?.terminated.as_ref());
     let killed =
-        ended.is_some_and(|end| end.exit_code == KILLED && end.reason.as_deref() != Some("OOMKilled"));
+        ended.is_some_and(|end| end.exit_code == KILLED && end.reason.as_deref() != Some(OOM_KILLED));
     pod.metadata.deletion_timestamp.is_some() && killed
 }
 
@@ -43,6 +46,7 @@ pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
         process: Process::Terminating,
         created_at: now,
         restarts: 0,
+        oom_killed_at: None,
         unready: Some("its pod is gone".to_owned()),
         facts: None,
         node: None,
@@ -151,6 +155,15 @@ fn endings(pod: &Pod) -> u32 {
     again + u32::from(down)
 }
 
+/// When the server was killed for lack of memory. Kubernetes keeps the last end while the container runs again.
+fn oom_killed_at(pod: &Pod) -> Option<Timestamp> {
+    let container = container(pod)?;
+    let mut ends =
+        [&container.state, &container.last_state].into_iter().flatten().flat_map(|state| &state.terminated);
+    let kill = ends.find(|end| end.reason.as_deref() == Some(OOM_KILLED))?;
+    Some(kill.finished_at.as_ref()?.0)
+}
+
 fn container(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == CONTAINER)
 }
@@ -200,7 +213,7 @@ mod tests {
         assert_eq!(detail(&waiting("ContainerCreating")), "running");
         assert_eq!(
             detail(&waiting("ImagePullBackOff")),
-            "ImagePullBackOff: ended with exit code 3 (the data on disk is corrupt)"
+            "ImagePullBackOff: ended with exit code 3 (the data on disk cannot be used)"
         );
         assert_eq!(detail(&with_state(json!({ "running": {} }), 0)), "running");
         assert_eq!(waiting("ImagePullBackOff").restarts, 0, "it never ran");
@@ -214,6 +227,22 @@ mod tests {
         assert_eq!(with_state(ended, 0).restarts, 1);
         let waits = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
         assert_eq!((with_state(waits, 1).restarts, with_state(json!({ "running": {} }), 2).restarts), (2, 2));
+    }
+
+    /// Fault: a kill for lack of memory was forgotten as soon as the container ran again.
+    #[test]
+    fn a_kill_for_memory_is_known_before_and_after_the_next_start() {
+        const TIME: &str = "2026-01-01T00:00:00Z";
+        let end = |reason| json!({ "terminated": { "exitCode": 137, "reason": reason, "finishedAt": TIME } });
+        let killed_at = |state: Value, last: Value| {
+            let container = json!({
+                "name": CONTAINER, "image": "i", "imageID": "", "ready": true, "restartCount": 1, "state": state, "lastState": last,
+            });
+            oom_killed_at(&pod(json!({}), json!({ "containerStatuses": [container] })))
+        };
+        assert_eq!(killed_at(end(OOM_KILLED), json!({})), TIME.parse().ok());
+        assert_eq!(killed_at(json!({ "running": {} }), end(OOM_KILLED)), TIME.parse().ok());
+        assert_eq!(killed_at(json!({ "running": {} }), end("Error")), None);
     }
 
     /// Until the server runs, the containers that start before it show what is wrong. A container that runs beside the

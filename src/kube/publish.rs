@@ -1,5 +1,5 @@
 //! Publishes the status with as few writes as possible. Values that change whenever clients write (zxids, lags, used
-//! disk space) are published twice a minute, and all other changes at once.
+//! disk space and memory) are published twice a minute, and all other changes at once.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ fn due(last: Option<&Published>, status: &ZkEnsembleStatus, now: Instant) -> boo
 
 /// The status without the values that change when clients write.
 fn still(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
-    let mut status = ZkEnsembleStatus { zxid: None, disk: None, ..status.clone() };
+    let mut status = ZkEnsembleStatus { zxid: None, disk: None, memory: None, ..status.clone() };
     if let Some(backup) = &mut status.backup {
         (backup.last_archived_time, backup.last_recoverability_point, backup.last_zxid) = (None, None, None);
     }
@@ -84,6 +84,7 @@ impl Cluster {
         match api.patch_status(ensemble.name(), &params, &Patch::Apply(&patch)).await {
             Err(error) if lacks_fields(&error) => {
                 warn!(
+                    namespace,
                     ensemble = ensemble.name(),
                     "the cluster's definition of ZkEnsemble is older than this operator, and parts of the status are left out: kubectl apply \
                      --server-side -f crds/zkensembles.yaml"

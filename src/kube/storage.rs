@@ -217,7 +217,7 @@ impl PassContext<'_> {
     pub(super) async fn abandon(&self, set: &StatefulSet) -> Result<(), Error> {
         let name = set.metadata.name.as_deref().unwrap_or_default();
         info!(
-            ensemble = self.ensemble.name(),
+            namespace = self.namespace(), ensemble = self.ensemble.name(),
             %name,
             "creating the StatefulSet again for larger volumes; its pods stay"
         );

@@ -1,53 +1,154 @@
-//! Runs `zk-server check` in the pod of a member.
+//! `kubectl zk check`: runs `zk-server check` in the pod of a member.
 
 use std::ffi::OsString;
 use std::process::{Command, ExitCode};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
+use futures::future::join_all;
+use zk_plain::Plain;
 
 use super::cli::{Output, Scope};
-use crate::plan::{Layout, MemberId};
+use super::cluster::Cluster;
+use super::edits;
+use crate::crd::ZkEnsemble;
+use crate::plan::objects::CONTAINER;
+use crate::plan::{MemberFacts, MemoryFacts, POD_ADMIN_PORT, pod_directories};
 
-/// The kubectl command line. kubectl exists, because it runs this program, and it can reach the pods of each cluster.
-fn words(scope: &Scope, namespace: &str, pod: &str) -> Vec<OsString> {
-    let mut words = scope.flags(namespace);
-    // The path is the same in every pod.
-    let layout = Layout::Cluster { namespace: String::new(), domain: String::new() };
-    let directory = layout.address("", MemberId(1)).data_dir;
-    words.extend(
-        ["exec", pod, "--container", "zookeeper", "--", "zk-server", "check", &directory].map(OsString::from),
-    );
-    if scope.output == Some(Output::Json) {
-        words.push("--json".into());
-    }
-    words
-}
+/// Keys of `spec.config` that change how files are read.
+const PROPERTIES: [&str; 2] = ["emulate353TTLNodes", "extendedTypesEnabled"];
+/// Bytes that the server and the checker need without any data.
+const PROGRAM_BYTES: u64 = 32 << 20;
+/// The part of the limit that must stay free for the member's buffers: one of this many.
+const BUFFERS_SHARE: u64 = 3;
 
-/// Checks the data of the member in `pod`. Returns the exit code of the checker.
+/// Checks the data of a member. Returns the exit code of the checker.
 ///
 /// # Errors
-/// kubectl cannot be run.
-pub(super) fn run(scope: &Scope, namespace: &str, pod: &str) -> anyhow::Result<ExitCode> {
+/// There is no such member, the check does not fit into its memory, or kubectl cannot be run.
+pub(super) async fn run(
+    cluster: &Cluster,
+    scope: &Scope,
+    name: &str,
+    member: &str,
+) -> anyhow::Result<ExitCode> {
+    let ensemble = cluster.get(name).await?;
+    let pod = &edits::member(&ensemble, member)?.name;
+    ensure_room(cluster, &ensemble, pod).await?;
     let status = Command::new("kubectl")
-        .args(words(scope, namespace, pod))
+        .args(scope.flags(cluster.namespace()))
+        .args(words(&ensemble, pod, scope.output))
         .status()
         .context("kubectl cannot be run")?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
+/// The kubectl command line. kubectl exists, because it runs this program, and it can reach the pods of each cluster.
+fn words(ensemble: &ZkEnsemble, pod: &str, output: Option<Output>) -> Vec<OsString> {
+    let (data, log) = pod_directories(ensemble);
+    let mut words = ["exec", pod, "--container", CONTAINER, "--", "zk-server", "check", data]
+        .map(OsString::from)
+        .to_vec();
+    words.extend(log.map(|log| format!("--log-dir={log}").into()));
+    let set = PROPERTIES.iter().filter_map(|key| ensemble.spec.config.get_key_value(*key));
+    words.extend(set.map(|(key, value)| format!("-Dzookeeper.{key}={value}").into()));
+    words.extend(output.map(|Output::Json| "--json".into()));
+    words
+}
+
+/// Refuses a check that could get the member killed: the checker's tree counts against the limit of the member's container.
+async fn ensure_room(cluster: &Cluster, ensemble: &ZkEnsemble, pod: &str) -> anyhow::Result<()> {
+    let members = ensemble.status.iter().flat_map(|status| &status.members);
+    let answers =
+        join_all(members.map(async |member| Some((&member.name, memory(cluster, &member.name).await?))));
+    let known: Vec<(&String, MemoryFacts)> = answers.await.into_iter().flatten().collect();
+    // A member that cannot load its files has no tree, and the checker may still build one from them.
+    let Some(largest) = known.iter().map(|(_, memory)| *memory).max_by_key(|memory| memory.data_bytes) else {
+        let limits = ensemble.spec.resources.as_ref().and_then(|resources| resources.limits.as_ref());
+        if limits.is_some_and(|limits| limits.contains_key("memory")) {
+            eprintln!(
+                "warning: no member reports its memory, and the check needs as much again as {} uses",
+                Plain(pod)
+            );
+        }
+        return Ok(());
+    };
+    // A member that does not answer may be loading the same tree.
+    let own = known.iter().find(|(name, _)| *name == pod).map_or(largest, |(_, memory)| *memory);
+    // The count of a tree is an estimate, so each gets an eighth more.
+    let trees = own.data_bytes.saturating_add(largest.data_bytes);
+    let needed = trees.saturating_add(trees / 8).saturating_add(PROGRAM_BYTES);
+    let limit = needed.saturating_add(needed / (BUFFERS_SHARE - 1));
+    ensure!(
+        limit <= own.limit_bytes,
+        "the check could get {} killed, because it builds a second copy of the data in the member's container. That needs a memory \
+         limit of {} MiB, and the member has {} MiB: raise limits.memory in spec.resources, or run `zk-server check` on a copy of the files",
+        Plain(pod),
+        limit.div_ceil(1 << 20),
+        own.limit_bytes >> 20
+    );
+    Ok(())
+}
+
+/// None if the member does not answer, or its server is too old to report its memory.
+async fn memory(cluster: &Cluster, pod: &str) -> Option<MemoryFacts> {
+    let answer = cluster.ask(pod, POD_ADMIN_PORT, "commands/member").await.ok()?;
+    serde_json::from_str::<MemberFacts>(&answer).ok()?.memory
+}
+
 #[cfg(test)]
 mod tests {
+    use axum::routing::get;
+    use axum::{Json, Router};
+
     use super::*;
 
-    #[test]
-    fn the_same_cluster_is_asked() {
-        let scope = Scope { context: Some("far".into()), output: Some(Output::Json), ..Scope::default() };
-        let words = words(&scope, "prod", "zoo-1");
-        let line: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
-        assert_eq!(
-            line.join(" "),
-            "--context far --namespace prod exec zoo-1 --container zookeeper -- zk-server check /var/lib/zookeeper/data --json"
+    fn ensemble(spec: &str) -> ZkEnsemble {
+        let text = format!(
+            "{{ metadata: {{}}, spec: {spec}, status: {{ members: [{{ name: zoo-0 }}, {{ name: zoo-1 }}] }} }}"
         );
+        serde_yaml::from_str(&text).expect("an ensemble")
+    }
+
+    /// Fault: with a separate volume for logs, the check read no log and found no problem.
+    #[test]
+    fn the_checker_reads_the_files_as_the_member_does() {
+        let line = |spec, output| words(&ensemble(spec), "zoo-1", output).join(" ".as_ref());
+        let start = "exec zoo-1 --container zookeeper -- zk-server check /var/lib/zookeeper/data";
+        assert_eq!(line("{}", Some(Output::Json)), *format!("{start} --json"));
+        assert_eq!(
+            line("{ storage: { log: { size: 1Gi } }, config: { emulate353TTLNodes: 'true' } }", None),
+            *format!("{start} --log-dir=/var/lib/zookeeper-log/log -Dzookeeper.emulate353TTLNodes=true")
+        );
+    }
+
+    /// The refusal to check `zoo-0`, if the members have a limit of 256 MiB and report this many MiB of data.
+    async fn refusal(data: [Option<u64>; 2]) -> Option<String> {
+        let router = data.into_iter().enumerate().fold(Router::new(), |router, (ordinal, data)| {
+            let memory = data.map(|data| MemoryFacts {
+                limit_bytes: 256 << 20,
+                data_bytes: data << 20,
+                ..MemoryFacts::default()
+            });
+            let path = format!("/api/v1/namespaces/n/pods/zoo-{ordinal}:8080/proxy/commands/member");
+            router.route(&path, get(async move || Json(MemberFacts { memory, ..MemberFacts::default() })))
+        });
+        ensure_room(&Cluster::of(router), &ensemble("{}"), "zoo-0").await.err().map(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn a_check_that_does_not_fit_beside_the_member_is_refused() {
+        for fits in [[Some(60), Some(60)], [Some(0), Some(120)], [None, None]] {
+            assert_eq!(refusal(fits).await, None, "{fits:?}");
+        }
+        for too_large in [[Some(80), Some(80)], [None, Some(80)], [Some(0), Some(160)]] {
+            let why = refusal(too_large).await.expect("a refusal");
+            assert!(
+                why.contains(
+                    "limit of 318 MiB, and the member has 256 MiB: raise limits.memory in spec.resources"
+                ),
+                "{why}"
+            );
+        }
     }
 }

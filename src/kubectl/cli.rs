@@ -110,6 +110,8 @@ pub(super) enum Command {
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
     Drain { name: String, member: String },
     /// Verify the files of a member: continuity, epochs, checksums, digests.
+    ///
+    /// The check builds a second copy of the data in the member's container. It refuses if that copy does not fit into the memory.
     Check { name: String, member: String },
     /// Continue with one member's data after a majority of the voters lost theirs for good.
     Recover(RecoverArgs),
@@ -144,6 +146,8 @@ pub(super) enum Command {
     /// Give the file of `export` to a new ensemble that has `spec.bootstrap.file: true`.
     Restore { name: String, file: PathBuf },
     /// Collect objects, events and logs in one file, without secrets.
+    ///
+    /// Only you may read the file. It has the logs of sidecars, so read it before you send it if a sidecar logs secrets.
     Report {
         name: String,
         /// The file to write [default: NAME-TIME.tar.gz].

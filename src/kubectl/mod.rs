@@ -103,10 +103,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             cluster.evict(&pod).await?;
             println!("{} drains; it comes back by itself", Plain(&pod));
         }
-        Command::Check { name, member } => {
-            let pod = edits::member(&cluster.get(&name).await?, &member)?.name.clone();
-            return check::run(&scope, cluster.namespace(), &pod);
-        }
+        Command::Check { name, member } => return check::run(&cluster, &scope, &name, &member).await,
         Command::Promote { name, cancel } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::promote(ensemble, cancel)).await?
         }

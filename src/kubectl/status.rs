@@ -33,6 +33,7 @@ fn text(ensemble: &ZkEnsemble) -> String {
         ("leader", status.leader.clone()),
         ("version", status.version.clone()),
         ("fullest disk", status.disk.clone()),
+        ("memory for data", status.memory.clone()),
     ];
     figures.extend(named.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?))));
     let mut text = String::new();
@@ -189,7 +190,7 @@ mod tests {
     fn an_ensemble_is_told_in_a_sentence_what_is_wrong_and_a_table() {
         let zoo = serde_yaml::from_str(
             "{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: { name: zoo, namespace: prod }, spec: {}, status: {
-                synced: 2, leader: zoo-2, version: 0.1.0, disk: 41%, rollout: { phase: Complete, lastStep: restart member 3 },
+                synced: 2, leader: zoo-2, version: 0.1.0, disk: 41%, memory: 7%, rollout: { phase: Complete, lastStep: restart member 3 },
                 conditions: [
                   { type: Available, status: 'True', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z },
                   { type: QuorumSynced, status: 'False', reason: R, message: 'voters [1] are not synced', lastTransitionTime: 2026-01-01T00:00:00Z }],
@@ -199,7 +200,7 @@ mod tests {
         )
         .expect("an ensemble");
         let expected = "\
-prod/zoo: serving, changing; 2 of 3 voters synced, leader zoo-2, version 0.1.0, fullest disk 41%
+prod/zoo: serving, changing; 2 of 3 voters synced, leader zoo-2, version 0.1.0, fullest disk 41%, memory for data 7%
   QuorumSynced is false: voters [1] are not synced
   last step: restart member 3
 MEMBER  ID  ROLE    EPOCH  ZXID         LAG  DISK  REVISION  RESTARTS  STATE

@@ -4,7 +4,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::agenda::Decision;
-use super::facts::{MemberFacts, in_resync};
+use super::facts::in_resync;
 
 use super::turn::{Concern, Turn};
 
@@ -12,7 +12,7 @@ use super::consistency::Consistency;
 use super::rollout_state::{Phase, Rollout};
 use super::scene::Scene;
 use super::view::{Leadership, Seat, Standing, View};
-use super::{bootstrap, resync, scaling, secrets, storage};
+use super::{bootstrap, memory, resync, scaling, secrets, storage};
 use crate::crd::{ConditionType, PAUSE, Reason, ZkEnsembleStatus};
 
 /// A condition, whether it is true (`None` is Unknown), its reason and its message.
@@ -33,6 +33,7 @@ pub(super) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
         synced(view),
         consistent(scene, decision),
         storage(scene),
+        of_all(ConditionType::MemoryHealthy, view, memory::trouble(scene), ""),
         epoch_files(scene, decision),
         scale,
         (
@@ -144,6 +145,8 @@ fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
         (true, Reason::SecretMissing, secrets::missing(secret))
     } else if let Some((reason, text)) = away(scene, down) {
         (true, reason, text)
+    } else if let Some((reason, text)) = storage::refusal(view).or_else(|| memory::trouble(scene)) {
+        (true, reason, text)
     } else {
         (false, Reason::AsExpected, String::new())
     };
@@ -188,11 +191,7 @@ fn and((reason, text): (Reason, String), waits: Option<String>) -> (Reason, Stri
 }
 
 fn storage(scene: &Scene<'_>) -> Verdict {
-    let pressed = scene.view.all().find(|seat| seat.facts().is_some_and(MemberFacts::disk_pressure));
-    let pressed = pressed.map(|seat| {
-        let text = format!("the disk of member {} is nearly full", seat.id);
-        (Reason::DiskPressure, text)
-    });
+    let pressed = storage::refusal(scene.view).or_else(|| storage::pressure(scene.view));
     let stuck: Vec<u64> = storage::stuck(scene).into_iter().map(|id| id.0).collect();
     let stuck = (!stuck.is_empty()).then(|| {
         let text = format!(

@@ -30,6 +30,7 @@ mod handover;
 mod held_template;
 mod history;
 mod layout;
+mod memory;
 mod migration;
 mod migration_status;
 mod nodes;
@@ -87,7 +88,10 @@ pub use step::{Change, Step};
 pub use turn::Concern;
 pub use upgrade::{Upgrade, upgrade, was_upgrading};
 pub use view::{Leadership, Seat, Standing, View};
-pub use zk_member_api::{Digest, DiskState, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid};
+pub use zk_member_api::{
+    Digest, DiskState, MemoryFacts, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid,
+};
+pub(crate) use zoo_cfg::pod_directories;
 pub use zoo_cfg::zoo_cfg;
 
 use scene::Scene;

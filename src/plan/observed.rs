@@ -134,6 +134,8 @@ pub struct ObservedMember {
     pub created_at: Timestamp,
     /// How often its process has ended without a request since then.
     pub restarts: u32,
+    /// When its process last ended, if the kernel killed it for lack of memory. It may run again.
+    pub oom_killed_at: Option<Timestamp>,
     /// Why the platform sends it no clients, whatever `facts` say. None if it does. Kubernetes sends none to a pod with
     /// a container that is not ready, even if that container is a sidecar.
     pub unready: Option<String>,

@@ -217,7 +217,7 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
         return act(&dead);
     }
     // Without a leader no member can join. Then a template counts as working when its member answers.
-    let leaderless = observed.history.leaderless_for_long(view, now);
+    let leaderless = observed.history.leaderless_for_long(view, now) || starved(view, &dead);
     if view.leader().is_none() && !leaderless {
         let first = dead.first().map(|seat| seat.id);
         return Some(Rollout::idle(
@@ -243,6 +243,16 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
     }
     let stakes = if current.is_empty() { 1 } else { chosen.len() };
     act(&chosen[..stakes])
+}
+
+/// Whether no member leads, and each of `dead` has ended repeatedly, last for lack of memory. Such members may elect a leader
+/// for a moment after each start. So neither a long time without a leader nor a settled quorum would ever come.
+fn starved(view: &View<'_>, dead: &[&Seat<'_>]) -> bool {
+    let killed = |seat: &&Seat<'_>| {
+        seat.restarts() > 1 && seat.observed.is_some_and(|member| member.oom_killed_at.is_some())
+    };
+    let serves = view.someone_follows() || view.may_hide_leader();
+    matches!(view.leadership, Leadership::None) && !serves && dead.iter().all(killed)
 }
 
 fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {

@@ -237,6 +237,11 @@ impl Scaling<'_> {
         let Some(id) = leaving.iter().min_by_key(turn).copied() else { return Turn::Idle };
         // All members that stay must have joined, so that the last copy of the data cannot leave.
         let rest = self.now().without(id);
+        // A single voter cannot give a vote to an observer: see `pair`.
+        let alone = rest.voters.len() == 1 && self.now().voters.contains(&id);
+        if let Some(observer) = self.wanted.voters.intersection(&rest.observers).next().filter(|_| alone) {
+            return Turn::Await(format!("member {observer} has yet to catch up before it may vote"));
+        }
         let open = gate::whole(scene, |other| leaving.contains(&other), self.odd())
             .and_then(|()| gate::quorum_stands(scene, id, rest.quorum()))
             .and_then(|()| gate::consistent(scene.found));

@@ -17,7 +17,9 @@ use super::scene::Scene;
 use super::step::Step;
 use super::turn::Concern;
 use super::view::{Leadership, Seat, Standing, View};
-use super::{handover, migration_status, quorum_tls, recovery, replace, requests, resync, storage, upgrade};
+use super::{
+    handover, memory, migration_status, quorum_tls, recovery, replace, requests, resync, storage, upgrade,
+};
 use crate::crd::{
     ConfigurationStatus, FENCE, MemberStatus, RECOVER, REPLACE, RESYNC, RequestState, RequestStatus,
     RolloutStatus, ZkEnsembleStatus,
@@ -48,6 +50,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         zxid: leader.map(|facts| facts.zxid_committed.to_string()),
         divergent: i32::try_from(found.divergent.len()).unwrap_or(i32::MAX),
         disk: view.seats.iter().filter_map(used).max().map(percent),
+        memory: view.seats.iter().filter_map(memory::used).max().map(percent),
         volumes: storage::sizes(observed),
         activity: activity(scene, decision).map(|concern| concern.to_string()),
         configuration: observed.membership.is_some().then(|| configuration(&view.membership)),
@@ -134,6 +137,7 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
         resync: facts.and_then(|facts| Some(format!("{:?}", facts.resync.as_ref()?.phase))),
         purged_at: purged.or_else(|| before.and_then(|row| row.purged_at.clone())),
         restarts: i32::try_from(seat.restarts()).unwrap_or(i32::MAX),
+        oom_killed_at: seat.observed.and_then(|member| member.oom_killed_at).map(Time),
     }
 }
 

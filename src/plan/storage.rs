@@ -16,8 +16,8 @@ use super::rollout_state::Phase;
 use super::scene::Scene;
 use super::step::Step;
 use super::turn::Turn;
-use super::view::{Seat, Standing};
-use crate::crd::{AutoExpandSpec, MemberStatus, Quantity, VolumesStatus, in_words};
+use super::view::{Seat, Standing, View};
+use crate::crd::{AutoExpandSpec, MemberStatus, Quantity, Reason, VolumesStatus, in_words};
 
 /// Seconds between two purges of one member. Files that one purge kept are still needed a moment later.
 const PURGE_SECONDS: i64 = 600;
@@ -25,6 +25,9 @@ const PURGE_SECONDS: i64 = 600;
 const SLOW: i64 = 300;
 /// Seconds that a file system gets to grow while its pod runs. Most file systems can.
 const ONLINE: i64 = 120;
+
+/// What the user can do about a disk that fills up.
+const REMEDY: &str = "delete znodes, or raise the size of the volume in spec.storage";
 
 /// The steps of every pass, whatever the agenda decides.
 pub(super) fn upkeep(scene: &Scene<'_>) -> Vec<Step> {
@@ -91,6 +94,20 @@ fn expand(scene: &Scene<'_>, id: MemberId, volume: &Volume) -> Option<Step> {
     };
     let due = bytes < volume.requested || bytes > volume.requested && volume.expandable != Some(false);
     due.then_some(Step::Expand { member: id, bytes, reason })
+}
+
+/// A message if the leader refuses writes for its disk. The disk of a follower causes no refusal.
+pub(super) fn refusal(view: &View<'_>) -> Option<(Reason, String)> {
+    let id = view.leader().filter(|leader| leader.disk() == DiskState::Critical)?.my_id;
+    let text =
+        format!("member {id} leads and refuses writes that add data, because its disk is full: {REMEDY}");
+    Some((Reason::DiskFull, text))
+}
+
+/// A message about the first member whose disk is nearly full.
+pub(super) fn pressure(view: &View<'_>) -> Option<(Reason, String)> {
+    let id = view.all().find(|seat| seat.facts().is_some_and(MemberFacts::disk_pressure))?.id;
+    Some((Reason::DiskPressure, format!("the disk of member {id} is nearly full: {REMEDY}")))
 }
 
 /// Members whose volumes should grow, but whose storage class does not allow it.

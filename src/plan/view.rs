@@ -202,6 +202,14 @@ impl<'a> View<'a> {
         })
     }
 
+    /// Whether a voter does not answer the operator, and the platform reports it as ready. It may follow a leader that the
+    /// operator cannot reach.
+    pub(super) fn may_hide_leader(&self) -> bool {
+        self.seats
+            .iter()
+            .any(|seat| seat.voter && seat.standing == Standing::Silent && seat.unready().is_none())
+    }
+
     /// Whether some member follows a leader. There may be a quorum then, even if the operator cannot reach the leader.
     #[must_use]
     pub fn someone_follows(&self) -> bool {

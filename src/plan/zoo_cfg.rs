@@ -126,6 +126,11 @@ pub(super) fn server_lines(name: &str, membership: &Membership, layout: &Layout)
     text
 }
 
+/// `dataDir` of a pod, and `dataLogDir` if the logs have their own volume.
+pub(crate) fn pod_directories(ensemble: &ZkEnsemble) -> (&'static str, Option<String>) {
+    (POD_DATA_DIR, ensemble.spec.storage.log.as_ref().map(|_| format!("{LOG_VOLUME_DIR}/log")))
+}
+
 /// The `zoo.cfg` that all pods of one revision share. `directory` contains it and the file with the members.
 pub(super) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
@@ -138,9 +143,10 @@ pub(super) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &s
     if client_tls(ensemble).is_some() {
         let _ = writeln!(text, "secureClientPort={POD_SECURE_PORT}");
     }
-    let _ = writeln!(text, "dataDir={POD_DATA_DIR}");
-    if ensemble.spec.storage.log.is_some() {
-        let _ = writeln!(text, "dataLogDir={LOG_VOLUME_DIR}/log");
+    let (data, log) = pod_directories(ensemble);
+    let _ = writeln!(text, "dataDir={data}");
+    if let Some(log) = log {
+        let _ = writeln!(text, "dataLogDir={log}");
     }
     let _ = writeln!(text, "dynamicConfigFile={directory}/zoo.cfg.dynamic");
     if secrets::quorum_secret(ensemble, step).is_some() {

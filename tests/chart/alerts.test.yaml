@@ -156,6 +156,77 @@ tests:
               description: It is down, has no pod, or the network between the two is cut. Without its word rollouts wait.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
+  - name: WritesRefused
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_writes_refused{namespace="prod", ensemble="zoo", resource="memory"}'
+        values: '0x3 1x3 0x3'
+      # A leader with a full disk hands over.
+      - series: 'zk_ensemble_writes_refused{namespace="prod", ensemble="zoo", resource="disk"}'
+        values: '0 0 1 0x5 1 1'
+    alert_rule_test:
+      - alertname: WritesRefused
+        eval_time: 4m
+      - alertname: WritesRefused
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "memory" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its memory is full.
+              description: Reads, deletes and sessions go on. Delete znodes, or give the members more memory.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
+      - alertname: WritesRefused
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "disk" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its disk is full.
+              description: Reads, deletes and sessions go on. Delete znodes, or give the members more disk.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
+
+  - name: MemoryWillFill
+    interval: 5m
+    input_series:
+      # It gains 12 % a day: half full after 10 hours, and full after 110.
+      - series: 'zk_ensemble_member_memory_data_bytes{namespace="prod", ensemble="zoo", member="1"}'
+        values: '1080e6+1e6x200'
+      - series: 'zk_ensemble_member_memory_data_max_bytes{namespace="prod", ensemble="zoo", member="1"}'
+        values: '2400e6x200'
+      - series: 'zk_ensemble_member_memory_data_bytes{namespace="prod", ensemble="steady", member="1"}'
+        values: '2000e6x200'
+      - series: 'zk_ensemble_member_memory_data_max_bytes{namespace="prod", ensemble="steady", member="1"}'
+        values: '2400e6x200'
+    alert_rule_test:
+      - alertname: MemoryWillFill
+        eval_time: 13h
+      - alertname: MemoryWillFill
+        eval_time: 15h
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The data of ZooKeeper ensemble prod/zoo will fill its memory within four days.
+              description: If the data goes on growing at this rate, the leader will refuse writes that add data.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
+
+  - name: MemberOutOfMemory
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_member_oom_killed_timestamp_seconds{namespace="prod", ensemble="zoo", member="2"}'
+        values: '_x5 300x70'
+    alert_rule_test:
+      - alertname: MemberOutOfMemory
+        eval_time: 4m
+      - alertname: MemberOutOfMemory
+        eval_time: 64m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
+            exp_annotations:
+              summary: Member 2 of ZooKeeper ensemble prod/zoo was killed for lack of memory.
+              description: The other members have the same data and the same limit. Raise the memory in spec.resources.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberoutofmemory
+      - alertname: MemberOutOfMemory
+        eval_time: 65m
+
   - name: DiskPressure
     interval: 1m
     input_series:
@@ -170,7 +241,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: A disk of ZooKeeper ensemble prod/zoo is nearly full.
-              description: A member whose disk is full refuses writes, and stops.
+              description: If the disk of the leader is full, the leader refuses writes that add data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
 
   - name: DiskWillFill
@@ -182,6 +253,11 @@ tests:
         values: '100e9x500'
       - series: 'zk_ensemble_member_disk_free_bytes{namespace="prod", ensemble="zoo", member="1"}'
         values: '60e9-6e6x500'
+      # Full in three days.
+      - series: 'zk_ensemble_member_disk_free_bytes{namespace="prod", ensemble="zoo", member="3"}'
+        values: '52e9-12e6x500'
+      - series: 'zk_ensemble_member_disk_total_bytes{namespace="prod", ensemble="zoo", member="3"}'
+        values: '100e9x500'
       - series: 'zk_ensemble_member_disk_total_bytes{namespace="prod", ensemble="zoo", member="1"}'
         values: '100e9x500'
     alert_rule_test:
@@ -192,8 +268,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
-              summary: The disk of member 2 of ZooKeeper ensemble prod/zoo will be full within a day.
-              description: So it goes on as in the last 6 hours.
+              summary: The disk of member 2 of ZooKeeper ensemble prod/zoo will be full within four days.
+              description: If the disk goes on filling at this rate, the member will have no room for new data.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "3" }
+            exp_annotations:
+              summary: The disk of member 3 of ZooKeeper ensemble prod/zoo will be full within four days.
+              description: If the disk goes on filling at this rate, the member will have no room for new data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
   - name: HighFsyncTime

@@ -31,8 +31,19 @@ ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
 # The user of the programs: not root, and with the same id as in upstream's image.
 USER = 1000
 VOLUMES = ("/data", "/datalog", "/logs")
-# For the scripts, and for the probes and commands that users of the official image have. Each with its Debian package.
-TOOLS = {"bash": "bash", "busybox": "busybox", "nc.openbsd": "netcat-openbsd", "flock": "util-linux", "setpriv": "util-linux"}
+# For the scripts, and for the probes and entrypoints that users of the other images have.
+TOOLS = ("bash", "busybox", "nc.openbsd", "flock", "setpriv", "nohup", "gosu", "curl", "openssl")
+# What deployment files for Bitnami's and Confluent's images call and mount. An engine follows a link when it mounts a volume.
+LINKS = {
+    "entrypoint.sh": "docker-entrypoint.sh",
+    "run.sh": "docker-entrypoint.sh",
+    "opt/bitnami/scripts/zookeeper/entrypoint.sh": "/docker-entrypoint.sh",
+    "opt/bitnami/scripts/zookeeper/run.sh": "/docker-entrypoint.sh",
+    "opt/bitnami/zookeeper/bin": "/usr/bin",
+    "opt/bitnami/zookeeper/conf": "../../../conf",
+    "etc/confluent/docker/run": "/docker-entrypoint.sh",
+}
+WRITABLE = ("/conf", "/bitnami/zookeeper", "/var/lib/zookeeper", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log", *VOLUMES)
 LAYOUT = "application/vnd.oci.image"
 
 
@@ -56,7 +67,7 @@ class Image:
 
     def layer(self):
         """The file system as a tar archive. Directories come before their content, and it records neither time nor author."""
-        folders = {str(parent): (0o755, 0, 0) for path in [*self.files, *self.folders] for parent in Path(path).parents if parent.name}
+        folders = {str(parent): (0o755, 0, 0) for path in [*self.files, *self.folders, *self.links] for parent in Path(path).parents if parent.name}
         entries = {path: (*rights, None) for path, rights in (folders | self.folders).items()}
         entries |= {path: (mode, 0, 0, content) for path, (mode, content) in self.files.items()}
         buffer = io.BytesIO()
@@ -140,12 +151,15 @@ def program(image, binary):
 
 def shell(image):
     """Adds bash and the usual commands."""
-    for tool, package in TOOLS.items():
-        path = shutil.which(tool)
+    before = set(image.files)
+    for tool in TOOLS:
+        path = shutil.which(tool) or shutil.which(tool, path="/usr/sbin")
         assert path, f"no {tool}: tests/harness/setup.sh image"
         program(image, path)
-        add_licence(image, package)
-    for package in ("libbsd0", "libcap-ng0", "libmd0", "libtinfo6"):
+    # dpkg knows a file below /usr or below /, whichever the package has.
+    patterns = [f"*{Path(path).parent.name}/{Path(path).name}" for path in set(image.files) - before]
+    owners = subprocess.run(["dpkg-query", "--search", *patterns], capture_output=True, text=True).stdout
+    for package in re.findall(r"^([^:\s]+):", owners, re.M):
         add_licence(image, package)
     commands = subprocess.check_output(["busybox", "--list"], text=True).split()
     image.links |= {f"usr/bin/{command}": "busybox" for command in commands if command not in TOOLS}
@@ -154,7 +168,7 @@ def shell(image):
 
 
 def server(binaries):
-    """Replaces the official image `zookeeper`."""
+    """Replaces the official image `zookeeper`, Bitnami's and Confluent's."""
     image = Image(f"{REGISTRY}/zk-server:{VERSION}", ["/docker-entrypoint.sh"], ["zkServer.sh", "start-foreground"], ports=(2181, 2888, 3888, 8080))
     image.environment, image.volumes = re.findall(r"^ENV (.*)", (REPO / "server/Containerfile").read_text(), re.M), VOLUMES
     program(image, binaries / "zk-server")
@@ -165,11 +179,12 @@ def server(binaries):
     for script in (REPO / "packaging/bin").iterdir():
         image.add(f"usr/bin/{script.name}", script.read_bytes(), 0o755)
     image.add("docker-entrypoint.sh", (REPO / "packaging/docker-entrypoint.sh").read_bytes(), 0o755)
-    image.links |= {f"apache-zookeeper-3.9.{patch}-bin": "usr" for patch in range(7)}
+    image.add("opt/bitnami/scripts/zookeeper/healthcheck.sh", (REPO / "packaging/healthcheck.sh").read_bytes(), 0o755)
+    image.links |= LINKS | {f"apache-zookeeper-3.9.{patch}-bin": "usr" for patch in range(7)}
     for path in ("etc/zookeeper/zoo.cfg", "usr/share/doc/zkensemble/standalone.cfg"):
         image.add(path, (REPO / "examples/standalone.cfg").read_bytes())
     # Group 0 has the rights of the owner: a container whose user id the platform chose, as OpenShift does, is in that group.
-    image.folders |= {path[1:]: (0o775, USER, 0) for path in ("/var/lib/zookeeper", "/conf", *VOLUMES)}
+    image.folders |= {path[1:]: (0o775, USER, 0) for path in WRITABLE}
     return image
 
 

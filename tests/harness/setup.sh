@@ -143,6 +143,9 @@ setup_image() {
   [ -d /usr/share/ca-certificates/mozilla ] || apt_install ca-certificates
   have busybox || apt_install busybox
   have nc.openbsd || apt_install netcat-openbsd
+  have curl || apt_install curl
+  have openssl || apt_install openssl
+  [ -x /usr/sbin/gosu ] || apt_install gosu
 }
 
 # The release of this machine, from the mirror that it uses. /java has the distribution's packages of the Java server.
@@ -167,7 +170,6 @@ setup_cluster() {
   have cc || need+=(build-essential)
   have pkg-config || need+=(pkg-config)
   have python3 || need+=(python3)
-  have openssl || need+=(openssl)
   have ip || need+=(iproute2)
   have nft || need+=(nftables)
   have mkfs.xfs || need+=(xfsprogs)

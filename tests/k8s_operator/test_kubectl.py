@@ -6,6 +6,8 @@ from base64 import b64decode
 
 import pytest
 from zkharness.clients import client
+from zkharness.kubernetes import Namespace
+from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -68,6 +70,14 @@ def test_a_member_is_fenced_and_resynced_on_request(operator, namespace):
     address = f"{zoo.pods()['zoo-0']['status']['podIP']}:2181"
     with client(address) as zk:
         assert zk.exists("/before") and zk.exists("/meanwhile")
+
+
+def test_a_check_reads_the_log_on_its_own_volume(operator: Operator, namespace: Namespace) -> None:
+    zoo = ZkEnsemble(namespace, replicas=1, storage={"log": {"size": "128Mi"}}).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        zk.create("/logged")
+    checked = json.loads(namespace.zk("check", "zoo", 1, "-o", "json"))
+    assert checked["logs"] and checked["tree"]["replayed"] >= 2, checked
 
 
 def test_an_ensemble_that_serves_is_not_recovered(operator, namespace):

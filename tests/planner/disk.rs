@@ -3,6 +3,7 @@
 use crate::fake::{Fake, ensemble};
 use zk_operator::crd::{AutoExpandSpec, ConditionType, LogStorageSpec};
 use zk_operator::plan::{DiskState, MemberFacts, MemberId, Volume};
+use zk_operator::summary::{self, Mood};
 
 const GI: u64 = 1 << 30;
 
@@ -85,6 +86,20 @@ fn a_leader_about_to_run_out_of_disk_hands_over_to_one_that_has_room() {
     let planned = fake.run(30);
     assert_eq!(fake.leader, Some(MemberId(1)), "{:?}", fake.acts());
     assert!(planned.summary.contains("no other voter is ready to take over"), "{}", planned.summary);
+}
+
+#[test]
+fn only_the_full_disk_of_the_leader_is_reported_as_a_refusal() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    (2..=3).for_each(|id| fake.member(id).store.disk_critical = true);
+    assert_eq!(storage(&mut fake).0, "DiskPressure");
+    fake.member(1).store.disk_critical = true;
+    let expected = "member 1 leads and refuses writes that add data, because its disk is full: delete znodes, or raise the size of \
+                    the volume in spec.storage";
+    assert_eq!(storage(&mut fake), ("DiskFull".to_owned(), expected.to_owned()));
+    assert_eq!(summary::of(&fake.ensemble), (Mood::Bad, "serving, refuses new data"));
+    (1..=3).for_each(|id| fake.member(id).store.disk_critical = false);
+    assert_eq!(storage(&mut fake).0, "AsExpected");
 }
 
 /// Fault: only an event told that volumes for logs could not grow, and an event is gone in an hour.

@@ -9,6 +9,7 @@ mod fake;
 mod gate;
 mod held_template;
 mod lost_nodes;
+mod memory;
 mod migration;
 mod random;
 mod replace;

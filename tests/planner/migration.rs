@@ -37,6 +37,7 @@ fn stopped(zxids: &[i64]) -> World {
             process: Process::Running,
             created_at,
             restarts: 0,
+            oom_killed_at: None,
             unready: None,
             facts: Some(facts),
             node: None,

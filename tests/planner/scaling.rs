@@ -2,7 +2,7 @@
 
 use crate::fake::{Fake, Quality, State, ensemble};
 use zk_operator::crd::ConditionType;
-use zk_operator::plan::{MemberId, Plan, Revision, Zxid};
+use zk_operator::plan::{History, MemberId, Plan, Revision, Zxid};
 
 /// A settled ensemble that is asked to have this many voters and observers instead.
 fn resized(from: (i32, i32), to: (i32, i32)) -> Fake {
@@ -235,4 +235,21 @@ fn plans_hold_newcomers_until_they_are_members_and_leavers_until_they_are_stoppe
     assert_eq!(ids(&planned), [1, 2, 3, 4, 5]);
     assert_eq!(ids(&fake.run(60)), [1, 2, 3]);
     assert_eq!(planned.objects.revision, Revision::of(&fake.ensemble));
+}
+
+/// Fault: all other voters left while the member that stays was an observer, and a single voter cannot promote one.
+#[test]
+fn two_voters_stay_until_the_member_that_remains_has_its_vote() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.lead(MemberId(2));
+    let members = fake.membership.as_mut().expect("it has begun");
+    members.voters.remove(&MemberId(1));
+    members.observers.insert(MemberId(1));
+    members.version.0 += 1;
+    fake.member(1).lag = 2000;
+    fake.history = History::default();
+    fake.spec().replicas = 1;
+    fake.run(300);
+    assert!(fake.done(), "{}", fake.picture());
+    assert_eq!(fake.acts()[0], "make member 1 a voter");
 }

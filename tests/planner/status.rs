@@ -142,8 +142,12 @@ fn ready_is_false_from_the_edit_until_the_last_member_runs_it() {
 /// Fault: the status made claims about all members, although some did not answer.
 #[test]
 fn nothing_is_claimed_for_members_that_do_not_answer() {
-    const KINDS: [ConditionType; 3] =
-        [ConditionType::MembersConsistent, ConditionType::StorageHealthy, ConditionType::EpochFilesHealthy];
+    const KINDS: [ConditionType; 4] = [
+        ConditionType::MembersConsistent,
+        ConditionType::StorageHealthy,
+        ConditionType::MemoryHealthy,
+        ConditionType::EpochFilesHealthy,
+    ];
     for silent in [vec![3], vec![1, 2, 3]] {
         let mut fake = Fake::settled(ensemble(3, 0));
         silent.iter().for_each(|id| fake.member(*id).unreachable = 9);

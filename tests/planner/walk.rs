@@ -18,7 +18,7 @@ fn fail(fake: &mut Fake, random: &mut Random) {
     let id = random.pick(&ids);
     if random.one_in(10) {
         let ticks = random.ticks(30);
-        fake.crash(id, ticks);
+        if ticks.is_multiple_of(3) { fake.kill_for_memory(id, ticks) } else { fake.crash(id, ticks) }
     }
     if random.one_in(60) {
         fake.delete(id);
@@ -175,7 +175,12 @@ fn walk(seed: u64) -> usize {
     if random.one_in(2) {
         give_volumes(&mut fake, &mut random);
     }
-    for _ in 0..300 {
+    // The data fills the memory now and then, and may stay full: that must not keep a walk from ending.
+    if seed.is_multiple_of(2) {
+        fake.limit_memory(256 << 20);
+    }
+    for tick in 0..300 {
+        fake.data_bytes = (seed + tick) % 100 * (2 << 20);
         edit(&mut fake, &mut random);
         ask(&mut fake, &mut random);
         fail(&mut fake, &mut random);

@@ -85,7 +85,7 @@ fn companion(key: &str) -> Option<(&'static str, &'static str)> {
 /// Values at and around the bounds of a key, and whether they are valid.
 fn cases(kind: ValueKind) -> Vec<(String, bool)> {
     let texts: Vec<(&str, bool)> = match kind {
-        ValueKind::Number { .. } => vec![("", false), ("1e3", false), ("000000000000001", false)],
+        ValueKind::Number { .. } => vec![("", false), ("1e3", false), ("000000000000000001", false)],
         ValueKind::Bool => vec![("true", true), ("false", true), ("yes", false), ("", false)],
         ValueKind::Fraction => vec![
             ("0", true),
@@ -125,7 +125,7 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
     let mut cases: Vec<(String, bool)> =
         texts.into_iter().map(|(text, valid)| (text.to_owned(), valid)).collect();
     if let ValueKind::Number { min, max } = kind {
-        let (min, max) = (i64::from(min), i64::from(max));
+        let (min, max) = (min.cast_signed(), max.cast_signed());
         let bounds = [(min - 1, false), (min, true), (max, true), (max + 1, false)];
         cases.extend(bounds.map(|(number, valid)| (number.to_string(), valid)));
     }

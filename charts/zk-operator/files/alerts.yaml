@@ -90,7 +90,46 @@ groups:
           description: It is down, has no pod, or the network between the two is cut. Without its word rollouts wait.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
-      # --- Disks ---
+      # --- Memory and disks ---
+      - alert: WritesRefused
+        expr: max by (namespace, ensemble, resource) (zk_ensemble_writes_refused) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} refuses writes that add data, because its {{ $labels.resource }} is full.
+          description: Reads, deletes and sessions go on. Delete znodes, or give the members more {{ $labels.resource }}.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
+
+      # The short range finds fast growth. The long one finds slow growth days ahead.
+      - alert: MemoryWillFill
+        expr: |
+          (
+            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[6h:5m], 24 * 3600)
+              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
+            or
+            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[1d:5m], 4 * 24 * 3600)
+              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
+          )
+          and
+          max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes / zk_ensemble_member_memory_data_max_bytes) > 0.5
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The data of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will fill its memory within four days.
+          description: If the data goes on growing at this rate, the leader will refuse writes that add data.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
+
+      - alert: MemberOutOfMemory
+        expr: time() - max by (namespace, ensemble, member) (zk_ensemble_member_oom_killed_timestamp_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was killed for lack of memory.
+          description: The other members have the same data and the same limit. Raise the memory in spec.resources.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberoutofmemory
+
       - alert: DiskPressure
         expr: min by (namespace, ensemble) (zk_ensemble_condition{type="StorageHealthy"}) == 0
         for: 1m
@@ -98,21 +137,25 @@ groups:
           severity: critical
         annotations:
           summary: A disk of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is nearly full.
-          description: A member whose disk is full refuses writes, and stops.
+          description: If the disk of the leader is full, the leader refuses writes that add data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
 
       # Logs grow and are purged, so the trend is taken over several rounds of that, and only of disks that are half full.
       - alert: DiskWillFill
         expr: |
-          min by (namespace, ensemble, member) (predict_linear(zk_ensemble_member_disk_free_bytes[6h], 24 * 3600)) < 0
+          (
+            predict_linear(min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes)[6h:5m], 24 * 3600) < 0
+            or
+            predict_linear(min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes)[1d:5m], 4 * 24 * 3600) < 0
+          )
           and
           min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes / zk_ensemble_member_disk_total_bytes) < 0.5
         for: 30m
         labels:
           severity: warning
         annotations:
-          summary: The disk of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will be full within a day.
-          description: So it goes on as in the last 6 hours.
+          summary: The disk of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will be full within four days.
+          description: If the disk goes on filling at this rate, the member will have no room for new data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
       - alert: HighFsyncTime

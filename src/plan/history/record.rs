@@ -120,14 +120,7 @@ impl History {
     /// Whether the ensemble has had neither leader nor follower for long, as far as the members' answers and the platform
     /// show.
     pub(in crate::plan) fn leaderless_for_long(&self, view: &View<'_>, now: Timestamp) -> bool {
-        // A member that does not answer the operator, and that the platform reports as ready, may follow a leader that the
-        // operator cannot reach.
-        let hidden = view.seats.iter().any(|seat| {
-            seat.voter
-                && seat.standing == Standing::Silent
-                && seat.observed.is_some_and(|member| member.unready.is_none())
-        });
         let since = self.leaderless_seconds(now);
-        !hidden && since.is_some_and(|since| since >= NO_LEADER_GRACE_SECONDS)
+        !view.may_hide_leader() && since.is_some_and(|since| since >= NO_LEADER_GRACE_SECONDS)
     }
 }

@@ -36,9 +36,11 @@ impl Fake {
         let member = FakeMember {
             uid: self.uids,
             boot: self.uids,
+            memory_limit: self.memory_limits.get(&revision).copied(),
             revision,
             state: if store.stranded { State::Dead(u32::MAX) } else { State::Booting(2) },
             restarts: 0,
+            oom_killed_at: None,
             created_at: self.now,
             lag: 0,
             node_trouble: None,
@@ -62,11 +64,19 @@ impl Fake {
             && !matches!(member.state, State::Terminating(_))
             && !member.store.stranded
         {
-            member.state = State::Dead(ticks);
+            (member.state, member.oom_killed_at) = (State::Dead(ticks), None);
             member.restarts += 1;
         }
         self.down_by_us.remove(&id);
         self.check_leader();
+    }
+
+    /// The same as [`Self::crash`], for lack of memory.
+    pub(crate) fn kill_for_memory(&mut self, id: MemberId, ticks: u32) {
+        self.crash(id, ticks);
+        if let Some(member) = self.members.get_mut(&id) {
+            member.oom_killed_at = Some(self.now);
+        }
     }
 
     /// Loses the node of a member. Kubernetes tells the pod to go, and it stays for as long as the node object does.

@@ -11,10 +11,10 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use zk_operator::crd::{QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_operator::crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_operator::plan::{
-    History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Plan, QuorumTls, ResyncPhase,
-    Revision, Timestamp, Volume, plan,
+    History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, QuorumTls,
+    ResyncPhase, Revision, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
@@ -91,6 +91,10 @@ pub(crate) struct FakeMember {
     pub(crate) revision: Revision,
     pub(crate) state: State,
     pub(crate) restarts: u32,
+    /// When it was last killed for lack of memory.
+    pub(crate) oom_killed_at: Option<Timestamp>,
+    /// Its memory limit in bytes. None for a server that reports none.
+    pub(crate) memory_limit: Option<u64>,
     pub(crate) created_at: Timestamp,
     /// Transactions behind; caught up by ten a tick.
     pub(crate) lag: i64,
@@ -132,6 +136,10 @@ pub(crate) struct Fake {
     pub(crate) log_volumes: BTreeMap<MemberId, Volume>,
     /// The size beyond which no volume grows.
     pub(crate) volume_limit: u64,
+    /// Bytes of memory that the data takes.
+    pub(crate) data_bytes: u64,
+    /// The memory limits of the templates that have one.
+    pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
     /// Why members keep the template of an earlier operator.
@@ -180,6 +188,17 @@ pub(crate) fn quorum_tls(secret: &str) -> TlsSpec {
     TlsSpec { client: None, quorum: Some(QuorumTlsSpec { secret_name: secret.to_owned() }) }
 }
 
+/// The status reports each refusal of the one leader and each recent kill, and nothing else.
+fn check_memory(observed: &Observed, planned: &Plan, now: Timestamp) {
+    let leader = planned.status.members.iter().find(|row| Some(&row.name) == planned.status.leader.as_ref());
+    let memory = leader.and_then(|row| observed.members.get(&MemberId(row.id))?.facts.as_ref()?.memory);
+    let mut kills = observed.members.values().filter_map(|member| member.oom_killed_at);
+    let due =
+        memory.is_some_and(|memory| memory.full) || kills.any(|at| now.duration_since(at).as_secs() < 3600);
+    let told = planned.status.condition(ConditionType::MemoryHealthy).expect("it is computed");
+    assert_eq!(told.status == "False", due, "{told:?}");
+}
+
 impl Fake {
     pub(crate) fn new(ensemble: ZkEnsemble) -> Self {
         Self {
@@ -192,6 +211,8 @@ impl Fake {
             volumes: BTreeMap::new(),
             volume_limit: u64::MAX,
             log_volumes: BTreeMap::new(),
+            data_bytes: 0,
+            memory_limits: BTreeMap::new(),
             missing_secrets: Vec::new(),
             hold: None,
             quality: BTreeMap::new(),
@@ -262,7 +283,23 @@ impl Fake {
         for step in QuorumTls::ALL {
             self.quality.insert(Revision::at(&self.ensemble, step), quality);
         }
+        self.note_memory_limit();
         Revision::of(&self.ensemble)
+    }
+
+    /// Sets the memory limit, which makes a new template.
+    pub(crate) fn limit_memory(&mut self, bytes: u64) {
+        let resources = serde_json::json!({ "limits": { "memory": bytes.to_string() } });
+        self.spec().resources = serde_json::from_value(resources).expect("resources");
+        self.note_memory_limit();
+    }
+
+    /// Records the memory limit of the present template.
+    fn note_memory_limit(&mut self) {
+        let limits = self.ensemble.spec.resources.as_ref().and_then(|resources| resources.limits.as_ref());
+        if let Some(bytes) = limits.and_then(|limits| limits.get("memory")?.0.parse().ok()) {
+            self.memory_limits.extend(QuorumTls::ALL.map(|step| (Revision::at(&self.ensemble, step), bytes)));
+        }
     }
 
     /// The members there are, or should be at first.
@@ -323,6 +360,7 @@ impl Fake {
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
+        check_memory(&observed, &planned, self.now);
         self.target = planned.objects.revision.clone();
         if observed.membership.is_none() && !self.local {
             self.create_pods(&planned);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use zk_operator::plan::{
-    Digest, DiskState, Layout, MemberFacts, MemberId, Node, Observed, ObservedMember, Process, ResyncFacts,
-    Role, SelfCheck, Zxid, secrets_of,
+    Digest, DiskState, Layout, MemberFacts, MemberId, MemoryFacts, Node, Observed, ObservedMember, Process,
+    ResyncFacts, Role, SelfCheck, Zxid, secrets_of,
 };
 
 use super::{Fake, FakeMember, State};
@@ -56,6 +56,7 @@ impl Fake {
             process,
             created_at: member.created_at,
             restarts: member.restarts,
+            oom_killed_at: member.oom_killed_at,
             unready: match self.sidecar_fault(member) {
                 None if if self.local { facts.is_some() } else { answers } => None,
                 None => Some("it does not answer".to_owned()),
@@ -86,6 +87,16 @@ impl Fake {
         };
         let nothing = member.store.no_history || member.store.unusable;
         if nothing { Vec::new() } else { [logged & !127, logged].map(digest).into() }
+    }
+
+    /// The data may take half of the limit. A leader decides by the smallest voter.
+    fn memory(&self, member: &FakeMember, leads: bool) -> Option<MemoryFacts> {
+        let limit_bytes = member.memory_limit?;
+        let voters = if leads { self.wanted().voters } else { BTreeSet::new() };
+        let limits = voters.iter().filter_map(|id| self.members.get(id)?.memory_limit);
+        let data_max_bytes = limits.fold(limit_bytes, u64::min) / 2;
+        let full = leads && self.data_bytes >= data_max_bytes;
+        Some(MemoryFacts { limit_bytes, data_bytes: self.data_bytes, data_max_bytes, full })
     }
 
     fn facts(&self, id: MemberId, member: &FakeMember) -> MemberFacts {
@@ -129,6 +140,7 @@ impl Fake {
             disk_free_bytes: Some(if store.disk_low { 1 << 20 } else { 500 << 30 }),
             disk_total_bytes: Some(1000 << 30),
             disk_state: if store.disk_critical { DiskState::Critical } else { DiskState::Unknown },
+            memory: self.memory(member, leads),
             fenced: store.fenced.is_some(),
             fence_reason: store.fenced.clone(),
             no_history: store.no_history,

@@ -229,7 +229,8 @@ impl Fake {
                 let able = before.voters.iter().chain([&id]).filter(follows).count();
                 assert!(
                     able > before.voters.len().div_ceil(2),
-                    "{able} can acknowledge that member {id} votes"
+                    "{able} can acknowledge that member {id} votes:\n{}",
+                    self.picture()
                 );
                 let newcomer = &self.members[&id];
                 assert!(
