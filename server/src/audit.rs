@@ -4,6 +4,7 @@
 //! tabs between. The core decides which changes this member reports.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use tracing::{error, info};
 pub(crate) use zk_core::audit::Outcome;
@@ -62,6 +63,16 @@ pub(crate) fn server(operation: &str, outcome: Outcome) {
     Entry { user: &server_user(), operation, ..Entry::default() }.log(outcome);
 }
 
+/// The admin command `restore` has replaced the tree, or failed to.
+pub(crate) fn restore(user: &str, ip: IpAddr, outcome: Outcome) {
+    Entry { user, ip: Some(&ip.to_string()), operation: "restore", ..Entry::default() }.log(outcome);
+}
+
+/// What the lines call a client with these identities.
+pub(crate) fn user_of(ids: &[Id]) -> String {
+    ids.iter().map(user_name).collect::<Vec<_>>().join(",")
+}
+
 /// Writes the lines of a report. The caller waits for the log, so no line is dropped and none piles up.
 pub(crate) fn write(audited: &Audited) {
     match audited {
@@ -73,7 +84,7 @@ pub(crate) fn write(audited: &Audited) {
         Audited::Request { session, auth, multi, changes, outcome } => {
             let session = Some(*session).filter(|session| *session != SessionId(0));
             let user = match session {
-                Some(_) => auth.iter().map(user_name).collect::<Vec<_>>().join(","),
+                Some(_) => user_of(auth),
                 None => server_user(),
             };
             let ip = auth.iter().find(|id| &*id.scheme == "ip").map(|id| &*id.id);

@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 /// Charges are multiples of this, so that a connection with little to send writes no shared counter.
 const STEP: usize = 16 << 10;
 
+/// A client that takes nothing for this long has stalled.
+const STALL_MS: u64 = 1000;
+
 /// The sum of all [`Charge`]s, and its limit.
 #[derive(Debug)]
 pub struct Backlog {
@@ -42,6 +45,13 @@ impl Backlog {
     /// True if large answers must wait.
     pub(crate) fn is_full(&self) -> bool {
         self.bytes() > self.limit.load(Relaxed)
+    }
+
+    /// True if a client must be disconnected whose answer holds `bytes`, and which has taken nothing for `silent_ms`.
+    /// Stalled clients go before the backlog is full, so that the others keep room.
+    pub(crate) fn evicts(&self, bytes: usize, silent_ms: u64) -> bool {
+        let far_beyond = self.bytes() / 2 > self.limit.load(Relaxed);
+        bytes >= 2 * STEP && (far_beyond || silent_ms >= STALL_MS && self.is_tight())
     }
 
     /// True if a client that is `bytes` behind must be disconnected. Those that are furthest behind go first.

@@ -43,6 +43,8 @@ pub enum Input {
     Room(Room),
     /// The volumes were measured.
     Space(Box<Space>),
+    /// The bytes of the process in memory, without the pages of files.
+    Resident(usize),
 }
 
 /// The result of a disk operation.

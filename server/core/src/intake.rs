@@ -49,6 +49,7 @@ impl Lane {
             | Input::Drain
             | Input::Act { .. }
             | Input::Space(_)
+            | Input::Resident(_)
             | Input::Room(_) => Self::First,
         }
     }

@@ -17,7 +17,7 @@ const LEAD_MOST: u64 = 2 << 30;
 const SNAPSHOT_PER_LOG: u64 = 4;
 const SHORTEST_SHARE: u64 = 256;
 const SHORTEST_MOST: u64 = 16 << 20;
-/// A snapshot leaves this part of the critical space to the log.
+/// A snapshot leaves this part of the critical space to the log, or its own size if that is less.
 const LEFT_TO_LOG: u64 = 8;
 
 /// Room on the disk that holds the data, as the configuration judges it.
@@ -113,12 +113,20 @@ impl Space {
         self.logs.free < LOW_MOST || self.wants_purge()
     }
 
+    /// Bytes of data that writes may still put into the log. Half of the critical space stays for deletes and sessions.
+    /// A large `disk.criticalBytes` does not raise that part.
+    pub(crate) fn for_data(&self) -> u64 {
+        let critical =
+            self.critical_of(self.logs).min(Self { critical: None, ..*self }.critical_of(self.logs));
+        self.logs.free.saturating_sub(critical / 2)
+    }
+
     /// The budget for a tree whose snapshot takes `snapshot` bytes.
     pub(crate) fn budget(&self, snapshot: u64) -> Budget {
         let kept = self.retain.saturating_add(1);
         let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
-        let fits =
-            missing.saturating_add(self.critical_of(self.snapshots) / LEFT_TO_LOG) <= self.snapshots.free;
+        let left = (self.critical_of(self.snapshots) / LEFT_TO_LOG).min(missing);
+        let fits = missing.saturating_add(left) <= self.snapshots.free;
         if self.low_of(self.logs) == 0 {
             return Budget { fits, ..Budget::UNKNOWN };
         }

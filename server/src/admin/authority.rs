@@ -21,7 +21,7 @@ pub(super) enum Authority {
     /// The token of the operator.
     Token,
     /// No ACL applies to the caller: it is the super user, or `skipACL` is set.
-    AllNodes,
+    AllNodes(Vec<Id>),
     /// The ACL of `/` gives these identities all permissions. While `/` has its first ACL, any client can arrange that.
     Root(Vec<Id>),
 }
@@ -61,7 +61,7 @@ pub(super) async fn authority(
     let is_named = !named.is_empty()
         && perms::LETTERS.iter().all(|(_, perm)| check_acl(&named, *perm, &ids, rules).is_ok());
     match suffices(&ids, rules) {
-        true if rules.skip_acl || ids.iter().any(|id| &*id.scheme == "super") => Ok(Authority::AllNodes),
+        true if rules.skip_acl || ids.iter().any(|id| &*id.scheme == "super") => Ok(Authority::AllNodes(ids)),
         true if is_named => Ok(Authority::Root(ids)),
         _ => Err((
             StatusCode::FORBIDDEN,

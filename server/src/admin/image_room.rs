@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::Sender;
 use tokio::time::timeout;
 use zk_core::Shared;
-use zk_core::config::MemoryBudget;
+use zk_core::config::{ImageAge, MemoryBudget};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::image::SnapshotSink;
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
@@ -31,19 +31,15 @@ impl ImageRoom {
         Self { shared: admin.shared.clone(), budget: admin.config.peer.memory, runtime: Handle::current() }
     }
 
-    /// Counted bytes that fit beside `tree`.
-    const fn beside(&self, tree: usize) -> usize {
-        self.budget.data.saturating_sub(tree) + self.budget.limit / 10
-    }
-
     /// Sends a piece of `image`, unless the image holds too many nodes that the tree has given up. Blocks.
     pub(super) fn send(&self, image: &DataTree, sender: &Sender<Bytes>, piece: Bytes) -> io::Result<()> {
+        let age = ImageAge { outdated: image.outdated_bytes(), footprint: image.footprint() };
         loop {
             let (outdated, size) = {
                 let tree = self.shared.tree.read();
                 (tree.outdated_bytes(), tree.footprint())
             };
-            if outdated.abs_diff(image.outdated_bytes()).min(image.footprint()) > self.beside(size) {
+            if !self.budget.has_room_for(age, outdated, size) {
                 return Err(io::Error::other(
                     "too many znodes changed meanwhile, and memory has no room for their old versions: read faster, or give this server more memory",
                 ));
@@ -56,7 +52,10 @@ impl ImageRoom {
     }
 
     pub(super) fn builder(&self) -> BoundedBuilder {
-        BoundedBuilder { builder: TreeBuilder::new(), most: self.beside(self.shared.tree.read().footprint()) }
+        BoundedBuilder {
+            builder: TreeBuilder::new(),
+            most: self.budget.beside(self.shared.tree.read().footprint()),
+        }
     }
 }
 

@@ -34,6 +34,7 @@ use super::image_room::{BoundedBuilder, ImageRoom};
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, pretty};
 use crate::acts::http::Caller;
+use crate::audit::{self, Outcome};
 use crate::metrics::Counter;
 
 const NOT_READABLE: &str = "Not authorized: the snapshot has nodes or ACLs that this identity may not read. Log in as the super user, or set \
@@ -112,6 +113,8 @@ fn answer(status: StatusCode, value: &Value) -> Response {
 /// A request that may go on.
 struct Admitted {
     has_token: bool,
+    /// For the audit log.
+    user: String,
     /// The identities that the ACL of every node must allow the command; `None` if those ACLs do not count.
     restricted_to: Option<Vec<Id>>,
 }
@@ -134,14 +137,19 @@ async fn admit(
         return Err(Refused::new(StatusCode::OK, NOT_SERVING));
     }
     let proven = authority(admin, &request.caller, &request.headers).await;
-    match (proven.map_err(|(status, why)| Refused::new(status, why))?, enabled) {
-        (Authority::Token, _) => Ok(Admitted { has_token: true, restricted_to: None }),
+    let proven = proven.map_err(|(status, why)| Refused::new(status, why))?;
+    let user = match &proven {
+        Authority::Token => "admin.actsTokenFile".to_owned(),
+        Authority::AllNodes(ids) | Authority::Root(ids) => audit::user_of(ids),
+    };
+    match (proven, enabled) {
+        (Authority::Token, _) => Ok(Admitted { has_token: true, user, restricted_to: None }),
         (_, Some(false)) => Err(Refused::new(
             StatusCode::SERVICE_UNAVAILABLE,
             format!("the command is disabled: set {setting}=true"),
         )),
-        (Authority::Root(ids), None) => Ok(Admitted { has_token: false, restricted_to: Some(ids) }),
-        _ => Ok(Admitted { has_token: false, restricted_to: None }),
+        (Authority::Root(ids), None) => Ok(Admitted { has_token: false, user, restricted_to: Some(ids) }),
+        _ => Ok(Admitted { has_token: false, user, restricted_to: None }),
     }
 }
 
@@ -181,7 +189,7 @@ fn take_turn(
 async fn snapshot(admin: &Arc<Admin>, request: TransferRequest) -> Result<Response, Refused> {
     let metrics = &admin.metrics;
     let setting = ("admin.snapshot.enabled", admin.config.admin.snapshot_enabled);
-    let Admitted { has_token, restricted_to } = admit(admin, &request, &Method::GET, setting).await?;
+    let Admitted { has_token, restricted_to, .. } = admit(admin, &request, &Method::GET, setting).await?;
     let streaming = request.arguments.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
     // The limit must not delay a backup, or its next attempt.
     if streaming && has_token {
@@ -259,7 +267,7 @@ async fn stream_out(admin: &Admin, caller: &Caller, ids: Option<Vec<Id>>) -> Res
 async fn restore(admin: &Arc<Admin>, request: TransferRequest, body: Body) -> Result<Response, Refused> {
     let metrics = &admin.metrics;
     let setting = ("admin.restore.enabled", admin.config.admin.restore_enabled);
-    let Admitted { restricted_to, .. } = admit(admin, &request, &Method::POST, setting).await?;
+    let Admitted { restricted_to, user, .. } = admit(admin, &request, &Method::POST, setting).await?;
     // The core would refuse this too, but only after the whole upload.
     if admin.members.committed().is_some() {
         return Err(Refused::new(StatusCode::CONFLICT, NOT_IN_ENSEMBLE));
@@ -267,6 +275,13 @@ async fn restore(admin: &Arc<Admin>, request: TransferRequest, body: Body) -> Re
     let previous = take_turn(admin, &admin.transfers.restore, &metrics.restores_rate_limited)?;
     let began = Instant::now();
     let done = take_in(admin, &request.caller, restricted_to, body).await;
+    if admin.config.peer.rules.audit {
+        audit::restore(
+            &user,
+            request.caller.address().ip(),
+            if done.is_ok() { Outcome::Success } else { Outcome::Failure },
+        );
+    }
     match &done {
         Ok(_) => metrics.restore_time.record_time(began.elapsed()),
         Err(_) => {

@@ -36,7 +36,7 @@ impl Viewer {
     /// `authority` is what the credentials of the caller prove, if it has any.
     pub(super) fn new(admin: &Admin, caller: IpAddr, authority: Option<&Authority>) -> Self {
         let has_token = admin.config.admin.acts_token_file.is_some();
-        let sees_all = matches!(authority, Some(Authority::Token | Authority::AllNodes));
+        let sees_all = matches!(authority, Some(Authority::Token | Authority::AllNodes(_)));
         // In a pod, any client may be able to add itself to the ACL of `/`.
         let trusted = sees_all || authority.is_some() && !has_token;
         Self {

@@ -13,6 +13,7 @@
 pub mod handle;
 mod laggards;
 pub mod mailbox;
+mod resident;
 pub mod sink;
 
 use std::sync::Arc;
@@ -73,6 +74,7 @@ impl Driver {
 
     /// Runs until the peer halts.
     pub fn run(mut self) -> HaltReason {
+        let mut resident = resident::Resident::new();
         loop {
             self.gather();
             if self.sink.has_laggards() {
@@ -84,6 +86,10 @@ impl Driver {
             next.into_iter().for_each(|first| self.batch(first));
             self.tick_if_due();
             self.sink.flush();
+            if let Some(bytes) = resident.measure(self.peer.wants_resident()) {
+                self.handle(self.clock.now(), Input::Resident(bytes));
+                self.sink.flush();
+            }
             if let Some(reason) = self.sink.take_halt() {
                 *self.published.lock() = self.peer.facts();
                 // Whatever the reason of the halt is, this member serves no session any more. Without this its
@@ -117,7 +123,7 @@ impl Driver {
     /// The next message that the peer takes in now.
     fn next(&mut self) -> Option<Message> {
         let mut accepted = self.peer.accepted_inputs();
-        // A learner with more memory can fill its link with requests. The acknowledgements that would make room for them
+        // A learner that does not know this member's memory can fill its link with requests. The acknowledgements that would make room for them
         // are behind them.
         accepted.requests = accepted.requests || accepted.links && self.sink.is_learner_blocked();
         accepted.requests &= !self.sink.has_laggards();
@@ -224,6 +230,7 @@ impl Driver {
         }
         self.sink.set_lag_max(self.peer.lag_max());
         self.peer.handle(now, input, &mut self.sink);
+        self.sink.check_images(|image| self.peer.has_room_for(image));
         // Links that failed while effects were carried out: the core takes this input only between two calls.
         while let Some((id, reason)) = self.sink.take_failed_link() {
             error!(link = id.0, reason, "link closed");

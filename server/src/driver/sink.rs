@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
 use zk_core::audit::Audited;
+use zk_core::config::ImageAge;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink};
 use zk_core::facts::Role;
 use zk_core::input::{ConnId, LinkId};
@@ -50,6 +51,8 @@ pub struct DriverSink {
     wake_links: Vec<LinkId>,
     lag_max: usize,
     laggards: Laggards,
+    /// Snapshots that learners have not taken yet. At most one for each link.
+    images: Vec<(LinkId, ImageAge)>,
     failed_links: VecDeque<(LinkId, String)>,
     /// Receivers of the outcome of an act. At most one: [`crate::acts::Acts`] admits one act at a time.
     acts: HashMap<ActId, oneshot::Sender<Result<Done, Refusal>>>,
@@ -79,6 +82,7 @@ impl DriverSink {
             wake_links: Vec::new(),
             lag_max: 0,
             laggards: Laggards::default(),
+            images: Vec::new(),
             failed_links: VecDeque::new(),
             acts: HashMap::new(),
             last_act: 0,
@@ -223,6 +227,17 @@ impl DriverSink {
         self.failed_links.push_back((id, why));
     }
 
+    /// Closes the links whose snapshots hold more old nodes than memory has room for.
+    pub fn check_images(&mut self, has_room_for: impl Fn(ImageAge) -> bool) {
+        self.images.retain(|(id, _)| self.links.get(id).is_some_and(|link| link.holds_memory()));
+        while let Some(at) = self.images.iter().position(|(_, age)| !has_room_for(*age)) {
+            let (id, _) = self.images.swap_remove(at);
+            self.links.remove(&id).iter().for_each(|link| link.abort());
+            let why = "the other member takes its snapshot too slowly, and memory has no room for the old versions of znodes in it";
+            self.failed_links.push_back((id, why.to_owned()));
+        }
+    }
+
     /// True while requests wait for a follower that lags.
     pub fn has_laggards(&self) -> bool {
         !self.laggards.is_empty()
@@ -324,6 +339,10 @@ impl Sink for DriverSink {
             Effect::Send { link, packet } => self.send(link, packet),
             Effect::SendSnapshot { link: id, image } => {
                 if let Some(link) = self.links.get(&id) {
+                    self.images.push((
+                        id,
+                        ImageAge { outdated: image.outdated_bytes(), footprint: image.footprint() },
+                    ));
                     link.push_snapshot(image);
                     self.wake_links.push(id);
                 }

@@ -26,7 +26,7 @@ use zk_core::{Input, Shared};
 use super::beyond_limit::BeyondLimit;
 use super::connections::{Admission, Connections};
 use super::dial;
-use super::request_budget::{RequestBudget, Share};
+use super::request_budget::{ALLOWANCE, RequestBudget, Share, stalled};
 use super::stream::{Acceptor, Stream};
 use crate::admin::context::Admin;
 use crate::admin::thread::AdminThread;
@@ -203,6 +203,7 @@ impl ClientPort {
             read_size: READ_LITTLE,
             registered: false,
             socket_full: false,
+            quiet_since: Instant::now(),
             published,
             recent_summaries: RecentSummaries::default(),
         };
@@ -306,6 +307,8 @@ struct Session<'a> {
     registered: bool,
     /// The socket did not take all output, because the client does not read.
     socket_full: bool,
+    /// When a large request last got its memory or more bytes.
+    quiet_since: Instant,
     published: ConnInfo,
     recent_summaries: RecentSummaries,
 }
@@ -332,6 +335,7 @@ impl Session<'_> {
             }
             let writing = !self.conn.output().is_empty() || self.stream.wants_flush();
             let reading = self.conn.wants_input();
+            let quiet_since = self.quiet_since;
             tokio::select! {
                 ready = self.stream.readable(), if reading => match ready {
                     Ok(()) => self.receive(),
@@ -343,7 +347,11 @@ impl Session<'_> {
                     }
                 }
                 () = self.mailbox.woken() => {}
-                bytes = self.share.granted() => self.conn.grant_credit(bytes),
+                bytes = self.share.granted() => {
+                    self.quiet_since = Instant::now();
+                    self.conn.grant_credit(bytes);
+                }
+                () = stalled(quiet_since), if reading && self.conn.admitted_len() > ALLOWANCE => self.end_if_stalled(),
                 () = self.port.request_slot_freed.notified(), if self.conn.waits_for_place() => {}
                 () = deadline.as_mut() => self.conn.on_tick(self.port.clock.now()),
             }
@@ -449,7 +457,19 @@ impl Session<'_> {
         sent_any
     }
 
+    /// Takes the memory from a request that does not come, if others wait for it.
+    fn end_if_stalled(&mut self) {
+        let before = self.input.len();
+        self.receive();
+        if self.input.len() == before && !self.port.request_budget.has_room() {
+            self.conn.close(CloseReason::StalledRequest);
+        }
+    }
+
     fn receive(&mut self) {
+        if self.input.len() + self.read_size > ALLOWANCE || self.conn.admitted_len() > ALLOWANCE {
+            self.quiet_since = Instant::now();
+        }
         // Frees the memory that a burst of requests needed.
         if self.input.is_empty() && self.read_size == READ_LITTLE && self.input.capacity() > 2 * READ_LITTLE {
             self.input = BytesMut::new();

@@ -119,8 +119,7 @@ impl Link {
         self.queue.lock().bytes
     }
 
-    /// Queues a snapshot behind the packets so far. It holds the nodes that change until it is sent. Each such
-    /// change waits behind it, so the bound of the queue also limits those.
+    /// Queues a snapshot behind the packets so far. It holds the nodes that change until it is sent.
     pub fn push_snapshot(&self, image: Box<DataTree>) {
         let mut queue = self.queue.lock();
         queue.items.push_back(Item::Snapshot(image));
@@ -139,7 +138,11 @@ impl Link {
 
     /// True if a closed link may still send what was queued.
     pub(super) fn may_linger(&self) -> bool {
-        !self.queue.lock().holds_memory
+        !self.holds_memory()
+    }
+
+    pub fn holds_memory(&self) -> bool {
+        self.queue.lock().holds_memory
     }
 
     /// Wakes the writer.

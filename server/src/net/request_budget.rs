@@ -1,12 +1,22 @@
 //! The memory for the requests of all client connections. Connections get it in the order in which they ask.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep_until};
 use zk_core::client::{CREDIT_LEAST, ClientConn};
 
 /// Bytes of requests that a connection may have without asking.
 pub const ALLOWANCE: usize = 16 << 10;
+
+/// A client that sends no more of a large request for this long has stalled.
+const STALL: Duration = Duration::from_secs(1);
+
+/// Returns when a request has stalled whose last bytes came at `since`.
+pub(super) async fn stalled(since: Instant) {
+    sleep_until(since + STALL).await;
+}
 
 /// One permit for each byte.
 #[derive(Debug)]

@@ -14,8 +14,13 @@ use zk_jute::Zxid;
 use crate::disk::is_no_space;
 
 /// The remedy for data that cannot be completed or repaired.
-pub(crate) const REPLACE: &str = "if the other members have a leader, move version-2 away and start again, or run \
-    `zk-server resync` on a member that waits. Without other members, restore a backup";
+pub(crate) const REPLACE: &str = "if the other members have a leader, move version-2 away in dataDir and dataLogDir and \
+    start again, or run `zk-server resync` on a member that waits. Without other members, restore a backup";
+
+/// Follows each remedy that drops the last writes. The epoch of a member decides an election, not its log.
+pub(crate) const NOT_ON_A_MEMBER: &str = "Never do that on one member of an ensemble: it can win the next election, and the \
+    others then lose these writes too. Instead, start the other members first. When they have a leader, move version-2 away \
+    in dataDir and dataLogDir and start again, or run `zk-server resync` on a member that waits";
 
 /// An error of the store.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@
 //! one mark beside the snapshots and one beside the logs. Directories without the first mark are taken as they are.
 
 use crate::disk::Disk;
-use crate::error::StoreError;
+use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files;
 use crate::names::{CLEAN, Layout, ORIGIN};
 
@@ -27,8 +27,8 @@ pub(crate) fn check<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError
     let clean = if files::exists(disk, &layout.in_snap_dir(CLEAN))? { " and `clean` beside it" } else { "" };
     let what = format!(
         "the directory has no transaction log, and is not the one that the last start used in dataLogDir {before:?}. \
-         Set dataLogDir to the directory with the log.* files, or mount the volume that has them. If they are lost, remove \
-         {}{clean} to start without the writes after the newest snapshot",
+         Set dataLogDir to the directory with the log.* files, or mount the volume that has them. If they are lost, a standalone \
+         server can start without the writes after the newest snapshot: remove {}{clean}. {NOT_ON_A_MEMBER}",
         mark.display()
     );
     Err(StoreError::refused(&layout.log_dir, what))

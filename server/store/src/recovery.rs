@@ -14,7 +14,7 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
-use crate::error::{REPLACE, StoreError};
+use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
 use crate::files::{self, Marker, WINDOW};
 use crate::log_chain::{FilledLog, Walked};
 use crate::log_reader::HEADER_LEN;
@@ -537,7 +537,7 @@ fn check_clean(clean: Option<Zxid>, walked: &Walked, layout: &Layout) -> Result<
     };
     let what = format!(
         "the log ends at {}, and the last orderly stop was at {clean}: it is damaged here (if you restored older \
-         files, or another server used this directory since, remove the file `clean` beside the snapshots)",
+         files, or another server used this directory since, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER})",
         walked.last
     );
     Err(StoreError::corrupt(file, offset, what))
@@ -548,7 +548,7 @@ pub(crate) fn ends_before_stop(last: Zxid, clean: Zxid) -> String {
     format!(
         "the history ends at {last}, and the last orderly stop was at {clean}, so the newest log is missing. Put it \
          back, or set dataLogDir to the directory with the log.* files. To start without these writes, as after a \
-         restore of older files, remove the file `clean` beside the snapshots"
+         restore of older files, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER}"
     )
 }
 

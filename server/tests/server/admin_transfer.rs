@@ -356,3 +356,11 @@ fn a_snapshot_on_its_way_in_or_out_fails_when_memory_has_no_room_for_it() {
         member.log().contains("no room for their old versions")
     });
 }
+
+#[test]
+fn a_restore_has_a_line_in_the_audit_log() {
+    let (_dir, member, _client) = member(&format!("{SETTINGS}\naudit.enable=true"));
+    assert_eq!(ask(&member, "POST", "restore", Some(ANN), &take_snapshot(&member)).status, 200);
+    let is_line = |line: &str| line.contains("ann") && line.contains("operation=restore\tresult=success");
+    crate::common::process::eventually("the line is there", || member.log().lines().any(is_line));
+}

@@ -318,3 +318,26 @@ fn a_server_whose_log_has_filled_the_volume_makes_room_without_any_request() {
     assert_eq!(client.get("/n").expect("read"), [b'o'; 20_000]);
     write_with_room(&mut client, "after", 1);
 }
+
+/// Fault: writes that did not grow were admitted until the disk was full.
+#[test]
+fn overwrites_leave_the_last_space_to_deletes() {
+    let dir = tempfile::tempdir().expect("directory");
+    let disk = SmallDisk::mount(&dir.path().join("data"), 100);
+    let mut member = Member::new(dir.path(), "");
+    let mut client = member.start();
+    (0..10).for_each(|n| client.create(&format!("/{n}"), &vec![1; 500_000]).expect("create"));
+    let ballast = usize::try_from(disk.free_bytes()).expect("small") - (2 << 20);
+    std::fs::write(disk.dir.join("ballast"), vec![1; ballast]).expect("ballast");
+    eventually("the guard acts", || member.log().contains("below disk.criticalBytes"));
+    client.set("/0", &[2; 1000]).expect("a small write goes on");
+    let refusal = (0..100).find_map(|_| client.set("/1", &vec![2; 500_000]).err()).expect("a refusal");
+    assert_eq!(refusal.to_string(), "error -1");
+    client.set("/0", b"").expect("a write without data goes on");
+    for n in 0..10 {
+        let delete = zk_jute::request::Request::Delete { path: format!("/{n}").into(), version: -1 };
+        client.call(OpCode::Delete, &delete).expect("delete");
+    }
+    eventually("the guard ends", || client.create("/new", b"data").is_ok());
+    assert!(!member.log().contains("no space left"), "{}", member.log());
+}

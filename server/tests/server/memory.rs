@@ -1,6 +1,8 @@
 //! Members under a real limit of memory: no load gets one killed, and each can start again.
 
+use std::path::Path;
 use std::thread;
+use std::time::Duration;
 
 use rustix::process::Signal;
 use zk_jute::request::{MultiResult, Request, Response, xid};
@@ -178,6 +180,113 @@ fn a_follower_that_stands_still_costs_its_leader_no_more_than_the_budget() {
         let mut client = follower.client();
         client.sync("/a").is_ok() && client.get("/a").is_ok_and(|data| data.len() == 1_000_000)
     });
+}
+
+/// Three members, of which the last one leads. `limits`: their memory in MiB.
+fn led_by_the_last(dir: &Path, limits: [usize; 3]) -> Ensemble {
+    let mut ensemble =
+        Ensemble::new(3, |id| dir.join(id.to_string()), &format!("{SETTINGS}\nsyncLimit=100\ninitLimit=100"));
+    for (member, limit) in ensemble.members.iter().zip(limits) {
+        let text = std::fs::read_to_string(&member.config).expect("configuration");
+        std::fs::write(&member.config, format!("{text}memory.limitBytes={}\n", limit * MIB))
+            .expect("configuration");
+    }
+    ensemble.members[1..].iter_mut().for_each(|member| member.spawn(&[]));
+    assert_eq!(ensemble.leader(), 2);
+    ensemble.members[0].start();
+    ensemble
+}
+
+/// Fault: in a rollout that raised the limit, followers forwarded more than the old limit of their leader.
+#[test]
+fn followers_with_more_memory_forward_only_what_their_leader_takes() {
+    let dir = tempfile::tempdir().expect("directory");
+    let ensemble = led_by_the_last(dir.path(), [4096, 4096, 128]);
+    ensemble.members[2].client().create("/a", b"").expect("create");
+    // The first PING has the figure.
+    thread::sleep(Duration::from_secs(1));
+    overwrite(&[ensemble.members[0].client_port, ensemble.members[1].client_port], 200, |_| "/a".into());
+    assert!(ensemble.members[2].peak_bytes() < 128 * MIB, "{}", ensemble.members[2].peak_bytes());
+}
+
+/// Fault: the watches of a follower kept the guard on after its end.
+#[test]
+fn the_watches_of_a_follower_take_no_room_after_its_end() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = led_by_the_last(dir.path(), [128; 3]);
+    let all = memory(&ensemble.members[2], "data_max_bytes");
+    let mut watcher = ensemble.members[0].client();
+    for index in 0..8 {
+        let path = format!("/{index}{}", "x".repeat(900_000)).into();
+        watcher.call(OpCode::AddWatch, &Request::AddWatch { path, mode: 0 }).expect("a watch");
+    }
+    eventually("the watches take room", || memory(&ensemble.members[2], "data_max_bytes") != all);
+    ensemble.members[0].kill();
+    eventually("the room is back", || memory(&ensemble.members[2], "data_max_bytes") == all);
+}
+
+/// Fault: a learner that stood still during a SNAP made its leader hold two trees.
+#[test]
+fn a_snapshot_that_a_learner_does_not_take_ends_before_memory_does() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = led_by_the_last(dir.path(), [256; 3]);
+    ensemble.members[0].kill();
+    let mut client = ensemble.members[2].client();
+    let made = (0..).take_while(|n| client.create(&format!("/{n}"), &vec![1; 1_000_000]).is_ok()).count();
+    ensemble.members[2].forget_log();
+    ensemble.members[0].spawn(&[]);
+    eventually("the snapshot begins", || ensemble.members[2].log().contains("mode=SNAP"));
+    ensemble.members[0].signal(Signal::STOP);
+    assert!(multi(&mut client, (0..made).map(|n| delete(format!("/{n}")))));
+    for round in 0..40 {
+        multi(&mut client, (0..2000).map(|n| create_request(&format!("/{round}-{n}"), b"", 0)));
+    }
+    let log = ensemble.members[2].log();
+    assert!(log.contains("takes its snapshot too slowly"), "{log}");
+}
+
+/// Fault: the count credited deleted nodes in full, although the nodes between them kept the allocator's pages.
+#[test]
+fn large_nodes_after_scattered_deletes_get_no_member_killed() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("directory");
+    let mut member = Member::new(dir.path(), SETTINGS);
+    member.cgroup = Some(Cgroup::with_memory("scattered", 256 * MIB));
+    let mut client = member.start();
+    let small = |round: usize| (0..200).map(move |n| format!("/{round}-{n}"));
+    let rounds = (0..)
+        .take_while(|round| {
+            multi(&mut client, small(*round).map(|path| create_request(&path, &[1; 4096], 0)))
+        })
+        .count();
+    for round in 0..rounds {
+        assert!(multi(
+            &mut client,
+            small(round).enumerate().filter(|(n, _)| n % 8 > 0).map(|(_, path)| delete(path))
+        ));
+    }
+    let large = (0..).take_while(|n| client.create(&format!("/l{n}"), &vec![1; 1_000_000]).is_ok()).count();
+    assert!(large > 40 && member.is_running(), "{large}");
+    assert_eq!(memory(&member, "full"), true);
+    member.kill();
+    let mut client = member.start();
+    assert!(multi(&mut client, (0..large).map(|n| delete(format!("/l{n}")))));
+    client.create("/more", &vec![1; 1_000_000]).expect("there is room again");
+}
+
+/// Fault: clients that went silent in the middle of a write held the memory for requests, each for a whole timeout.
+#[test]
+fn a_client_that_stops_in_a_large_request_loses_its_memory_to_those_that_wait() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut member = Member::new(
+        dir.path(),
+        &format!("{SETTINGS}\nminSessionTimeout=60000\nmemory.limitBytes={}", 64 * MIB),
+    );
+    let mut client = member.start();
+    let begun = [&1_000_000_u32.to_be_bytes()[..], &[0; 30_000]].concat();
+    let mut silent: Vec<Client> = (0..4).map(|_| member.client()).collect();
+    silent.iter_mut().for_each(|silent| silent.write_raw(&begun).expect("send"));
+    eventually("a stalled client is closed", || member.log().contains("in the middle of a large request"));
+    client.create("/a", &vec![1; 1_000_000]).expect("create");
 }
 
 /// Fault: a burst of more than 65,536 events ended the connection of a client that read at full speed.

@@ -27,7 +27,8 @@ fn refusal(member: &mut Member, names: &str) {
     let log = member.log();
     let last = log.lines().rfind(|line| line.contains("ERROR")).expect("an error");
     assert!(last.contains(names), "{log}");
-    assert!(!log.contains("corrupt") && !last.contains("move version-2 away"), "{log}");
+    let first_advice = last.split("Never do that on one member").next().expect("a first part");
+    assert!(!log.contains("corrupt") && !first_advice.contains("move version-2 away"), "{log}");
 }
 
 fn has_the_node(member: &mut Member) -> bool {

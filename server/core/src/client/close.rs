@@ -52,6 +52,12 @@ pub enum CloseReason {
         "the client takes its watch events more slowly than they come, and the memory for waiting events is full"
     )]
     SlowReader,
+    #[error(
+        "the client does not take its answer, and memory has no room for the old versions of znodes in it"
+    )]
+    HoldsOldNodes,
+    #[error("the client stopped in the middle of a large request, and other requests wait for its memory")]
+    StalledRequest,
     #[error("the memory for watches is full, so the client must set its watches at another server")]
     NoRoomForWatches,
     #[error("a connect request of {0} bytes is too long")]

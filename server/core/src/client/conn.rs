@@ -317,8 +317,10 @@ impl ClientConn {
             self.touch(now);
         }
         if self.unwritten.look_at.take_if(|look| *look <= now.mono).is_some() {
-            let tree = self.shared.tree.read().clone();
-            self.unwritten.count(&tree, now.mono);
+            let held = self.unwritten.count(&self.shared, now.mono);
+            if self.shared.backlog.evicts(held, now.mono.ms_since(self.last_heard)) {
+                self.close(CloseReason::HoldsOldNodes);
+            }
         }
         let patience = self.silence_limit_ms();
         if self.closing.is_some() || now.mono < self.last_heard.plus_ms(patience) {

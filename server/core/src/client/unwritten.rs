@@ -5,13 +5,16 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 use zk_jute::request::WatcherEvent;
 
+use crate::Shared;
 use crate::backlog::{Backlog, Charge};
 use crate::time::Instant;
-use crate::tree::{Answer, DataTree, Pieces};
+use crate::tree::{Answer, Pieces};
 use crate::watch::Burst;
 
 /// Time between two counts of what a slow client makes this server hold.
-const COUNT_EVERY_MS: u64 = 250;
+const COUNT_EVERY_MS: u64 = 50;
+/// An answer is counted again when the tree has given up so many bytes.
+const COUNT_AFTER: usize = 256 << 10;
 
 /// The reply to a read or a ping, before its header is written.
 #[derive(Debug)]
@@ -36,12 +39,21 @@ pub(super) struct Unwritten {
     pub body: Option<Pieces>,
     /// When the connection has to look at the backlog again.
     pub look_at: Option<Instant>,
+    /// [`crate::tree::DataTree::outdated_bytes`] at the last count, and its result.
+    counted: Option<(usize, usize)>,
     charge: Charge,
 }
 
 impl Unwritten {
     pub(super) fn on(backlog: &Arc<Backlog>) -> Self {
-        Self { burst: None, reply: None, body: None, look_at: None, charge: Charge::on(backlog) }
+        Self {
+            burst: None,
+            reply: None,
+            body: None,
+            look_at: None,
+            counted: None,
+            charge: Charge::on(backlog),
+        }
     }
 
     pub(super) const fn is_some(&self) -> bool {
@@ -50,6 +62,7 @@ impl Unwritten {
 
     pub(super) fn clear(&mut self) {
         (self.burst, self.reply, self.body, self.look_at) = (None, None, None, None);
+        self.counted = None;
         self.charge.set(0);
     }
 
@@ -58,15 +71,23 @@ impl Unwritten {
         self.look_at.get_or_insert(now.plus_ms(COUNT_EVERY_MS));
     }
 
-    /// Counts the nodes that the answer holds and `tree` has given up since.
-    pub(super) fn count(&mut self, tree: &DataTree, now: Instant) {
+    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes.
+    pub(super) fn count(&mut self, shared: &Shared, now: Instant) -> usize {
         let waiting = self.reply.as_ref().and_then(|reply| match &reply.result {
             Ok(Answer::InPieces(pieces)) => Some(pieces),
             Ok(Answer::Whole(_)) | Err(_) => None,
         });
-        if let Some(pieces) = waiting.or(self.body.as_ref()) {
-            self.charge.set(pieces.bytes_beside(tree));
-            self.count_later(now);
-        }
+        let Some(pieces) = waiting.or(self.body.as_ref()) else { return 0 };
+        let outdated = shared.tree.read().outdated_bytes();
+        let bytes = match self.counted {
+            Some((then, bytes)) if outdated.wrapping_sub(then) < COUNT_AFTER => bytes,
+            _ => {
+                let tree = shared.tree.read().clone();
+                self.counted.insert((outdated, pieces.bytes_beside(&tree))).1
+            }
+        };
+        self.charge.set(bytes);
+        self.count_later(now);
+        bytes
     }
 }

@@ -24,6 +24,13 @@ pub struct MemoryBudget {
     pub image: usize,
 }
 
+/// The `outdated_bytes` and the `footprint` of a tree when an image of it was taken.
+#[derive(Clone, Copy, Debug)]
+pub struct ImageAge {
+    pub outdated: usize,
+    pub footprint: usize,
+}
+
 impl MemoryBudget {
     /// The budget of a process that may use `limit` bytes. The buffers take less than 30 % of it. The program, the
     /// connections and the largest transaction take the 48 MiB.
@@ -55,6 +62,21 @@ impl MemoryBudget {
     /// True if writes may have to wait for the snapshot of a tree of `data` bytes, because it holds too many old nodes.
     pub const fn may_wait_for_image(&self, data: usize) -> bool {
         data >= self.image + Self::spare(self.data, data)
+    }
+
+    /// The resident bytes at which the process is near its limit: 85 % of it, but more than a full tree needs.
+    pub fn resident_max(&self) -> usize {
+        (self.limit / 20 * 17).max(self.data.saturating_add(40 * MIB))
+    }
+
+    /// Counted bytes of an image that fit beside a tree of `data` bytes.
+    pub const fn beside(&self, data: usize) -> usize {
+        self.data.saturating_sub(data) + self.limit / 10
+    }
+
+    /// True if the old nodes of `image` fit beside a tree of `data` bytes that has given up `outdated` bytes.
+    pub fn has_room_for(&self, image: ImageAge, outdated: usize, data: usize) -> bool {
+        outdated.abs_diff(image.outdated).min(image.footprint) <= self.beside(data)
     }
 
     /// What each of `backlog`, `lag` and `image` may add, if the tree takes `data` bytes of `room`.

@@ -149,6 +149,7 @@ impl Peer {
             Input::Drain => self.begin_drain(parts),
             Input::Act { id, act } => self.act(parts, id, act),
             Input::Room(room) => self.room_changed(parts, room),
+            Input::Resident(bytes) => self.base.resident_measured(bytes),
             Input::Space(space) => self.space_measured(parts, &space),
         }
         self.tick(parts);
@@ -174,6 +175,16 @@ impl Peer {
     /// Bytes that may wait for one learner. Transactions in flight are in memory anyway, and come on top.
     pub fn lag_max(&self) -> usize {
         self.base.memory.lag_max() + self.base.journal.unapplied_weight()
+    }
+
+    /// True if memory has room for the old nodes of a snapshot that a learner has not taken yet.
+    pub fn has_room_for(&self, image: crate::config::ImageAge) -> bool {
+        self.base.memory.has_room_for(image)
+    }
+
+    /// True if [`Input::Resident`] is wanted now. The adapter also sends it now and then.
+    pub const fn wants_resident(&self) -> bool {
+        self.base.memory.wants_measurement()
     }
 
     /// When [`Input::Tick`] is wanted next.

@@ -3,8 +3,8 @@
 //! The member takes snapshots so that a purge can remove logs, and its appends wait if they outrun the snapshots.
 //!
 //! A leader with hardly any room hands over to a follower, whose disk may have more; a Java follower cannot be asked.
-//! If there is no follower, or none with more room, writes that add data are refused with an error. Deletes and the
-//! ends of sessions go on. So the log does not fill the disk completely.
+//! If there is no follower, or none with more room, writes that add data are refused with an error. Writes that
+//! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
 
 use super::handover_pause::HandoverPause;
 use super::{CtxParts, Peer, RoleState};

@@ -18,6 +18,10 @@ pub(super) const SMALL_DATA: usize = 4 << 10;
 /// Bytes of a length or a count, and of the header of an entry in a multi.
 const INT: usize = 4;
 const HEADER: usize = 9;
+/// Bytes of a child in a set, beside its path.
+const CHILD: usize = 48;
+/// So many paths stand for all deleted children of a node.
+const SAMPLED: usize = 256;
 
 /// What a read has found.
 #[derive(Debug)]
@@ -30,7 +34,7 @@ pub enum Answer {
 #[derive(Debug)]
 pub(super) enum Entry {
     Data { path: Arc<str>, node: Arc<Node> },
-    Children { node: Arc<Node>, with_stat: bool },
+    Children { path: Arc<str>, node: Arc<Node>, with_stat: bool },
     Error(ErrorCode),
 }
 
@@ -57,7 +61,7 @@ impl Entry {
     pub(super) fn sizes(&self) -> (usize, usize) {
         match self {
             Self::Data { node, .. } => (node.data_len(), INT + node.data_len() + Stat::ENCODED_LEN),
-            Self::Children { node, with_stat } => {
+            Self::Children { node, with_stat, .. } => {
                 let names: usize = node.child_names().map(Writer::text_len).sum();
                 let stat = if *with_stat { Stat::ENCODED_LEN } else { 0 };
                 (names, INT + node.num_children() * INT + names + stat)
@@ -93,7 +97,7 @@ impl Entry {
                 }
                 node.client_stat().encode(w);
             }
-            Self::Children { node, with_stat } => {
+            Self::Children { node, with_stat, .. } => {
                 let after = if let Done::UpTo(last) = done {
                     Some(last)
                 } else {
@@ -157,15 +161,26 @@ impl Pieces {
         true
     }
 
-    /// Bytes that this answer holds and `tree` does not.
+    /// Bytes that this answer holds and `tree` does not. Answers that hold the same node share its bytes.
     pub fn bytes_beside(&self, tree: &DataTree) -> usize {
         let outdated = |entry: &Entry| match entry {
-            Entry::Data { path, node } => {
-                let current = tree.shared_node(path).is_some_and(|now| Arc::ptr_eq(now, node));
-                path.len() + if current { 0 } else { node.data_len() }
+            Entry::Data { path, node } | Entry::Children { path, node, .. } => {
+                path.len() + held_beside(node, tree.shared_node(path)) / Arc::strong_count(node)
             }
-            Entry::Children { .. } | Entry::Error(_) => 0,
+            Entry::Error(_) => 0,
         };
         self.entries.capacity() * size_of::<Entry>() + self.entries.iter().map(outdated).sum::<usize>()
     }
+}
+
+/// An estimate of the bytes that the version `old` of a node does not share with its `current` one.
+fn held_beside(old: &Arc<Node>, current: Option<&Arc<Node>>) -> usize {
+    let current = current.filter(|current| current.stat().czxid == old.stat().czxid);
+    let data = if current.is_some_and(|current| current.mzxid() == old.mzxid()) { 0 } else { old.data_len() };
+    let deleted = current.map_or(usize::MAX, |current| {
+        let created = current.cversion().wrapping_sub(old.cversion()).cast_unsigned() as usize;
+        (old.num_children() + created).saturating_sub(current.num_children())
+    });
+    let paths = old.child_paths().take(deleted.min(SAMPLED)).map(|path| path.len() + CHILD);
+    data + paths.sum::<usize>() * deleted.min(old.num_children()).div_ceil(SAMPLED)
 }

@@ -11,6 +11,7 @@ use zk_jute::request::{ClientInfo, Request, Response, WatcherEvent};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
+use super::footprint::acl_footprint;
 use super::{DataTree, Node, check_acl, masked_acl};
 use crate::Shared;
 use crate::config::Rules;
@@ -52,6 +53,10 @@ enum Found {
 pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
     match request {
         Request::GetData { path, .. } => tree.node(path).is_some_and(|node| node.data_len() > SMALL_DATA),
+        Request::GetAcl { path } => {
+            tree.node(path).is_some_and(|node| acl_footprint(tree.acl(node)) > SMALL_DATA)
+        }
+        Request::GetEphemerals { .. } => true,
         Request::MultiRead(entries) => {
             entries.len() * size_of::<Entry>() > SMALL_DATA
                 || entries.iter().any(|entry| has_large_answer(tree, entry))
@@ -177,7 +182,7 @@ impl Reader<'_> {
     fn children(&self, path: &Arc<str>, watch: bool, with_stat: bool) -> Result<Entry, ErrorCode> {
         let node = self.readable(path, perms::READ)?.clone();
         self.watch_if(watch, WatchSet::Child, path)?;
-        Ok(Entry::Children { node, with_stat })
+        Ok(Entry::Children { path: path.clone(), node, with_stat })
     }
 
     fn get_acl(&self, path: &str) -> Result<Response, ErrorCode> {

@@ -1,7 +1,8 @@
 //! What the tree and the watches take of the budget, and what that leaves to the buffers and to new data.
 //!
-//! A learner tells its leader how much data it has room for, because each voter must hold the whole tree. The figure
-//! travels as an identity of FOLLOWERINFO and PING. Java servers and earlier releases neither read nor send it.
+//! A learner tells its leader how much data it has room for, because each voter must hold the whole tree. A leader tells
+//! how many bytes of requests it takes from a learner. The figures travel as identities of FOLLOWERINFO and PING. Java
+//! servers and earlier releases do not read them. A Java learner sends the leader's back, so the schemes differ.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,14 @@ use zk_jute::records::Id;
 
 use super::QuorumVerifier;
 use crate::backlog::Backlog;
-use crate::config::MemoryBudget;
+use crate::config::{ImageAge, MemoryBudget};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
 
-const SCHEME: &str = "memory";
+const ROOM: &str = "memory";
+const ROOM_WITHOUT_WATCHES: &str = "memory-idle";
+const REQUESTS: &str = "memory-requests";
 /// More does not help a learner or a client that is this far behind.
 const LAG_MAX: usize = 256 << 20;
 const BACKLOG_MAX: usize = 512 << 20;
@@ -31,8 +34,10 @@ pub(crate) struct Memory {
     /// The counted bytes of the tree, and the most that this member has room for.
     data: usize,
     room: usize,
-    /// The same room of other voters, also of those that are down. Bound: the voters.
-    reported: BTreeMap<ServerId, usize>,
+    /// The same room of other voters, also of those that are down: now, and without watches. Bound: the voters.
+    reported: BTreeMap<ServerId, (usize, usize)>,
+    /// Bytes of unanswered requests that the leader takes from this member.
+    forwarded_max: usize,
     /// The least of `reported`.
     smallest: usize,
     /// [`DataTree::outdated_bytes`] now, and when the last snapshot began.
@@ -40,6 +45,10 @@ pub(crate) struct Memory {
     outdated_before: usize,
     /// The counted bytes of the tree that the last snapshot took. It cannot hold more.
     image: usize,
+    /// The resident bytes of the process and `data` at the last measurement.
+    measured: (usize, usize),
+    /// The size of the tree at which its growth took the process near its limit.
+    ceiling: usize,
 }
 
 impl Memory {
@@ -50,41 +59,78 @@ impl Memory {
             data: 0,
             room,
             reported,
+            forwarded_max: usize::MAX,
             smallest: usize::MAX,
             outdated: 0,
             outdated_before: 0,
             image: 0,
+            measured: (0, 0),
+            ceiling: usize::MAX,
         }
     }
 
     /// Counts again, and sets the limits of the watches and of the backlog.
     pub(crate) fn count(&mut self, tree: &DataTree, watches: &mut WatchManager, backlog: &Backlog) {
         (self.data, self.outdated) = (tree.footprint(), tree.outdated_bytes());
-        self.room = self.budget.data_beside(watches.footprint());
+        self.room = self.budget.data_beside(watches.footprint()).min(self.ceiling);
         watches.set_limit(self.budget.watches_beside(self.data));
         backlog.set_limit((self.budget.backlog + self.spare()).min(BACKLOG_MAX));
     }
 
+    /// The process has `resident` bytes. Small nodes that outlive their neighbours keep the allocator's pages, which the
+    /// count does not see. So near the limit, the tree may grow only into memory that the process already has.
+    pub(crate) fn measured(&mut self, resident: usize) {
+        let (resident_before, data_before) = std::mem::replace(&mut self.measured, (resident, self.data));
+        if resident < self.budget.resident_max() {
+            self.ceiling = usize::MAX;
+        } else if resident > resident_before && self.data > data_before {
+            self.ceiling = self.ceiling.min(self.data);
+        }
+    }
+
+    /// True if the tree has changed so much that the process should be measured again.
+    pub(crate) const fn wants_measurement(&self) -> bool {
+        self.data.abs_diff(self.measured.1) > self.budget.limit / 128
+    }
+
     /// Adds the room of this member to a packet for its leader.
     pub(crate) fn reporting(&self, packet: QuorumPacket) -> QuorumPacket {
-        let room = Id { scheme: SCHEME.into(), id: self.room.to_string().into() };
-        QuorumPacket { auth_info: Some(vec![room]), ..packet }
+        with_figures(packet, &[(ROOM, self.room), (ROOM_WITHOUT_WATCHES, self.budget.data)])
+    }
+
+    /// Adds the leader's memory for requests to its PING.
+    pub(crate) fn offering(&self, ping: QuorumPacket) -> QuorumPacket {
+        with_figures(ping, &[(REQUESTS, self.budget.requests)])
+    }
+
+    pub(crate) fn heard_offer(&mut self, ping: &QuorumPacket) {
+        self.forwarded_max = figure(ping, REQUESTS).unwrap_or(usize::MAX);
+    }
+
+    pub(crate) const fn forwarded_max(&self) -> usize {
+        self.forwarded_max
     }
 
     /// Reads the room of a learner from its FOLLOWERINFO or PING.
     pub(crate) fn heard(&mut self, from: ServerId, packet: &QuorumPacket, quorum: &QuorumVerifier) {
-        let told = packet.auth_info.iter().flatten().find(|id| &*id.scheme == SCHEME);
-        match told.and_then(|id| id.id.parse().ok()).filter(|_| !mutant!("guard_of_leader_only")) {
-            Some(room) => self.reported.insert(from, room),
+        let told = figure(packet, ROOM).zip(figure(packet, ROOM_WITHOUT_WATCHES));
+        match told.filter(|_| !mutant!("guard_of_leader_only")) {
+            Some(rooms) => self.reported.insert(from, rooms),
             None => self.reported.remove(&from),
         };
+        self.keep_voters(quorum);
+    }
+
+    /// A learner without a link has no clients, and so no watches.
+    pub(crate) fn lost(&mut self, learner: ServerId, quorum: &QuorumVerifier) {
+        self.reported.entry(learner).and_modify(|(room, without_watches)| *room = *without_watches);
         self.keep_voters(quorum);
     }
 
     /// Forgets the room of members that do not vote.
     pub(crate) fn keep_voters(&mut self, quorum: &QuorumVerifier) {
         self.reported.retain(|sid, _| quorum.is_voter(*sid));
-        self.smallest = self.reported.values().copied().min().unwrap_or(usize::MAX);
+        self.smallest = self.reported.values().map(|(room, _)| *room).min().unwrap_or(usize::MAX);
     }
 
     /// The most data that this member has room for.
@@ -127,7 +173,47 @@ impl Memory {
         self.outdated.saturating_sub(self.outdated_before).min(self.image) >= self.budget.image + self.spare()
     }
 
+    /// True if memory has room for an image that writes do not wait for.
+    pub(crate) fn has_room_for(&self, image: ImageAge) -> bool {
+        self.budget.has_room_for(image, self.outdated, self.data)
+    }
+
     const fn spare(&self) -> usize {
         MemoryBudget::spare(self.room, self.data)
+    }
+}
+
+fn with_figures(packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
+    let ids =
+        figures.iter().map(|(scheme, bytes)| Id { scheme: (*scheme).into(), id: bytes.to_string().into() });
+    QuorumPacket { auth_info: Some(ids.collect()), ..packet }
+}
+
+fn figure(packet: &QuorumPacket, scheme: &str) -> Option<usize> {
+    packet.auth_info.iter().flatten().find(|id| &*id.scheme == scheme)?.id.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    /// Fault: deletes of most small nodes, and then large nodes, took a member beyond its limit.
+    #[test]
+    fn near_the_limit_the_tree_grows_only_into_memory_that_the_process_has() {
+        let mut memory = Memory::new(MemoryBudget::of(256 * MIB));
+        let mut ceiling_at = |data: usize, resident: usize| {
+            memory.data = data * MIB;
+            memory.measured(resident * MIB);
+            Some(memory.ceiling / MIB).filter(|_| memory.ceiling < usize::MAX)
+        };
+        assert_eq!(ceiling_at(80, 200), None);
+        assert_eq!(ceiling_at(80, 220), None, "buffers have grown, and the tree has not");
+        assert_eq!(ceiling_at(90, 220), None, "the tree has taken freed memory");
+        assert_eq!(ceiling_at(92, 222), Some(92));
+        assert_eq!(ceiling_at(40, 222), Some(92), "deletes make room");
+        assert_eq!(ceiling_at(42, 224), Some(42));
+        assert_eq!(ceiling_at(42, 200), None);
     }
 }

@@ -81,6 +81,11 @@ impl Primary {
         let shared = Arc::clone(&ctx.base.shared);
         let tree = shared.tree.read();
         self.prep.guard.set_room(ctx.base.memory.room_of_all(), ctx.base.room == Room::Critical);
+        self.prep.guard.set_log_room(if ctx.base.room == Room::Enough {
+            u64::MAX
+        } else {
+            ctx.base.space_for_data
+        });
         let txns = self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request);
         self.report_memory(ctx, &tree);
         drop(tree);

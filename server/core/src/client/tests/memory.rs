@@ -157,6 +157,48 @@ fn large_reads_wait_while_slow_clients_hold_too_much_old_data() {
     assert!(matches!(&other.all_packets()[..], [Packet::Reply { xid: 2, body, .. }] if body.len() < 100_000));
 }
 
+/// Fault: nine clients that did not read held a second tree, and stalled listings were not counted.
+#[test]
+fn a_stalled_client_goes_when_its_answer_holds_too_much_of_the_old_tree() {
+    let names = || (0..300).map(|n| format!("/a/{n:01000}"));
+    for lists in [false, true] {
+        let mut rig = small_output();
+        rig.shared.backlog.set_limit(400_000);
+        rig.create("/a");
+        if lists {
+            names().for_each(|path| _ = rig.create(&path));
+            rig.send(1, &Request::GetChildren { path: "/a".into(), watch: false });
+        } else {
+            rig.fill("/a", 300_000);
+            rig.send(1, &get("/a", false));
+        }
+        rig.pass(50);
+        if lists {
+            names().for_each(|path| _ = rig.apply(OpCode::Delete, Txn::Delete { path: path.into() }));
+        } else {
+            rig.fill("/a", 0);
+        }
+        rig.pass(900);
+        assert!(rig.shared.backlog.is_tight() && rig.conn.closing().is_none(), "lists: {lists}");
+        rig.pass(50);
+        assert_eq!((rig.conn.closing(), rig.shared.backlog.bytes()), (Some(&CloseReason::HoldsOldNodes), 0));
+    }
+}
+
+#[test]
+fn clients_that_hold_the_same_old_node_share_its_bytes() {
+    let mut first = small_output();
+    first.shared.backlog.set_limit(1_000_000);
+    first.create("/a");
+    first.fill("/a", 300_000);
+    let mut readers: Vec<Rig> = (0..8).map(|_| first.beside()).collect();
+    readers.iter_mut().for_each(|reader| reader.send(1, &get("/a", false)));
+    first.fill("/a", 0);
+    readers.iter_mut().for_each(|reader| reader.pass(2000));
+    assert!(readers.iter().all(|reader| reader.conn.closing().is_none()));
+    assert!((200_000..=300_000).contains(&first.shared.backlog.bytes()));
+}
+
 #[test]
 fn at_the_limit_of_watches_the_client_with_most_gets_no_more() {
     let mut greedy = Rig::connected();

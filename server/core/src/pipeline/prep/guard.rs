@@ -11,6 +11,7 @@ const RESUME_SHARE: usize = 32;
 pub struct Guard {
     data_max: usize,
     disk_full: bool,
+    log_room: u64,
     /// What the last write that grows wanted, if memory had no room for it.
     refused: Option<usize>,
 }
@@ -18,7 +19,7 @@ pub struct Guard {
 impl Default for Guard {
     /// Refuses nothing.
     fn default() -> Self {
-        Self { data_max: usize::MAX, disk_full: false, refused: None }
+        Self { data_max: usize::MAX, disk_full: false, log_room: u64::MAX, refused: None }
     }
 }
 
@@ -28,13 +29,21 @@ impl Guard {
         (self.data_max, self.disk_full) = (data_max, disk_full);
     }
 
+    /// Sets the most bytes of data that a write may carry, even if it replaces as many.
+    pub const fn set_log_room(&mut self, bytes: u64) {
+        self.log_room = bytes;
+    }
+
     /// True if data of `size` bytes has no room for the write that was refused last, or none at all.
     pub fn is_memory_full(&self, size: usize) -> bool {
         !self.fits(size, self.refused.unwrap_or(1))
     }
 
-    /// Judges a write that adds `grown` bytes to data of `size` bytes.
-    pub(super) fn admit(&mut self, size: usize, grown: usize) -> Result<(), ErrorCode> {
+    /// Judges a write that carries `carried` bytes of data, and adds `grown` bytes to data of `size` bytes.
+    pub(super) fn admit(&mut self, size: usize, grown: usize, carried: usize) -> Result<(), ErrorCode> {
+        if carried as u64 > self.log_room {
+            return Err(ErrorCode::SystemError);
+        }
         if grown == 0 {
             return Ok(());
         }

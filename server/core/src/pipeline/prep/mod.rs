@@ -85,6 +85,8 @@ struct Step<'a> {
     next_members: &'a mut Option<Result<Membership, ErrorCode>>,
     over_quota: &'a mut Option<Arc<str>>,
     request: &'a ProposedRequest,
+    /// Bytes of data in the operations so far.
+    carried: usize,
     zxid: Zxid,
     now: Now,
 }
@@ -155,6 +157,7 @@ impl Prep {
             next_members: &mut self.next_members,
             over_quota: &mut self.over_quota,
             request,
+            carried: 0,
             zxid: next_zxid,
             now,
         };
@@ -257,8 +260,8 @@ impl Step<'_> {
     fn check_room(&mut self) -> Result<(), ErrorCode> {
         let grown = self.overlay.grown();
         let size = self.overlay.footprint(self.tree).saturating_sub(grown);
-        self.guard
-            .admit(if mutant!("guard_ignores_outstanding") { self.tree.footprint() } else { size }, grown)
+        let size = if mutant!("guard_ignores_outstanding") { self.tree.footprint() } else { size };
+        self.guard.admit(size, grown, self.carried)
     }
 
     fn check_session(&mut self) -> Result<(), ErrorCode> {

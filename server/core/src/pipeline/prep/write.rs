@@ -77,6 +77,7 @@ impl Step<'_> {
             ephemeral_owner: owner,
             ..StatPersisted::default()
         };
+        self.carried += create.data.as_ref().map_or(0, Bytes::len);
         let record = NodeRecord::new(stat, acl.as_slice().into(), create.data.clone());
         self.overlay.put(path.clone(), self.zxid, None, record);
         self.overlay.add_footprint(self.tree.footprint_of_new(&acl));
@@ -195,6 +196,7 @@ impl Step<'_> {
         after.stat.mtime = self.now.wall_ms;
         after.stat.mzxid = self.zxid.0;
         after.data = data.cloned();
+        self.carried += data.map_or(0, Bytes::len);
         self.overlay.put(path.clone(), self.zxid, Some(&node), after);
         Ok(Txn::SetData { path: path.clone(), data: data.cloned(), version })
     }

@@ -13,9 +13,18 @@ impl Base {
         self.memory.count(&tree, &mut self.shared.watches.lock(), &self.shared.backlog);
     }
 
+    pub(crate) fn resident_measured(&mut self, bytes: usize) {
+        self.memory.measured(bytes);
+        self.count_memory();
+    }
+
     /// Reads how much data a learner has room for.
     pub(crate) fn heard_of_memory(&mut self, from: ServerId, packet: &QuorumPacket) {
         self.memory.heard(from, packet, &self.quorum);
+    }
+
+    pub(crate) fn lost_learner(&mut self, learner: ServerId) {
+        self.memory.lost(learner, &self.quorum);
     }
 
     /// The inputs that a member accepts while it serves. `orders`: it leads, or is standalone.
@@ -32,7 +41,8 @@ impl Base {
                 && journal.unapplied_weight() < memory.proposed_max();
             AcceptedInputs { requests: requests && logs && changes && proposes, links: logs }
         } else {
-            AcceptedInputs { requests, links: logs && changes }
+            let forwards = self.clients.outstanding_bytes() <= memory.forwarded_max();
+            AcceptedInputs { requests: requests && forwards, links: logs && changes }
         }
     }
 }

@@ -88,6 +88,8 @@ pub(crate) struct Base {
     fence: Option<Arc<str>>,
     /// Room on the disk.
     pub room: Room,
+    /// [`crate::space::Space::for_data`], less the transactions that the measurement did not see.
+    pub space_for_data: u64,
     pub memory: Memory,
     /// Set if the data was set aside, now or before the last start.
     pub resync: Option<Resync>,
@@ -132,6 +134,7 @@ impl Base {
             no_history: false,
             fence: None,
             room: Room::Enough,
+            space_for_data: u64::MAX,
             memory: Memory::new(config.memory),
             resync: None,
             needs_image: false,

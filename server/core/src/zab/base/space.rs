@@ -11,6 +11,7 @@ impl Base {
     /// The volumes were measured.
     pub(crate) fn space_measured(&mut self, space: &Space) {
         self.snapshots.set_budget(space.budget(self.snapshot_bytes()));
+        self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
     }
 
     /// An estimate of a snapshot of the tree, without compression.
@@ -53,6 +54,7 @@ impl Base {
 impl Ctx<'_> {
     /// Hands the newest transaction of the journal to the disk, or holds it back until a snapshot has made room.
     pub(super) fn append_or_hold(&mut self, zxid: Zxid, bytes: bytes::Bytes) {
+        self.base.space_for_data = self.base.space_for_data.saturating_sub(bytes.len() as u64);
         if self.base.io.held_since().is_none() && self.base.log_may_grow(bytes.len()) {
             self.base.io.submit(PersistOp::Append { zxid, bytes }, self.out);
         } else {

@@ -441,7 +441,7 @@ impl Leader {
     fn ping(&self, ctx: &mut Ctx<'_>) {
         let zxid = ctx.base.journal.appended();
         for handler in self.handlers.values().filter(|handler| handler.state == HandlerState::Serving) {
-            handler.send(bare(PacketType::Ping, zxid), ctx.out);
+            handler.send(ctx.base.memory.offering(bare(PacketType::Ping, zxid)), ctx.out);
         }
     }
 
@@ -479,6 +479,7 @@ impl Leader {
         let dropped = self.handlers.remove(&link);
         self.release_window(ctx);
         if let Some(handler) = dropped {
+            ctx.base.lost_learner(handler.sid);
             ctx.observe(Observation::LinkFault { peer: handler.sid, why: why.to_owned() });
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
@@ -487,7 +488,8 @@ impl Leader {
     /// The role ends: closes every link after its queued packets were sent.
     pub(crate) fn close_all(&mut self, ctx: &mut Ctx<'_>, why: &str) {
         ctx.base.journal.keep_window(false);
-        for link in std::mem::take(&mut self.handlers).into_keys() {
+        for (link, handler) in std::mem::take(&mut self.handlers) {
+            ctx.base.lost_learner(handler.sid);
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
     }
