@@ -71,36 +71,48 @@ fn record_with(log: &[u8], text: &str) -> Option<usize> {
 
 #[test]
 fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
+    mends_a_lost_write(2);
+}
+
+/// Fault: the member with the highest number won the election, and the two sound members took its snapshot.
+#[test]
+fn a_leader_that_lacks_a_write_does_not_give_its_data_to_the_others() {
+    mends_a_lost_write(3);
+}
+
+fn mends_a_lost_write(id: u8) {
     let base = base_port();
     let ports = [base, base + 1, base + 2];
     let mut local = Local::start(THREE, ports[0], &[]);
     local.wait_for("ready:", LONG);
-    Client::serving(ports[0]).must_create("/lost", "by member 2");
+    Client::serving(ports[0]).must_create("/lost", "by one member");
     local.stop();
     // The next epoch follows whatever its predecessor ended with, so nothing seems to be missing.
     local.again();
     local.wait_for("ready:", LONG);
     Client::serving(ports[0]).must_create("/later", "");
     local.stop();
-    let version_2 = local.path("data/three-members-2/data/version-2");
+    let data = local.path(&format!("data/three-members-{id}/data"));
+    let version_2 = data.join("version-2");
     forget(&version_2, "/lost");
 
     local.again();
-    local.wait_until("a leader", LONG, |local| local.member_joined(1) && local.member_joined(3));
+    local
+        .wait_until("a leader", LONG, |local| local.member_joined(1) && local.member_joined((5 - id).into()));
     let writer = Writer::start(ports.into());
-    local.wait_for("resync member 2", LONG);
-    local.wait_until("member 2 to be back with the right data", LONG, |local| {
-        local.member_joined(2) && local.condition("MembersConsistent") == "True"
+    local.wait_for(&format!("resync member {id}"), LONG);
+    local.wait_until("the member to be back with the right data", LONG, |local| {
+        local.member_joined(id.into()) && local.condition("MembersConsistent") == "True"
     });
     let resyncs = local.lines_with("resync member ");
     assert_eq!(resyncs.len(), 1, "{}", local.report());
-    let quarantines = std::fs::read_dir(local.path("data/three-members-2/data")).expect("its data");
+    let quarantines = std::fs::read_dir(data).expect("its data");
     let kept =
         quarantines.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with("quarantine"));
     assert_eq!(kept.count(), 1, "what was given up is kept");
     let written = writer.stop();
-    check_history(ports[1], &written);
-    assert_eq!(Client::serving(ports[1]).get("/lost").0, "by member 2");
+    check_history(ports[usize::from(id) - 1], &written);
+    assert_eq!(Client::serving(ports[usize::from(id) - 1]).get("/lost").0, "by one member");
     local.stop();
 }
 

@@ -11,10 +11,20 @@ use crate::time::Instant;
 use crate::tree::{Answer, Pieces};
 use crate::watch::Burst;
 
-/// Time between two counts of what a slow client makes this server hold.
-const COUNT_EVERY_MS: u64 = 50;
-/// An answer is counted again when the tree has given up so many bytes.
+/// Time between two looks at what a slow client makes this server hold.
+const LOOK_EVERY_MS: u64 = 50;
+/// An answer is counted again after this time, or when the tree has given up so many bytes.
+const COUNT_EVERY_MS: u64 = 250;
 const COUNT_AFTER: usize = 256 << 10;
+
+/// The last count of an answer.
+#[derive(Clone, Copy, Debug)]
+struct Count {
+    at: Instant,
+    /// [`crate::tree::DataTree::outdated_bytes`] at that time.
+    outdated: usize,
+    bytes: usize,
+}
 
 /// The reply to a read or a ping, before its header is written.
 #[derive(Debug)]
@@ -39,8 +49,7 @@ pub(super) struct Unwritten {
     pub body: Option<Pieces>,
     /// When the connection has to look at the backlog again.
     pub look_at: Option<Instant>,
-    /// [`crate::tree::DataTree::outdated_bytes`] at the last count, and its result.
-    counted: Option<(usize, usize)>,
+    counted: Option<Count>,
     charge: Charge,
 }
 
@@ -68,7 +77,7 @@ impl Unwritten {
 
     /// Something waits. If it still does a little later, it is counted.
     pub(super) fn count_later(&mut self, now: Instant) {
-        self.look_at.get_or_insert(now.plus_ms(COUNT_EVERY_MS));
+        self.look_at.get_or_insert(now.plus_ms(LOOK_EVERY_MS));
     }
 
     /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes.
@@ -79,13 +88,14 @@ impl Unwritten {
         });
         let Some(pieces) = waiting.or(self.body.as_ref()) else { return 0 };
         let outdated = shared.tree.read().outdated_bytes();
-        let bytes = match self.counted {
-            Some((then, bytes)) if outdated.wrapping_sub(then) < COUNT_AFTER => bytes,
-            _ => {
-                let tree = shared.tree.read().clone();
-                self.counted.insert((outdated, pieces.bytes_beside(&tree))).1
-            }
+        let holds = |count: &Count| {
+            now.ms_since(count.at) < COUNT_EVERY_MS && outdated.wrapping_sub(count.outdated) < COUNT_AFTER
         };
+        let count = self.counted.filter(holds).unwrap_or_else(|| {
+            let tree = shared.tree.read().clone();
+            Count { at: now, outdated, bytes: pieces.bytes_beside(&tree) }
+        });
+        let bytes = self.counted.insert(count).bytes;
         self.charge.set(bytes);
         self.count_later(now);
         bytes

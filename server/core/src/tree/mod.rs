@@ -22,6 +22,7 @@ mod lineage;
 mod node;
 pub mod path;
 mod quota;
+mod quota_roots;
 mod read;
 
 use std::fmt;
@@ -51,8 +52,8 @@ pub use image::TreeBuilder;
 pub use ip::{ip_matches, is_valid_ip};
 pub use lineage::Outline;
 pub use node::{ChildPaths, Node};
-pub(crate) use quota::QuotaRoots;
 pub use quota::{QuotaError, StatsTrack};
+pub(crate) use quota_roots::QuotaRoots;
 pub use read::{ReadContext, ReadReply, has_large_answer, process_read};
 
 /// Where the configuration is published (upstream `ZooDefs.CONFIG_NODE`).

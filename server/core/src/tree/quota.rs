@@ -4,12 +4,13 @@
 //! counts are written by every member for itself, without a transaction, which is why nothing under `/zookeeper/` enters the
 //! digest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use zk_jute::ErrorCode;
 
+use super::quota_roots::QuotaRoots;
 use super::{DataTree, Node, QUOTA_NODE, path};
 
 const LIMIT_NODE: &str = "zookeeper_limits";
@@ -98,32 +99,6 @@ impl fmt::Display for StatsTrack {
             f.write_str("=")?;
         }
         others().try_for_each(|(name, value)| write!(f, ";{name}={value}"))
-    }
-}
-
-/// The paths that have a limit node under [`QUOTA_NODE`].
-#[derive(Clone, Debug, Default)]
-pub(crate) struct QuotaRoots(Arc<BTreeSet<Arc<str>>>);
-
-impl QuotaRoots {
-    /// The deepest path at or above `path` that has a quota.
-    pub(crate) fn of(&self, path: &str) -> Option<&Arc<str>> {
-        if self.0.is_empty() {
-            return None;
-        }
-        let mut at = path;
-        while at.len() > 1 {
-            if let Some(found) = self.0.get(at) {
-                return Some(found);
-            }
-            at = path::parent(at)?;
-        }
-        None
-    }
-
-    /// True if one is an unchanged clone of the other.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
     }
 }
 

@@ -11,7 +11,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, Zxid};
 
 use super::base::Ctx;
-use super::packets::{bare, with_data};
+use super::packets::{admitting, bare, with_data};
 use super::sync_plan::{SyncPlan, plan};
 use crate::effect::{Effect, Observation, Sink, SyncMode};
 use crate::input::LinkId;
@@ -171,7 +171,7 @@ impl LearnerHandler {
         new_leader: QuorumPacket,
         logged: Vec<LoggedTxn>,
     ) {
-        let journal = &ctx.base.journal;
+        let (journal, diverged) = (&ctx.base.journal, ctx.base.has_diverged());
         let plan = self.plan(ctx, committed);
         self.large_sync = plan.is_large();
         // Where the transactions from the logs meet the history in memory; `None` if they do not.
@@ -181,15 +181,15 @@ impl LearnerHandler {
             .filter(|last| plan == SyncPlan::Log && *last >= journal.history_base());
         let (mode, from) = match plan {
             SyncPlan::Log if joined.is_some() => {
-                self.send(bare(PacketType::Diff, committed), ctx.out);
+                self.send(admitting(PacketType::Diff, committed, diverged), ctx.out);
                 (SyncMode::DiffFromLogs, self.last_logged)
             }
             SyncPlan::Diff { from } => {
-                self.send(bare(PacketType::Diff, committed), ctx.out);
+                self.send(admitting(PacketType::Diff, committed, diverged), ctx.out);
                 (SyncMode::Diff, from)
             }
             SyncPlan::Trunc { to } => {
-                self.send(bare(PacketType::Trunc, to), ctx.out);
+                self.send(admitting(PacketType::Trunc, to, diverged), ctx.out);
                 (SyncMode::Trunc, to)
             }
             SyncPlan::Log | SyncPlan::Snap => {

@@ -60,3 +60,16 @@ pub(super) fn epoch_acknowledgement(packet: &QuorumPacket) -> Result<(i32, Zxid)
     let epoch = Reader::new(data).i32().map_err(|error| format!("ACKEPOCH: {error}"))?;
     Ok((epoch, packet.zxid))
 }
+
+/// The scheme of an identity with which a leader says that its own tree has diverged. Java servers do not read it.
+const DIVERGED: &str = "diverged";
+
+/// A bare packet that says whether the tree of its sender has `diverged`.
+pub(crate) fn admitting(kind: PacketType, zxid: Zxid, diverged: bool) -> QuorumPacket {
+    let mark = || vec![Id { scheme: DIVERGED.into(), id: "".into() }];
+    QuorumPacket { auth_info: diverged.then(mark), ..bare(kind, zxid) }
+}
+
+pub(crate) fn admits_divergence(packet: &QuorumPacket) -> bool {
+    packet.auth_info.iter().flatten().any(|id| &*id.scheme == DIVERGED)
+}

@@ -84,6 +84,8 @@ pub(crate) struct Base {
     pub local: Option<LocalSessions>,
     snapshots: SnapshotPolicy,
     digest_mismatches: u64,
+    /// `digest_mismatches` when the present tree was adopted.
+    mismatches_before_tree: u64,
     no_history: bool,
     fence: Option<Arc<str>>,
     /// Room on the disk.
@@ -131,6 +133,7 @@ impl Base {
             local: None,
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
             digest_mismatches: 0,
+            mismatches_before_tree: 0,
             no_history: false,
             fence: None,
             room: Room::Enough,
@@ -167,6 +170,11 @@ impl Base {
     /// How many transactions left the tree with another digest than the leader's.
     pub(crate) const fn digest_mismatches(&self) -> u64 {
         self.digest_mismatches
+    }
+
+    /// True if the tree did not fit a digest in this member's own log.
+    pub(crate) const fn has_diverged(&self) -> bool {
+        self.digest_mismatches > self.mismatches_before_tree
     }
 
     /// True if this member may claim no history, not even an empty one, and therefore does not vote (invariant 9).
@@ -244,6 +252,7 @@ impl Base {
         let old = std::mem::replace(&mut *self.shared.tree.write(), tree);
         drop(old);
         self.load.tree = TreePlace::Shared;
+        self.mismatches_before_tree = self.digest_mismatches;
         self.publish_configuration(now);
         self.count_memory();
     }

@@ -25,7 +25,7 @@ use self::reconfig_state::ReconfigState;
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
-use super::packets::{bare, with_data};
+use super::packets::{admitting, bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::Vote;
@@ -290,6 +290,12 @@ impl Leader {
         self.vote.peer_epoch = i64::from(self.epoch.get());
         ctx.base.journal.commit_to(self.initial_end);
         ctx.apply_committed();
+        if ctx.base.has_diverged() {
+            // The learners must know that before they get the first digest of this tree.
+            for handler in self.handlers.values().filter(|handler| handler.is_forwarding()) {
+                handler.send(admitting(PacketType::Ping, self.initial_end, true), ctx.out);
+            }
+        }
         ctx.base.publish_configuration(ctx.now);
         self.primary = Some(Primary::new(ctx, self.new_leader_zxid()));
         ctx.start_serving(self.epoch, ctx.base.config.leader_serves);

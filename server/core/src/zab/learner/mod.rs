@@ -23,7 +23,7 @@ use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
 use super::observer_master::ObserverMaster;
 use super::own_history::OutlinedHistory;
-use super::packets::{bare, with_data};
+use super::packets::{admits_divergence, bare, with_data};
 use crate::config::Membership;
 use crate::effect::{Effect, Observation, PersistOp, Port};
 use crate::election::Vote;
@@ -213,6 +213,10 @@ impl Learner {
     }
 
     fn packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
+        // If the digests of a leader that has diverged do not fit, the fault is the leader's. This member keeps its data.
+        if admits_divergence(&packet) {
+            self.awaits_proof = false;
+        }
         match self.stage {
             Stage::AwaitingLeaderInfo => self.leader_info(ctx, &packet),
             Stage::AwaitingSync => self.begin_sync(ctx, &packet),

@@ -21,6 +21,7 @@ use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
+use crate::zab::packets::admits_divergence;
 
 /// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
 const OUTLINED_PER_MS: u64 = 200;
@@ -50,7 +51,7 @@ impl Learner {
             PacketType::Trunc => self.truncate(ctx, packet.zxid)?,
             other => return Err(RoleEnd::because(format!("{other:?} where DIFF, TRUNC or SNAP was due"))),
         }
-        self.awaits_proof = ctx.base.config.rules.digest_enabled;
+        self.awaits_proof = ctx.base.config.rules.digest_enabled && !admits_divergence(packet);
         self.stage = Stage::Syncing;
         Ok(())
     }
