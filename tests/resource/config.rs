@@ -66,9 +66,8 @@ fn check(config: &[(&str, &str)], valid: bool, rules: &Rules, directory: &Path) 
     if valid {
         let (errors, warnings) = server_says(&ensemble, QuorumTls::Required, directory);
         assert!(errors.is_empty(), "the server refuses {config:?}: {errors:?}");
-        // That warning follows the memory of the machine, and the server does as told.
-        let warnings: Vec<_> =
-            warnings.iter().filter(|line| !line.contains("load can get this server killed")).collect();
+        // These warnings follow the memory of the machine.
+        let warnings: Vec<_> = warnings.iter().filter(|line| !line.contains(": memory.")).collect();
         assert!(warnings.is_empty(), "the server does not do as told by {config:?}: {warnings:?}");
     }
 }

@@ -288,13 +288,8 @@ impl Server {
         let connections = connections(&config);
         let runtime = tokio::runtime::Handle::current();
         let (driver, receiver) = Handle::new();
-        let (storage, storage_handle) = Storage::new(
-            config.storage.clone(),
-            config.peer.memory,
-            driver.clone(),
-            metrics.clone(),
-            storage_status.clone(),
-        );
+        let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
+        let (storage, storage_handle) = Storage::new(disk, memory, driver.clone(), metrics.clone(), status);
         let members = Members::new(&config);
         let distributed = config.ensemble.is_some();
         let transport = || security.members.clone();
