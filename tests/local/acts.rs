@@ -80,6 +80,14 @@ fn a_leader_that_lacks_a_write_does_not_give_its_data_to_the_others() {
     mends_a_lost_write(3);
 }
 
+/// The quarantines and the kept histories in `data`.
+fn set_aside(data: &Path) -> usize {
+    let names = std::fs::read_dir(data).expect("its data").flatten().map(|entry| entry.file_name());
+    names
+        .filter(|name| ["quarantine", "kept-"].iter().any(|kind| name.to_string_lossy().starts_with(kind)))
+        .count()
+}
+
 fn mends_a_lost_write(id: u8) {
     let base = base_port();
     let ports = [base, base + 1, base + 2];
@@ -100,16 +108,20 @@ fn mends_a_lost_write(id: u8) {
     local
         .wait_until("a leader", LONG, |local| local.member_joined(1) && local.member_joined((5 - id).into()));
     let writer = Writer::start(ports.into());
-    local.wait_for(&format!("resync member {id}"), LONG);
+    // The operator resyncs the member, unless it asks for a snapshot first because a digest does not fit.
+    local.wait_until("the member to give up its data", LONG, |_| set_aside(&data) > 0);
     local.wait_until("the member to be back with the right data", LONG, |local| {
         local.member_joined(id.into()) && local.condition("MembersConsistent") == "True"
     });
-    let resyncs = local.lines_with("resync member ");
-    assert_eq!(resyncs.len(), 1, "{}", local.report());
-    let quarantines = std::fs::read_dir(data).expect("its data");
-    let kept =
-        quarantines.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with("quarantine"));
-    assert_eq!(kept.count(), 1, "what was given up is kept");
+    assert!(local.lines_with("resync member ").len() <= 1, "{}", local.report());
+    for sound in [1, 5 - id] {
+        assert_eq!(
+            set_aside(&local.path(&format!("data/three-members-{sound}/data"))),
+            0,
+            "{}",
+            local.report()
+        );
+    }
     let written = writer.stop();
     check_history(ports[usize::from(id) - 1], &written);
     assert_eq!(Client::serving(ports[usize::from(id) - 1]).get("/lost").0, "by one member");
