@@ -548,7 +548,8 @@ pub(crate) fn ends_before_stop(last: Zxid, clean: Zxid) -> String {
     format!(
         "the history ends at {last}, and the last orderly stop was at {clean}, so the newest log is missing. Put it \
          back, or set dataLogDir to the directory with the log.* files. To start without these writes, as after a \
-         restore of older files, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER}"
+         restore of older files, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER}. \
+         If no copy of the log is left anywhere, restore a backup"
     )
 }
 
