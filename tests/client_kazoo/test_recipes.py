@@ -153,11 +153,14 @@ def test_a_double_barrier_lets_all_in_together_and_out_together(clients):
 
 def test_a_semaphore_admits_its_number_of_leases(clients):
     inside, most = [], []
+    # Each holder waits for a second one, so the speed of the ensemble does not decide whether two meet.
+    pair = threading.Barrier(2, timeout=WAIT_S)
 
     def act(zk, number):
         with zk.Semaphore("/semaphore", f"client-{number}", max_leases=2):
             inside.append(number)
             most.append(len(inside))
+            pair.wait()
             time.sleep(0.05)
             inside.remove(number)
 
