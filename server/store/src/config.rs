@@ -65,7 +65,7 @@ impl StoreConfig {
             max_record: DEFAULT_MAX_RECORD,
             my_id: None,
             reserve_bytes: 64 << 10,
-            replay_bytes: 4 << 20,
+            replay_bytes: 512 << 10,
         }
     }
 }

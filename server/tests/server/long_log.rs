@@ -1,6 +1,9 @@
 //! The memory of a start does not depend on the length of the log.
 
-use crate::common::client::Client;
+use zk_jute::OpCode;
+use zk_jute::request::Request;
+
+use crate::common::client::{Client, create_request};
 use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{Member, eventually};
 
@@ -19,9 +22,7 @@ fn write(client: &mut Client, count: usize, byte: u8) {
 /// Starts the member, checks the last write, and returns the peak of its memory in KiB.
 fn start(member: &mut Member, byte: u8) -> u64 {
     assert!(member.start().get("/state").expect("get") == vec![byte; VALUE_BYTES], "not the last write");
-    let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid())).expect("status");
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("VmHWM");
-    peak.trim_end_matches("kB").trim().parse().expect("a number")
+    member.peak_bytes() as u64 >> 10
 }
 
 fn compare_starts(member: &mut Member, stop: fn(&mut Member)) {
@@ -88,4 +89,30 @@ fn readers_without_a_leader_see_nothing_of_a_log_that_is_not_known_to_be_committ
         reader.is_some()
     });
     assert_eq!(reader.expect("a reader").get("/state").expect("get").first(), Some(&1));
+}
+
+/// Fault: the end of the log and the copies of the nodes that it changes took a third of the tree's memory on top.
+#[test]
+fn a_member_that_starts_and_gets_a_snapshot_needs_little_more_memory_than_before() {
+    let dir = tempfile::tempdir().expect("directory");
+    let settings = format!("{SETTINGS}\nsnapshotSizeFactor=-1\nmemory.limitBytes=172000000");
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &settings);
+    ensemble.start();
+    let leader = ensemble.leader();
+    let follower = ensemble.others(leader)[0];
+    let mut client = ensemble.members[follower].client();
+    for round in 0..100 {
+        let creates = (0..1000).map(|index| create_request(&format!("/{round}-{index}"), &[1; 100], 0));
+        client.call(OpCode::Multi, &Request::Multi(creates.collect())).expect("multi");
+    }
+    let running = ensemble.members[follower].peak_bytes();
+    ensemble.members[follower].kill();
+    let mut client = ensemble.members[leader].client();
+    (0..600).for_each(|_| client.set("/0-0", b"later").expect("set"));
+    ensemble.members[leader].forget_log();
+    assert_eq!(ensemble.members[follower].start().get("/0-0").expect("get"), b"later");
+    assert!(ensemble.members[leader].log().contains("mode=SNAP"), "the member got no snapshot");
+    let started = ensemble.members[follower].peak_bytes();
+    println!("{running} bytes while it ran, {started} at the start");
+    assert!(started <= running / 5 * 6);
 }

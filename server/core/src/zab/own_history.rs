@@ -84,18 +84,19 @@ impl OwnHistory {
         !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
     }
 
-    /// Reduces this history to what the comparison with a leader's snapshot needs, so that its tree can be freed.
+    /// Reduces this history to what the comparison with a leader's snapshot needs, and frees its tree. The caller gives up
+    /// its own tree first, or each transaction of the tail copies the nodes that it changes.
     pub(crate) fn outlined(self) -> OutlinedHistory {
-        let committed = self.tree_at(self.committed);
-        let outline = Arc::new(committed.outline());
-        let whole = if committed.last_processed() == self.end() {
-            Arc::clone(&outline)
+        let (uncommitted, end) = (self.tail_after(self.committed), self.end());
+        let Self { tree, tail, committed: committed_zxid, tentative, refuted, .. } = self;
+        let tree = replayed(tree, tail.iter().take_while(|txn| txn.zxid() <= committed_zxid));
+        let committed = Arc::new(tree.outline());
+        let whole = if tree.last_processed() == end {
+            Arc::clone(&committed)
         } else {
-            Arc::new(replayed(&committed, self.tail.iter()).outline())
+            Arc::new(replayed(tree, tail.iter()).outline())
         };
-        let Self { committed: committed_zxid, tentative, refuted, .. } = self;
-        let uncommitted = self.tail_after(committed_zxid);
-        OutlinedHistory { committed: outline, whole, committed_zxid, uncommitted, tentative, refuted }
+        OutlinedHistory { committed, whole, committed_zxid, uncommitted, tentative, refuted }
     }
 
     fn end(&self) -> Zxid {
@@ -103,7 +104,7 @@ impl OwnHistory {
     }
 
     fn tree_at(&self, zxid: Zxid) -> DataTree {
-        replayed(&self.tree, self.tail.iter().take_while(|txn| txn.zxid() <= zxid))
+        replayed(self.tree.clone(), self.tail.iter().take_while(|txn| txn.zxid() <= zxid))
     }
 
     fn tail_after(&self, zxid: Zxid) -> Option<Keep> {
@@ -137,7 +138,7 @@ impl OutlinedHistory {
         if !committed.has_data && !whole.has_data {
             return None;
         }
-        let (leaders, state) = (replayed(image, after), (whole.last_processed, whole.digest));
+        let (leaders, state) = (replayed(image.clone(), after), (whole.last_processed, whole.digest));
         let contradiction = committed.contradiction(&leaders);
         // A leader may lack a part of a tentative tree and still have the same history.
         let proof = |differs_at| Option::filter(differs_at, |_| !tentative);
@@ -165,8 +166,8 @@ fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) -> Keep {
     Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at }
 }
 
-fn replayed<'a>(tree: &DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {
-    let (mut tree, mut watches) = (tree.clone(), WatchManager::default());
+fn replayed<'a>(mut tree: DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {
+    let mut watches = WatchManager::default();
     for txn in txns {
         if txn.zxid() > tree.last_processed() {
             tree.apply(txn, &mut watches);

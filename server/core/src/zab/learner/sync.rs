@@ -39,8 +39,9 @@ impl Learner {
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 // Memory may have no room for two trees. If the synchronization fails, the disk is read again anyway.
                 let nodes = ctx.base.applied_tree().node_count() as u64;
-                self.replaced = Some(OwnHistory::of(ctx.base).outlined());
+                let own = OwnHistory::of(ctx.base);
                 ctx.base.release_tree();
+                self.replaced = Some(own.outlined());
                 self.deadline = self.deadline.plus_ms(nodes / OUTLINED_PER_MS);
                 return Ok(());
             }
