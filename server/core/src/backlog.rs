@@ -50,16 +50,17 @@ impl Backlog {
     /// True if a client must be disconnected whose answer holds `bytes`, and which has taken nothing for `silent_ms`.
     /// Stalled clients go before the backlog is full, so that the others keep room.
     pub(crate) fn evicts(&self, bytes: usize, silent_ms: u64) -> bool {
-        let far_beyond = self.bytes() / 2 > self.limit.load(Relaxed);
-        bytes >= 2 * STEP && (far_beyond || silent_ms >= STALL_MS && self.is_tight())
+        bytes >= 2 * STEP && (self.is_far_beyond() || silent_ms >= STALL_MS && self.is_tight())
     }
 
     /// True if a client that is `bytes` behind must be disconnected. Those that are furthest behind go first.
     pub(crate) fn excludes(&self, bytes: usize) -> bool {
-        let (all, limit) = (self.bytes(), self.limit.load(Relaxed));
-        bytes >= 2 * STEP
-            && all > limit
-            && (bytes >= all / self.holders.load(Relaxed).max(1) || all / 2 > limit)
+        let is_above_average = || bytes >= self.bytes() / self.holders.load(Relaxed).max(1);
+        bytes >= 2 * STEP && (self.is_far_beyond() || self.is_full() && is_above_average())
+    }
+
+    fn is_far_beyond(&self) -> bool {
+        self.bytes() / 2 > self.limit.load(Relaxed)
     }
 }
 

@@ -39,6 +39,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("epoch_after_image", "a crash can leave a wiped member with a leader's data and without its epoch"),
     ("guard_of_leader_only", "a leader lets the data grow beyond the memory of a smaller voter"),
     ("guard_ignores_outstanding", "writes in flight together take the data beyond its limit"),
+    ("divergence_not_admitted", "sound followers replace their data with that of a leader that has diverged"),
     ("fence_forgotten", "a fenced member takes part again after a restart"),
     ("commit_without_quorum", "a proposal is committed one acknowledgement short of a quorum"),
     ("forward_gap", "one proposal is left out of a learner's stream (ZOOKEEPER-4925)"),

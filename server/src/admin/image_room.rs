@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::Sender;
 use tokio::time::timeout;
 use zk_core::Shared;
-use zk_core::config::{ImageAge, MemoryBudget};
+use zk_core::config::MemoryBudget;
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::image::SnapshotSink;
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
@@ -33,13 +33,9 @@ impl ImageRoom {
 
     /// Sends a piece of `image`, unless the image holds too many nodes that the tree has given up. Blocks.
     pub(super) fn send(&self, image: &DataTree, sender: &Sender<Bytes>, piece: Bytes) -> io::Result<()> {
-        let age = ImageAge { outdated: image.outdated_bytes(), footprint: image.footprint() };
         loop {
-            let (outdated, size) = {
-                let tree = self.shared.tree.read();
-                (tree.outdated_bytes(), tree.footprint())
-            };
-            if !self.budget.has_room_for(age, outdated, size) {
+            let present = self.shared.tree.read().age();
+            if !self.budget.has_room_for(image.age(), present) {
                 return Err(io::Error::other(
                     "too many znodes changed meanwhile, and memory has no room for their old versions: read faster, or give this server more memory",
                 ));

@@ -79,7 +79,7 @@ impl Driver {
             self.gather();
             if self.sink.has_laggards() {
                 self.sink.check_laggards();
-                self.handle(self.clock.now(), Input::Tick);
+                self.report_failed_links(self.clock.now());
                 self.sink.flush();
             }
             let next = self.next().or_else(|| self.wait());
@@ -231,7 +231,11 @@ impl Driver {
         self.sink.set_lag_max(self.peer.lag_max());
         self.peer.handle(now, input, &mut self.sink);
         self.sink.check_images(|image| self.peer.has_room_for(image));
-        // Links that failed while effects were carried out: the core takes this input only between two calls.
+        self.report_failed_links(now);
+    }
+
+    /// Links fail while effects are carried out, and the core takes an input only between two calls.
+    fn report_failed_links(&mut self, now: zk_core::time::Now) {
         while let Some((id, reason)) = self.sink.take_failed_link() {
             error!(link = id.0, reason, "link closed");
             self.peer.handle(

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
 use zk_core::audit::Audited;
-use zk_core::config::ImageAge;
+use zk_core::config::TreeAge;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink};
 use zk_core::facts::Role;
 use zk_core::input::{ConnId, LinkId};
@@ -52,7 +52,7 @@ pub struct DriverSink {
     lag_max: usize,
     laggards: Laggards,
     /// Snapshots that learners have not taken yet. At most one for each link.
-    images: Vec<(LinkId, ImageAge)>,
+    images: Vec<(LinkId, TreeAge)>,
     failed_links: VecDeque<(LinkId, String)>,
     /// Receivers of the outcome of an act. At most one: [`crate::acts::Acts`] admits one act at a time.
     acts: HashMap<ActId, oneshot::Sender<Result<Done, Refusal>>>,
@@ -211,30 +211,33 @@ impl DriverSink {
         }
         // Writes never wait for an observer, which gets INFORM. Ends of sessions wait for no member.
         if !to_learner || kind == PacketType::Inform || behind > 3 * most {
-            self.abort_link(id);
+            self.drop_laggard(id);
         } else if kind != PacketType::Ping {
             self.laggards.add(id, most, Instant::now());
         }
     }
 
-    fn abort_link(&mut self, id: LinkId) {
+    fn drop_laggard(&mut self, id: LinkId) {
+        let behind = self.links.get(&id).map_or(0, |link| link.queued_bytes()) >> 20;
+        self.abort_link(
+            id,
+            format!("the other member is {behind} MiB behind, and memory has no room for more"),
+        );
+    }
+
+    fn abort_link(&mut self, id: LinkId, why: String) {
         let Some(link) = self.links.remove(&id) else { return };
         link.abort();
-        let why = format!(
-            "the other member is {} MiB behind, and memory has no room for more",
-            link.queued_bytes() >> 20
-        );
         self.failed_links.push_back((id, why));
     }
 
     /// Closes the links whose snapshots hold more old nodes than memory has room for.
-    pub fn check_images(&mut self, has_room_for: impl Fn(ImageAge) -> bool) {
-        self.images.retain(|(id, _)| self.links.get(id).is_some_and(|link| link.holds_memory()));
+    pub fn check_images(&mut self, has_room_for: impl Fn(TreeAge) -> bool) {
+        self.images.retain(|(id, _)| self.links.get(id).is_some_and(|link| link.has_unsent_snapshot()));
         while let Some(at) = self.images.iter().position(|(_, age)| !has_room_for(*age)) {
             let (id, _) = self.images.swap_remove(at);
-            self.links.remove(&id).iter().for_each(|link| link.abort());
             let why = "the other member takes its snapshot too slowly, and memory has no room for the old versions of znodes in it";
-            self.failed_links.push_back((id, why.to_owned()));
+            self.abort_link(id, why.to_owned());
         }
     }
 
@@ -246,7 +249,7 @@ impl DriverSink {
     /// Ends the wait for followers that have caught up, and closes the links of those that are too slow.
     pub fn check_laggards(&mut self) {
         let queued = |id| self.links.get(&id).map_or(0, |link| link.queued_bytes());
-        self.laggards.overdue(Instant::now(), queued).into_iter().for_each(|id| self.abort_link(id));
+        self.laggards.overdue(Instant::now(), queued).into_iter().for_each(|id| self.drop_laggard(id));
     }
 
     fn observe(&mut self, observation: Observation) {
@@ -339,10 +342,7 @@ impl Sink for DriverSink {
             Effect::Send { link, packet } => self.send(link, packet),
             Effect::SendSnapshot { link: id, image } => {
                 if let Some(link) = self.links.get(&id) {
-                    self.images.push((
-                        id,
-                        ImageAge { outdated: image.outdated_bytes(), footprint: image.footprint() },
-                    ));
+                    self.images.push((id, image.age()));
                     link.push_snapshot(image);
                     self.wake_links.push(id);
                 }

@@ -47,8 +47,8 @@ struct Queue {
     /// Something was queued since the last flush.
     dirty: bool,
     closing: bool,
-    /// A snapshot is not sent yet, or the queue is too long.
-    holds_memory: bool,
+    aborted: bool,
+    unsent_snapshot: bool,
 }
 
 /// What [`Link::push`] has done.
@@ -123,26 +123,27 @@ impl Link {
     pub fn push_snapshot(&self, image: Box<DataTree>) {
         let mut queue = self.queue.lock();
         queue.items.push_back(Item::Snapshot(image));
-        queue.holds_memory = true;
+        queue.unsent_snapshot = true;
     }
 
     pub(super) fn snapshot_sent(&self) {
-        self.queue.lock().holds_memory = false;
+        self.queue.lock().unsent_snapshot = false;
     }
 
     /// Closes the link, and frees its queue at once.
     pub fn abort(&self) {
-        self.queue.lock().holds_memory = true;
+        self.queue.lock().aborted = true;
         self.close();
     }
 
-    /// True if a closed link may still send what was queued.
+    /// True if a closed link may still send what was queued. An unsent snapshot would hold old nodes meanwhile.
     pub(super) fn may_linger(&self) -> bool {
-        !self.holds_memory()
+        let queue = self.queue.lock();
+        !queue.aborted && !queue.unsent_snapshot
     }
 
-    pub fn holds_memory(&self) -> bool {
-        self.queue.lock().holds_memory
+    pub fn has_unsent_snapshot(&self) -> bool {
+        self.queue.lock().unsent_snapshot
     }
 
     /// Wakes the writer.

@@ -24,11 +24,18 @@ pub struct MemoryBudget {
     pub image: usize,
 }
 
-/// The `outdated_bytes` and the `footprint` of a tree when an image of it was taken.
-#[derive(Clone, Copy, Debug)]
-pub struct ImageAge {
+/// The `outdated_bytes` and the `footprint` of a tree at one moment.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct TreeAge {
     pub outdated: usize,
     pub footprint: usize,
+}
+
+impl TreeAge {
+    /// The most bytes of old nodes that an image of this age holds beside the `present` tree.
+    pub fn held_beside(self, present: Self) -> usize {
+        present.outdated.abs_diff(self.outdated).min(self.footprint)
+    }
 }
 
 impl MemoryBudget {
@@ -74,9 +81,9 @@ impl MemoryBudget {
         self.data.saturating_sub(data) + self.limit / 10
     }
 
-    /// True if the old nodes of `image` fit beside a tree of `data` bytes that has given up `outdated` bytes.
-    pub fn has_room_for(&self, image: ImageAge, outdated: usize, data: usize) -> bool {
-        outdated.abs_diff(image.outdated).min(image.footprint) <= self.beside(data)
+    /// True if the old nodes of `image` fit beside the `present` tree.
+    pub fn has_room_for(&self, image: TreeAge, present: TreeAge) -> bool {
+        image.held_beside(present) <= self.beside(present.footprint)
     }
 
     /// What each of `backlog`, `lag` and `image` may add, if the tree takes `data` bytes of `room`.

@@ -14,7 +14,7 @@ use zk_jute::ServerId;
 use crate::pipeline::DigestAlgorithm;
 
 pub use membership::{Member, Membership};
-pub use memory::{ImageAge, MemoryBudget};
+pub use memory::{MemoryBudget, TreeAge};
 pub use server_line::{HostPort, ServerLine};
 
 /// The configurations of the ensemble that a member knows.

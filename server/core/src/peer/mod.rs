@@ -178,7 +178,7 @@ impl Peer {
     }
 
     /// True if memory has room for the old nodes of a snapshot that a learner has not taken yet.
-    pub fn has_room_for(&self, image: crate::config::ImageAge) -> bool {
+    pub fn has_room_for(&self, image: crate::config::TreeAge) -> bool {
         self.base.memory.has_room_for(image)
     }
 

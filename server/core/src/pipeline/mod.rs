@@ -11,4 +11,4 @@ mod path;
 mod prep;
 
 pub use digest::DigestAlgorithm;
-pub use prep::{Guard, Prep, ProposedRequest, SPLIT_CXID, txn_limit};
+pub use prep::{Guard, Prep, ProposedRequest, SPLIT_CXID, WriteRoom, txn_limit};

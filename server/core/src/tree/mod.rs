@@ -187,6 +187,10 @@ impl DataTree {
         self.outdated_bytes
     }
 
+    pub fn age(&self) -> crate::config::TreeAge {
+        crate::config::TreeAge { outdated: self.outdated_bytes, footprint: self.footprint() }
+    }
+
     /// Number of different ACL lists in use (upstream `aclCacheSize`); the open ACL is not counted.
     pub fn acl_count(&self) -> usize {
         self.acls.len()

@@ -1,18 +1,18 @@
 //! What the tree and the watches take of the budget, and what that leaves to the buffers and to new data.
 //!
 //! A learner tells its leader how much data it has room for, because each voter must hold the whole tree. A leader tells
-//! how many bytes of requests it takes from a learner. The figures travel as identities of FOLLOWERINFO and PING. Java
-//! servers and earlier releases do not read them. A Java learner sends the leader's back, so the schemes differ.
+//! how many bytes of requests it takes from a learner. The figures travel in FOLLOWERINFO and PING.
+//! A Java learner sends the leader's back, so the schemes differ.
 
 use std::collections::BTreeMap;
 
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
-use zk_jute::records::Id;
 
 use super::QuorumVerifier;
+use super::packets::{figure, with_figures};
 use crate::backlog::Backlog;
-use crate::config::{ImageAge, MemoryBudget};
+use crate::config::{MemoryBudget, TreeAge};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -31,8 +31,9 @@ const PARSED: usize = 6;
 #[derive(Debug)]
 pub(crate) struct Memory {
     budget: MemoryBudget,
-    /// The counted bytes of the tree, and the most that this member has room for.
-    data: usize,
+    /// The tree at the last count.
+    tree: TreeAge,
+    /// The most counted bytes of the tree that this member has room for.
     room: usize,
     /// The same room of other voters, also of those that are down: now, and without watches. Bound: the voters.
     reported: BTreeMap<ServerId, (usize, usize)>,
@@ -40,12 +41,9 @@ pub(crate) struct Memory {
     forwarded_max: usize,
     /// The least of `reported`.
     smallest: usize,
-    /// [`DataTree::outdated_bytes`] now, and when the last snapshot began.
-    outdated: usize,
-    outdated_before: usize,
-    /// The counted bytes of the tree that the last snapshot took. It cannot hold more.
-    image: usize,
-    /// The resident bytes of the process and `data` at the last measurement.
+    /// The tree when the last snapshot began.
+    image: TreeAge,
+    /// The resident bytes of the process and the counted bytes of the tree at the last measurement.
     measured: (usize, usize),
     /// The size of the tree at which its growth took the process near its limit.
     ceiling: usize,
@@ -56,14 +54,12 @@ impl Memory {
         let (room, reported) = (budget.data, BTreeMap::new());
         Self {
             budget,
-            data: 0,
+            tree: TreeAge::default(),
             room,
             reported,
             forwarded_max: usize::MAX,
             smallest: usize::MAX,
-            outdated: 0,
-            outdated_before: 0,
-            image: 0,
+            image: TreeAge::default(),
             measured: (0, 0),
             ceiling: usize::MAX,
         }
@@ -71,26 +67,31 @@ impl Memory {
 
     /// Counts again, and sets the limits of the watches and of the backlog.
     pub(crate) fn count(&mut self, tree: &DataTree, watches: &mut WatchManager, backlog: &Backlog) {
-        (self.data, self.outdated) = (tree.footprint(), tree.outdated_bytes());
-        self.room = self.budget.data_beside(watches.footprint()).min(self.ceiling);
-        watches.set_limit(self.budget.watches_beside(self.data));
+        self.count_age(tree.age(), watches.footprint());
+        watches.set_limit(self.budget.watches_beside(self.tree.footprint));
         backlog.set_limit((self.budget.backlog + self.spare()).min(BACKLOG_MAX));
+    }
+
+    fn count_age(&mut self, tree: TreeAge, watches: usize) {
+        self.tree = tree;
+        self.room = self.budget.data_beside(watches).min(self.ceiling);
     }
 
     /// The process has `resident` bytes. Small nodes that outlive their neighbours keep the allocator's pages, which the
     /// count does not see. So near the limit, the tree may grow only into memory that the process already has.
     pub(crate) fn measured(&mut self, resident: usize) {
-        let (resident_before, data_before) = std::mem::replace(&mut self.measured, (resident, self.data));
+        let (resident_before, data_before) =
+            std::mem::replace(&mut self.measured, (resident, self.tree.footprint));
         if resident < self.budget.resident_max() {
             self.ceiling = usize::MAX;
-        } else if resident > resident_before && self.data > data_before {
-            self.ceiling = self.ceiling.min(self.data);
+        } else if resident > resident_before && self.tree.footprint > data_before {
+            self.ceiling = self.ceiling.min(self.tree.footprint);
         }
     }
 
     /// True if the tree has changed so much that the process should be measured again.
     pub(crate) const fn wants_measurement(&self) -> bool {
-        self.data.abs_diff(self.measured.1) > self.budget.limit / 128
+        self.tree.footprint.abs_diff(self.measured.1) > self.budget.limit / 128
     }
 
     /// Adds the room of this member to a packet for its leader.
@@ -160,41 +161,35 @@ impl Memory {
 
     /// Bytes that may be read from the logs for a learner. Both members hold all of them at once.
     pub(crate) fn history_max(&self) -> usize {
-        ((self.budget.lag + MemoryBudget::spare(self.room_of_all(), self.data)) / PARSED).min(LAG_MAX)
+        ((self.budget.lag + MemoryBudget::spare(self.room_of_all(), self.tree.footprint)) / PARSED)
+            .min(LAG_MAX)
     }
 
     pub(crate) const fn snapshot_began(&mut self) {
-        self.outdated_before = self.outdated;
-        self.image = self.data;
+        self.image = self.tree;
     }
 
     /// True if a snapshot that is still being written holds all the old nodes that it may.
     pub(crate) fn is_image_full(&self) -> bool {
-        self.outdated.saturating_sub(self.outdated_before).min(self.image) >= self.budget.image + self.spare()
+        self.image.held_beside(self.tree) >= self.budget.image + self.spare()
     }
 
     /// True if memory has room for an image that writes do not wait for.
-    pub(crate) fn has_room_for(&self, image: ImageAge) -> bool {
-        self.budget.has_room_for(image, self.outdated, self.data)
+    pub(crate) fn has_room_for(&self, image: TreeAge) -> bool {
+        self.budget.has_room_for(image, self.tree)
     }
 
     const fn spare(&self) -> usize {
-        MemoryBudget::spare(self.room, self.data)
+        MemoryBudget::spare(self.room, self.tree.footprint)
     }
-}
-
-fn with_figures(packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
-    let ids =
-        figures.iter().map(|(scheme, bytes)| Id { scheme: (*scheme).into(), id: bytes.to_string().into() });
-    QuorumPacket { auth_info: Some(ids.collect()), ..packet }
-}
-
-fn figure(packet: &QuorumPacket, scheme: &str) -> Option<usize> {
-    packet.auth_info.iter().flatten().find(|id| &*id.scheme == scheme)?.id.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::hash::BuildHasher as _;
+
+    use foldhash::quality::FixedState;
+
     use super::*;
 
     const MIB: usize = 1 << 20;
@@ -204,7 +199,7 @@ mod tests {
     fn near_the_limit_the_tree_grows_only_into_memory_that_the_process_has() {
         let mut memory = Memory::new(MemoryBudget::of(256 * MIB));
         let mut ceiling_at = |data: usize, resident: usize| {
-            memory.data = data * MIB;
+            memory.tree.footprint = data * MIB;
             memory.measured(resident * MIB);
             Some(memory.ceiling / MIB).filter(|_| memory.ceiling < usize::MAX)
         };
@@ -215,5 +210,84 @@ mod tests {
         assert_eq!(ceiling_at(40, 222), Some(92), "deletes make room");
         assert_eq!(ceiling_at(42, 224), Some(42));
         assert_eq!(ceiling_at(42, 200), None);
+    }
+
+    /// A process with an allocator. A page holds blocks of one size, and returns to the system when it is empty.
+    #[derive(Default)]
+    struct Heap {
+        /// For each size of `SIZES`: the blocks in use on each page.
+        pages: [Vec<usize>; 3],
+        counted: usize,
+    }
+
+    const PAGE: usize = MIB / 2;
+    const SIZES: [usize; 3] = [PAGE / 16, PAGE / 4, PAGE];
+
+    impl Heap {
+        fn allocate(&mut self, class: usize) {
+            let pages = &mut self.pages[class];
+            match pages.iter_mut().find(|used| **used < PAGE / SIZES[class]) {
+                Some(used) => *used += 1,
+                None => pages.push(1),
+            }
+            self.counted += SIZES[class];
+        }
+
+        /// Frees all blocks of a page but `kept()`.
+        fn thin_out(&mut self, class: usize, mut kept: impl FnMut() -> usize) {
+            for used in &mut self.pages[class] {
+                let freed = used.saturating_sub(kept());
+                *used -= freed;
+                self.counted -= freed * SIZES[class];
+            }
+            self.pages[class].retain(|used| *used > 0);
+        }
+
+        fn resident(&self) -> usize {
+            30 * MIB + self.pages.iter().map(Vec::len).sum::<usize>() * PAGE
+        }
+    }
+
+    /// Fills and thins out the tree at random, and returns the first rule that is broken.
+    fn walk(seed: u64, measures: bool) -> Result<(), &'static str> {
+        let mut step = 0_u64;
+        let mut below = |limit: usize| {
+            step += 1;
+            FixedState::default().hash_one((seed, step)) as usize % limit
+        };
+        let budget = MemoryBudget::of((128 + 64 * below(4)) * MIB);
+        let (mut memory, mut heap) = (Memory::new(budget), Heap::default());
+        let mut fill = |heap: &mut Heap, class: usize| loop {
+            let age = TreeAge { outdated: 0, footprint: heap.counted };
+            memory.count_age(age, 0);
+            if measures && memory.wants_measurement() {
+                memory.measured(heap.resident());
+                memory.count_age(age, 0);
+            }
+            if heap.counted + SIZES[class] > memory.room() {
+                return Ok(());
+            }
+            heap.allocate(class);
+            if heap.resident() > budget.limit {
+                return Err("the process passed its limit");
+            }
+        };
+        for _ in 0..12 {
+            let class = below(SIZES.len());
+            fill(&mut heap, class)?;
+            let most = 1 + below(4);
+            heap.thin_out(class, || below(most + 1));
+        }
+        (0..SIZES.len()).for_each(|class| heap.thin_out(class, || 0));
+        fill(&mut heap, 2)?;
+        if heap.counted + PAGE > budget.data { Ok(()) } else { Err("the room did not come back") }
+    }
+
+    #[test]
+    fn no_order_of_growth_and_scattered_deletes_passes_the_limit() {
+        for seed in 0..200 {
+            assert_eq!(walk(seed, true), Ok(()), "seed {seed}");
+        }
+        assert!((0..200).any(|seed| walk(seed, false).is_err()), "counted bytes alone must fail the oracle");
     }
 }

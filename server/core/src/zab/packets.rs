@@ -6,6 +6,8 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 use zk_jute::{Reader, SessionId, Zxid};
 
+use crate::mutants::mutant;
+
 /// A packet without data.
 pub(crate) const fn bare(kind: PacketType, zxid: Zxid) -> QuorumPacket {
     QuorumPacket { kind, zxid, data: None, auth_info: None }
@@ -61,15 +63,25 @@ pub(super) fn epoch_acknowledgement(packet: &QuorumPacket) -> Result<(i32, Zxid)
     Ok((epoch, packet.zxid))
 }
 
-/// The scheme of an identity with which a leader says that its own tree has diverged. Java servers do not read it.
+/// Adds named figures to a packet as its identities. Java servers and earlier releases do not read them.
+pub(super) fn with_figures(packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
+    let ids = figures.iter().map(|(name, value)| Id { scheme: (*name).into(), id: value.to_string().into() });
+    QuorumPacket { auth_info: Some(ids.collect()), ..packet }
+}
+
+pub(super) fn figure(packet: &QuorumPacket, name: &str) -> Option<usize> {
+    packet.auth_info.iter().flatten().find(|id| &*id.scheme == name)?.id.parse().ok()
+}
+
+/// The figure with which a leader says that its own tree has diverged.
 const DIVERGED: &str = "diverged";
 
 /// A bare packet that says whether the tree of its sender has `diverged`.
 pub(crate) fn admitting(kind: PacketType, zxid: Zxid, diverged: bool) -> QuorumPacket {
-    let mark = || vec![Id { scheme: DIVERGED.into(), id: "".into() }];
-    QuorumPacket { auth_info: diverged.then(mark), ..bare(kind, zxid) }
+    let admits = diverged && !mutant!("divergence_not_admitted");
+    if admits { with_figures(bare(kind, zxid), &[(DIVERGED, 1)]) } else { bare(kind, zxid) }
 }
 
 pub(crate) fn admits_divergence(packet: &QuorumPacket) -> bool {
-    packet.auth_info.iter().flatten().any(|id| &*id.scheme == DIVERGED)
+    figure(packet, DIVERGED).is_some()
 }

@@ -14,7 +14,7 @@ use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
 use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
 use crate::pipeline::containers::{ContainerManager, delete_request};
-use crate::pipeline::{Prep, ProposedRequest};
+use crate::pipeline::{Prep, ProposedRequest, WriteRoom};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::Instant;
 use crate::tree::DataTree;
@@ -80,12 +80,11 @@ impl Primary {
         }
         let shared = Arc::clone(&ctx.base.shared);
         let tree = shared.tree.read();
-        self.prep.guard.set_room(ctx.base.memory.room_of_all(), ctx.base.room == Room::Critical);
-        self.prep.guard.set_log_room(if ctx.base.room == Room::Enough {
-            u64::MAX
-        } else {
-            ctx.base.space_for_data
-        });
+        self.prep.guard.room = WriteRoom {
+            data_max: ctx.base.memory.room_of_all(),
+            disk_full: ctx.base.room == Room::Critical,
+            carried_max: if ctx.base.room == Room::Enough { u64::MAX } else { ctx.base.space_for_data },
+        };
         let txns = self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request);
         self.report_memory(ctx, &tree);
         drop(tree);

@@ -63,6 +63,8 @@ pub struct Oracles {
     pub replies: Replies,
     pub watches: Watches,
     pub members: Members,
+    /// The member whose tree a scenario has damaged.
+    pub damaged: Option<i64>,
     violation: Option<Violation>,
 }
 
@@ -107,7 +109,7 @@ impl Oracles {
         let result = self
             .committed
             .applied(node, from, to, &self.ledgers)
-            .and_then(|()| self.trees.at(node, to, digest))
+            .and_then(|()| if self.damaged == Some(node) { Ok(()) } else { self.trees.at(node, to, digest) })
             .and_then(|()| self.model.catch_up(self.committed.history()));
         self.check(result);
     }

@@ -2,11 +2,14 @@
 
 use zk_core::acts::Act;
 use zk_core::input::Input;
-use zk_jute::ServerId;
+use zk_core::watch::WatchManager;
+use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
+use zk_jute::{OpCode, ServerId, Zxid};
 
 use super::player::{AFTER, Player, Step};
 use crate::clock::MS;
 use crate::disk::{Planned, Tear};
+use crate::wire;
 
 /// Things let through by one `deliver` at most: far more than one synchronization.
 const DELIVERIES_MAX: usize = 200;
@@ -183,6 +186,23 @@ impl Player {
         let found = disk.paths().into_iter().rfind(|name| name.contains(path));
         let damaged = found.is_some_and(|found| disk.flip_bit(&found, at, 0));
         if damaged { Ok(()) } else { Err("there is no such byte".to_owned()) }
+    }
+
+    /// `lose N PATH`: the node leaves the tree of N without a transaction, as if N had not applied its creation.
+    pub(super) fn lose(&mut self, id: i64, path: &str) -> Step {
+        let process = self.world.node(id).proc.as_ref().ok_or_else(|| format!("{id} is down"))?;
+        let mut tree = process.shared.tree.write();
+        let (at, op) = (tree.last_processed(), OpCode::Delete as i32);
+        let header = TxnHeader { client_id: 0, cxid: 0, zxid: Zxid(at.0 + 1), time: 0, op };
+        let deletion = LoggedTxn::new(header, Txn::Delete { path: path.into() }, None);
+        if tree.apply(&deletion, &mut WatchManager::default()).err != 0 {
+            return Err(format!("{id} lacks {path}"));
+        }
+        // An image has no zxid of its own, so the tree gets its earlier one back.
+        *tree = wire::decode_image(&wire::encode_image(&tree), at)?;
+        drop(tree);
+        self.world.oracles.damaged = Some(id);
+        Ok(())
     }
 
     /// `cut-power N OP PATH [after COUNT]`: the power goes right before the next such operation, or before one after it.

@@ -1,7 +1,7 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `wipe N`, `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
+//!   `restart N..`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS]`, `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
 //!   `set S PATH`, `delete S PATH`, `read S PATH`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
 //!   if it does not vote)
@@ -39,7 +39,7 @@ impl Player {
             return self.expectation(what, rest);
         }
         match *verb {
-            "elect" | "drain" | "stop" | "crash" | "restart" | "wipe" | "ask" => {
+            "elect" | "drain" | "stop" | "crash" | "restart" | "wipe" | "lose" | "ask" => {
                 self.member_verb(verb, rest, later)
             }
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
@@ -72,6 +72,7 @@ impl Player {
                 self.world.wipe(id(member)?);
                 Ok(())
             }
+            ("lose", [member, path]) => self.lose(id(member)?, path),
             ("ask", [member, act @ ..]) => self.ask(id(member)?, act, later),
             _ => Err("one member is expected".to_owned()),
         }

@@ -141,6 +141,8 @@ impl World {
                 self.begins_to_serve(id, *epoch);
                 self.step_taken(Step::Serving, id, None);
             }
+            // If the damaged member leads, its digests fit no sound member.
+            Observation::DigestMismatch { .. } if self.oracles.damaged.is_some() => {}
             Observation::DigestMismatch { zxid, expected, actual } => {
                 let text = format!("{id} at {zxid}: its leader predicted {expected:x}, it has {actual:x}");
                 self.oracles.check(Err(Violation::new("DigestPredicted", text)));

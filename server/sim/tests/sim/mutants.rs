@@ -27,6 +27,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("epoch_after_image", Some(8_021_335)),
     ("guard_of_leader_only", Some(145)),
     ("guard_ignores_outstanding", Some(961)),
+    ("divergence_not_admitted", None),
     ("fence_forgotten", Some(21)),
     ("reconfig_by_old_quorum", Some(60)),
     ("activate_before_commit", Some(91)),

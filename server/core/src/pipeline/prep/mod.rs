@@ -33,7 +33,7 @@ use crate::time::Now;
 use crate::tree::{DIGEST_VERSION, DataTree};
 
 pub use self::close_session::SPLIT_CXID;
-pub use self::guard::Guard;
+pub use self::guard::{Guard, WriteRoom};
 
 /// Longest transaction that is proposed, in bytes: what every member reads back from its log and from its leader with
 /// upstream's defaults (`jute.maxbuffer` + `zookeeper.jute.maxbuffer.extrasize`, which is as much again and never below
@@ -106,9 +106,7 @@ impl Prep {
 
     /// True if the guard refuses writes that add data, where the tree may have `data_max` counted bytes.
     pub fn is_memory_full(&self, tree: &DataTree, data_max: usize) -> bool {
-        let mut guard = self.guard;
-        guard.set_room(data_max, false);
-        guard.is_memory_full(self.overlay.footprint(tree))
+        self.guard.is_memory_full(self.overlay.footprint(tree), data_max)
     }
 
     /// The first element of the path that the last request was refused for, if a quota was the reason.

@@ -482,13 +482,16 @@ impl Leader {
 
     /// Closes the link to a learner, which connects again and is synchronized.
     pub(crate) fn drop_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId, why: &str) {
-        let dropped = self.handlers.remove(&link);
-        self.release_window(ctx);
-        if let Some(handler) = dropped {
-            ctx.base.lost_learner(handler.sid);
+        if let Some(handler) = self.remove_learner(ctx, link) {
             ctx.observe(Observation::LinkFault { peer: handler.sid, why: why.to_owned() });
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
+    }
+
+    fn remove_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<LearnerHandler> {
+        let removed = self.handlers.remove(&link);
+        self.release_window(ctx);
+        removed.inspect(|handler| ctx.base.lost_learner(handler.sid))
     }
 
     /// The role ends: closes every link after its queued packets were sent.

@@ -32,8 +32,7 @@ impl Leader {
             LinkEvent::Accepted => self.accept(ctx, link),
             LinkEvent::Packet(packet) => self.packet(ctx, link, &packet)?,
             LinkEvent::Closed { .. } => {
-                self.handlers.remove(&link).into_iter().for_each(|gone| ctx.base.lost_learner(gone.sid));
-                self.release_window(ctx);
+                self.remove_learner(ctx, link);
                 self.hand_over_if_settled(ctx)?;
             }
             LinkEvent::Progress => self.progress(ctx, link),
