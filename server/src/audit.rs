@@ -13,7 +13,7 @@ use zk_jute::SessionId;
 use zk_jute::records::{Acl, Id};
 use zk_plain::Plain;
 
-use crate::admin::environment::user_name as server_user;
+use crate::user::user_name as server_user;
 
 /// One line. What is `None` is left out.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,9 +2,9 @@
 //! I/O.
 //!
 //! One thread owns the core ([`driver`]) and one owns the disk ([`disk`]). One more answers operators ([`admin`]),
-//! and a small pool moves bytes ([`net`]). The protocol is decided in the core alone.
+//! and a small pool moves bytes ([`ports`]). The protocol is decided in the core alone.
 //!
-//! Imports between the files form no cycle. [`server`] puts the parts together, so no other folder imports it.
+//! Imports between the files and between the folders form no cycle. [`server`] puts the parts together, so no other folder imports it.
 
 pub mod acts;
 pub mod admin;
@@ -15,13 +15,17 @@ pub mod config;
 pub mod disk;
 pub mod driver;
 mod flock;
+pub mod handle;
 pub mod lifecycle;
 pub mod log;
 pub mod login;
+pub mod mailbox;
 pub mod members;
 pub mod metrics;
 pub mod net;
 pub mod offline;
+pub mod ports;
 pub mod server;
 pub mod status;
 pub mod tls;
+mod user;

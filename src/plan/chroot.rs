@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use zk_core::pipeline::DigestAlgorithm;
+use zk_core::config::DigestAlgorithm;
 use zk_member_api::{ChrootState, Claimant};
 
 use super::layout::POD_SECURE_PORT;

@@ -1,4 +1,5 @@
-//! Source files of a crate do not import each other in a circle: each can be read after those that it imports.
+//! Neither the source files nor the folders of a crate import each other in a circle: each can be read after those that it
+//! imports.
 //!
 //! The rule is a ratchet: see [`crate::ratchet`].
 
@@ -43,13 +44,67 @@ fn describe(graph: &Graph, cycle: &BTreeSet<&str>) -> String {
     cycle.iter().map(imports).collect()
 }
 
+/// The imports between the files of each library.
+fn graphs() -> Vec<Graph> {
+    let sources = source::all();
+    let folders = sources.iter().filter_map(|source| source.path.strip_suffix("/lib.rs"));
+    folders.map(|folder| graph(&sources, folder)).collect()
+}
+
+/// The folder in `parent` that holds `file`. A folder `x` also has the file `x.rs`. `files` has all files of the crate.
+fn folder_in(parent: &str, file: &str, files: &Graph) -> Option<String> {
+    let name = file.strip_prefix(parent)?.split('/').next()?.trim_end_matches(".rs");
+    let folder = format!("{parent}{name}/");
+    files.range(folder.clone()..).next().filter(|(first, _)| first.starts_with(&folder)).map(|_| folder)
+}
+
+/// The circles between folders that have the same parent, each with the imports that form it.
+fn folder_cycles(files: &Graph) -> Vec<String> {
+    let parents = files.keys().flat_map(|file| file.match_indices('/').map(|(at, _)| &file[..=at]));
+    let mut found = Vec::new();
+    for parent in parents.collect::<BTreeSet<_>>() {
+        let folder = |file: &str| folder_in(parent, file, files);
+        let imports = files.iter().flat_map(|(from, all)| all.iter().map(move |to| (from, to)));
+        let crossing = imports.filter_map(|(from, to)| Some((folder(from)?, folder(to)?, from, to)));
+        let crossing: Vec<_> = crossing.filter(|(from, to, ..)| from != to).collect();
+        let mut folders = Graph::new();
+        for (from, to, ..) in &crossing {
+            folders.entry(to.clone()).or_default();
+            folders.entry(from.clone()).or_default().insert(to.clone());
+        }
+        for cycle in cycles(&folders) {
+            let within =
+                crossing.iter().filter(|(from, to, ..)| cycle.contains(&**from) && cycle.contains(&**to));
+            found.push(within.map(|(.., from, to)| format!("  {from} imports {to}\n")).collect());
+        }
+    }
+    found
+}
+
+#[test]
+fn no_folders_import_each_other_in_a_circle() {
+    let circles: Vec<String> = graphs().iter().flat_map(folder_cycles).collect();
+    assert!(circles.is_empty(), "\n{}", circles.join("\n"));
+}
+
+#[test]
+fn folders_can_form_a_circle_although_their_files_form_none() {
+    let files = |to: &str| -> Graph {
+        let edges =
+            [("s/a/x.rs", "s/b/x.rs"), ("s/a/y.rs", "s/c.rs"), ("s/b.rs", to), ("s/b/x.rs", "s/c.rs")];
+        edges.map(|(from, to)| (from.to_owned(), BTreeSet::from([to.to_owned()]))).into()
+    };
+    assert_eq!(
+        folder_cycles(&files("s/a/y.rs")),
+        ["  s/a/x.rs imports s/b/x.rs\n  s/b.rs imports s/a/y.rs\n"]
+    );
+    assert!(folder_cycles(&files("s/c.rs")).is_empty());
+}
+
 #[test]
 fn no_files_import_each_other_in_a_circle() {
-    let sources = source::all();
-    let manifests = sources.iter().filter_map(|s| s.path.strip_suffix("Cargo.toml"));
     let (mut sizes, mut imports) = (BTreeMap::new(), String::new());
-    for folder in manifests.map(|crate_folder| format!("{crate_folder}src")) {
-        let graph = graph(&sources, &folder);
+    for graph in graphs() {
         for cycle in cycles(&graph) {
             let first = cycle.first().map(|file| (*file).to_owned()).unwrap_or_default();
             imports += &format!("{first}, {} files:\n{}", cycle.len(), describe(&graph, &cycle));

@@ -3,7 +3,7 @@
 use std::io;
 
 use serde_json::{Value, json};
-use zk_core::tree::path::PathError;
+use zk_core::znode::path::PathError;
 use zk_jute::ErrorCode;
 
 use crate::client::{CallError, Refusal};

@@ -31,6 +31,7 @@ pub mod time;
 pub mod tree;
 pub mod watch;
 pub mod zab;
+pub mod znode;
 
 pub use effect::{Effect, Sink};
 pub use input::Input;

@@ -1,13 +1,10 @@
 //! The acts that an operator may ask of this member. They arrive on the Unix socket in the data directory
-//! ([`socket`]), or on the admin port with a token ([`http`]).
+//! ([`socket`]), or on the admin port with a token (`admin::acts`).
 //!
 //! Both accept the same JSON, give the same answers, and log the same two lines. One act runs at a time; only a drain
 //! does not wait for others.
-//!
-//! [`http`] imports `admin::context`, which imports this file. Nothing in this file imports [`http`] or [`socket`].
 
 pub mod client;
-pub(crate) mod http;
 mod promote;
 pub mod socket;
 
@@ -28,11 +25,11 @@ use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_
 use crate::config::{Config, Following};
 use crate::disk::handle::StorageHandle;
 use crate::disk::store_config::store_config;
-use crate::driver::handle::{Handle, Message};
+use crate::handle::{Handle, Message};
 use crate::lifecycle::{ExitGuard, Lifecycle};
 
 /// Longest request in bytes: much longer than any list of members.
-const REQUEST_MAX: usize = 16 << 10;
+pub(crate) const REQUEST_MAX: usize = 16 << 10;
 /// How long the answer to an act may take. After that the caller gets an error, but the member continues with the
 /// act.
 const ACT_LIMIT: Duration = Duration::from_secs(60);
@@ -62,11 +59,11 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    fn new(fault: Fault, error: impl Into<String>) -> Self {
+    pub(crate) fn new(fault: Fault, error: impl Into<String>) -> Self {
         Self { fault, error: error.into(), code: None }
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         match &self.code {
             Some(code) => json!({ "error": self.error, "code": code }),
             None => json!({ "error": self.error }),

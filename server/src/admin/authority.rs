@@ -7,12 +7,12 @@ use std::net::IpAddr;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use zk_core::pipeline::auth::{authenticate, certificate_ids, suffices};
-use zk_core::tree::check_acl;
+use zk_core::znode::check_acl;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 
+use super::acts::{Caller, shows_token};
 use super::context::Admin;
-use crate::acts::http::{Caller, shows_token};
 use crate::tls::names::subject;
 
 /// What a caller has proven.

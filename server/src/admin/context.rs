@@ -16,7 +16,7 @@ use crate::acts::Acts;
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::disk::status::StorageStatus;
-use crate::driver::handle::Handle;
+use crate::handle::Handle;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::connections::Connections;

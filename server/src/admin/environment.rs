@@ -1,8 +1,7 @@
 //! `envi`: the list of upstream about its environment, with `<NA>` for what concerns Java.
 
-use std::sync::LazyLock;
-
 use super::java_text::FULL_VERSION;
+use crate::user::user_name;
 
 /// Key and value, in upstream's order.
 pub(super) fn environment() -> Vec<(&'static str, String)> {
@@ -33,26 +32,6 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// The user of this process, as Java finds it: by the list of users of the system, because containers have no
-/// variable `USER`.
-pub(crate) fn user_name() -> String {
-    static NAME: LazyLock<String> = LazyLock::new(|| {
-        let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-        let id = rustix::process::getuid().as_raw();
-        named(&users, id).or_else(|| std::env::var("USER").ok()).unwrap_or_else(|| "?".to_owned())
-    });
-    NAME.clone()
-}
-
-/// The name of user `id` in a list of `name:password:id:...`.
-fn named(users: &str, id: u32) -> Option<String> {
-    users.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        (fields.nth(1)?.parse() == Ok(id)).then(|| name.to_owned())
-    })
-}
-
 /// Available and total memory of the machine.
 fn memory_mb() -> (String, String) {
     let info = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
@@ -62,16 +41,4 @@ fn memory_mb() -> (String, String) {
     };
     let show = |key| read(key).map_or_else(|| "<NA>".to_owned(), |kib| format!("{}MB", kib / 1024));
     (show("MemAvailable:"), show("MemTotal:"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::named;
-
-    #[test]
-    fn a_user_is_found_by_id() {
-        let users = "root:x:0:0:root:/root:/bin/sh\n+nis\nzoo:x:1000:1000::/data:/bin/sh\n";
-        assert_eq!(named(users, 1000).as_deref(), Some("zoo"));
-        assert_eq!(named(users, 7), None);
-    }
 }

@@ -21,14 +21,13 @@ use tokio::task::spawn_blocking;
 use tracing::error;
 use zk_http::Limits;
 
+use super::acts::Caller;
 use super::authority::authority;
-use super::commands;
 use super::context::Admin;
 use super::json::{Arguments, pretty};
 use super::transfer::{self, Transfer, TransferRequest};
 use super::viewer::Viewer;
-use super::{exposition, health, operator};
-use crate::acts::http::{self as acts, Caller};
+use super::{acts, commands, exposition, health, operator};
 use crate::net::listen::Listener;
 use crate::net::stream::{Acceptor, Stream, refused};
 

@@ -3,15 +3,15 @@
 //! Names and shapes are upstream's, because tools parse them. Only `member`, `/live`, `/ready` and `/operator` are ours.
 //! The admin port also serves [`crate::acts`], which change the member.
 //!
-//! [`context`] holds what all reports are made of. `server` and the client port import this folder, and `acts` imports
-//! [`context`]. The other folders import none of it, except for the name of the process's user in the audit log.
+//! [`context`] holds what all reports are made of. Only `server` and `ports` import this folder.
 
+mod acts;
 mod authority;
 mod catalog;
 mod commands;
 pub(crate) mod context;
 pub(crate) mod disk_view;
-pub(crate) mod environment;
+mod environment;
 mod expiry;
 mod exposition;
 mod health;

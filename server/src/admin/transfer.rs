@@ -28,12 +28,12 @@ use zk_core::tree::DataTree;
 use zk_jute::records::Id;
 use zk_store::{read_snapshot, stream_snapshot};
 
+use super::acts::Caller;
 use super::authority::{Authority, authority};
 use super::context::Admin;
 use super::image_room::{BoundedBuilder, ImageRoom};
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, pretty};
-use crate::acts::http::Caller;
 use crate::audit::{self, Outcome};
 use crate::metrics::Counter;
 

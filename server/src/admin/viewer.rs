@@ -9,8 +9,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use zk_core::pipeline::auth::suffices;
-use zk_core::tree::path::parent;
-use zk_core::tree::{DataTree, Node, check_acl};
+use zk_core::tree::{DataTree, Node};
+use zk_core::znode::check_acl;
+use zk_core::znode::path::parent;
 use zk_jute::SessionId;
 use zk_jute::consts::perms;
 

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use zk_core::config::Rules;
-use zk_core::pipeline::DigestAlgorithm;
+use zk_core::config::{DigestAlgorithm, Rules};
 use zk_core::tree::{MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID};
 use zk_jute::ServerId;
 

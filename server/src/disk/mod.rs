@@ -40,7 +40,7 @@ use self::status::StorageStatus;
 use self::store_config::store_config;
 use crate::clock::{millis, wall_ms};
 use crate::config::StorageConfig;
-use crate::driver::handle::Handle;
+use crate::handle::Handle;
 use crate::metrics::{Metrics, RecentSummaries};
 
 /// Bytes of appends in one fsync. The store may hold 16 MiB unsynced. This is less, so that the first append of a

@@ -18,7 +18,7 @@ use super::handle::{Message, StorageHandle};
 use super::status::{SelfCheck, StorageStatus};
 use super::store_config::store_config;
 use crate::config::StorageConfig;
-use crate::driver::handle::Handle;
+use crate::handle::Handle;
 
 /// Pause between two checks of the free space, unless the log is extended. While space is short, the pause is shorter,
 /// to notice sooner that there is enough again.

@@ -6,13 +6,10 @@
 //! the wake-ups (of connection tasks, link writers and the storage thread) wait until the batch is done, because a wake-up
 //! costs more than the work itself.
 //!
-//! Other threads and tasks reach the driver through [`handle`], and it reaches client connections through [`mailbox`]. These
-//! two files import neither this one nor [`sink`], so `net`, `disk`, `acts` and `admin` may import them. Only `server`
-//! imports the rest of the folder.
+//! Other threads and tasks reach the driver through [`crate::handle`], and it reaches client connections through
+//! [`crate::mailbox`]. Only `server` imports this folder.
 
-pub mod handle;
 mod laggards;
-pub mod mailbox;
 mod resident;
 pub mod sink;
 
@@ -29,9 +26,9 @@ use zk_core::intake::Lanes;
 use zk_core::{Input, Peer, Shared};
 use zk_jute::quorum::PacketType;
 
-use self::handle::Message;
 use self::sink::DriverSink;
 use crate::clock::Clock;
+use crate::handle::Message;
 use crate::metrics::Metrics;
 
 /// Events handled before connections are woken and the clock is read again.

@@ -17,14 +17,14 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
 
 use super::laggards::Laggards;
-use super::mailbox::Mailbox;
 use crate::audit;
 use crate::disk::handle::StorageHandle;
+use crate::mailbox::Mailbox;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::net::election_port::ElectionPort;
 use crate::net::link::{Link, Pushed};
-use crate::net::quorum_port::QuorumPort;
+use crate::ports::election_port::ElectionPort;
+use crate::ports::quorum_port::QuorumPort;
 
 /// Bytes that may wait for the leader. The limits of this member's clients and observers keep them far below.
 const FORWARDED_MAX: usize = 512 << 20;

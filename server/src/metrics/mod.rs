@@ -18,21 +18,21 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use zk_core::effect::{Observation, SyncMode};
-use zk_core::facts::Role;
-use zk_core::tree::path;
-use zk_jute::txn::TxnHeader;
-use zk_jute::{Reader, Zxid};
-
-use crate::clock::millis;
 pub use counter::{BufferStats, Counter};
 pub use handshakes::Handshakes;
+use parking_lot::Mutex;
 pub use queues::{CoreQueue, DiskQueue};
 pub use sets::{RecentSummaries, SummarySet};
 pub use summary::Summary;
 use transaction_latency::ServingRole;
 pub use transaction_latency::TransactionLatency;
+use zk_core::effect::{Observation, SyncMode};
+use zk_core::facts::Role;
+use zk_core::znode::path;
+use zk_jute::txn::TxnHeader;
+use zk_jute::{Reader, Zxid};
+
+use crate::clock::millis;
 
 /// Top nodes with a counter of their own. The limit is needed because clients may create any number of them.
 const NAMESPACES_MAX: usize = 1000;

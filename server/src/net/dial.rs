@@ -13,7 +13,7 @@ use crate::config::HostPort;
 use crate::tls::Tls;
 
 /// Each address of a name once, and at least one. IPv4 comes first, because a Java server listens only there.
-pub(super) async fn resolve(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
+pub(crate) async fn resolve(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
     let mut all = Vec::new();
     for mut found in lookup_host((address.host.as_str(), address.port)).await? {
         found.set_ip(found.ip().to_canonical());
@@ -112,6 +112,6 @@ async fn within<T>(until: Instant, work: impl Future<Output = io::Result<T>>) ->
     }
 }
 
-pub(super) fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
+pub(crate) fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
     if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }
 }

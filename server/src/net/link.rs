@@ -1,5 +1,5 @@
 //! The send queue of one link between a learner and its leader or observer master. The driver fills it, and the task of
-//! [`super::link_writer`] sends it in order (invariant 7).
+//! `ports::link_writer` sends it in order (invariant 7).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const PACKET_OVERHEAD: usize = 96;
 
 /// One thing to send.
 #[derive(Debug)]
-pub(super) enum Item {
+pub(crate) enum Item {
     /// With the bytes that it counts in the queue.
     Packet(QuorumPacket, usize),
     Snapshot(Box<DataTree>),
@@ -75,7 +75,7 @@ impl Link {
     }
 
     /// Waits until a received packet of `bytes` has room, and returns its cost. Calls `blocked` before it has to wait.
-    pub(super) async fn reserve(&self, bytes: usize, blocked: impl FnOnce()) -> u32 {
+    pub(crate) async fn reserve(&self, bytes: usize, blocked: impl FnOnce()) -> u32 {
         let cost = u32::try_from(bytes).map_or(self.received_max, |bytes| bytes.min(self.received_max));
         if let Ok(permit) = self.received_budget.try_acquire_many(cost) {
             permit.forget();
@@ -126,7 +126,7 @@ impl Link {
         queue.unsent_snapshot = true;
     }
 
-    pub(super) fn snapshot_sent(&self) {
+    pub(crate) fn snapshot_sent(&self) {
         self.queue.lock().unsent_snapshot = false;
     }
 
@@ -137,7 +137,7 @@ impl Link {
     }
 
     /// True if a closed link may still send what was queued. An unsent snapshot would hold old nodes meanwhile.
-    pub(super) fn may_linger(&self) -> bool {
+    pub(crate) fn may_linger(&self) -> bool {
         let queue = self.queue.lock();
         !queue.aborted && !queue.unsent_snapshot
     }
@@ -160,7 +160,7 @@ impl Link {
     }
 
     /// Returns when the writer may have something to do.
-    pub(super) async fn wait_queued(&self) {
+    pub(crate) async fn wait_queued(&self) {
         self.wake.notified().await;
     }
 
@@ -170,13 +170,13 @@ impl Link {
     }
 
     /// Takes what is queued, and tells whether the link is closing.
-    pub(super) fn take(&self) -> (VecDeque<Item>, bool) {
+    pub(crate) fn take(&self) -> (VecDeque<Item>, bool) {
         let mut queue = self.queue.lock();
         (std::mem::take(&mut queue.items), queue.closing)
     }
 
     /// Packets of this cost have left.
-    pub(super) fn sent(&self, cost: usize) {
+    pub(crate) fn sent(&self, cost: usize) {
         self.queue.lock().bytes -= cost;
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zk_core::tree::path::parent;
+use zk_core::znode::path::parent;
 use zk_jute::image::SnapshotSink;
 use zk_jute::records::{Acl, StatPersisted};
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode, SnapshotTail};

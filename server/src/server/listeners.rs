@@ -23,9 +23,9 @@ use super::port_security::PortSecurity;
 use super::ports::{PendingListener, await_client, open, resolved};
 use crate::config::Config;
 use crate::members::Members;
-use crate::net::client_port::ClientPort;
-use crate::net::election_port::ElectionPort;
-use crate::net::quorum_port::QuorumPort;
+use crate::ports::client_port::ClientPort;
+use crate::ports::election_port::ElectionPort;
+use crate::ports::quorum_port::QuorumPort;
 
 /// What serves the connections of the ports.
 pub(super) struct Servers {

@@ -14,10 +14,9 @@ mod stop;
 #[cfg(test)]
 mod tests;
 
-use std::io;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use anyhow::Context;
 use parking_lot::Mutex;
@@ -50,16 +49,17 @@ use crate::config::{self, Config, Sources};
 use crate::disk::Storage;
 use crate::disk::status::StorageStatus;
 use crate::driver::Driver;
-use crate::driver::handle::Handle;
 use crate::driver::sink::DriverSink;
+use crate::handle::Handle;
 use crate::lifecycle::{self, Lifecycle};
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::net::client_port::ClientPort;
 use crate::net::connections::{ConnView, Connections};
-use crate::net::election_port::ElectionPort;
-use crate::net::quorum_port::QuorumPort;
-use crate::net::request_budget::{self, RequestBudget};
+use crate::ports::client_port::ClientPort;
+use crate::ports::election_port::ElectionPort;
+use crate::ports::quorum_port::QuorumPort;
+use crate::ports::request_budget;
+use crate::ports::request_budget::RequestBudget;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use zk_core::config::HostPort;
 use super::ports::open_between_members;
 use crate::config::Config;
 use crate::members::Members;
-use crate::net::quorum_port::QuorumPort;
+use crate::ports::quorum_port::QuorumPort;
 
 const NAME: &str = "observer master port";
 

@@ -11,7 +11,7 @@ use zk_jute::request::ConnectRequest;
 use zk_jute::{Writer, Zxid};
 
 use super::*;
-use crate::driver::handle::Message;
+use crate::handle::Message;
 
 /// Longer than any step of these tests takes.
 const LIMIT: Duration = Duration::from_secs(30);

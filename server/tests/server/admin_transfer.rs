@@ -4,14 +4,15 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::common::client::{ANSWER_LIMIT, Client, raw_exchange, word};
-use crate::common::ensemble::Ensemble;
-use crate::common::process::{Member, server};
 use serde_json::Value;
 use zk_jute::OpCode;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::Request;
+
+use crate::common::client::{ANSWER_LIMIT, Client, raw_exchange, word};
+use crate::common::ensemble::Ensemble;
+use crate::common::process::{Member, server};
 
 /// Settings without a pause between two requests, and with Ann as the super user.
 const SETTINGS: &str = "admin.rateLimiterIntervalInMS=0\nDigestAuthenticationProvider.superDigest=ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=";
@@ -131,7 +132,7 @@ fn only_who_has_every_right_on_the_root_may_and_not_too_often() {
         "the ACL of / must give all permissions to this identity by name",
     );
     refused("POST", "restore", Some(ANN), 403, "Not authorized");
-    let user = zk_core::pipeline::DigestAlgorithm::default().id("ann:secret");
+    let user = zk_core::config::DigestAlgorithm::default().id("ann:secret");
     let acl = vec![Acl { perms: 31, id: Id { scheme: "digest".into(), id: user.into() } }];
     let request = Request::SetAcl { path: "/".into(), acl: Some(acl), version: -1 };
     client.call(OpCode::SetAcl, &request).expect("set");

@@ -1,6 +1,6 @@
 //! Parses `-server`: `host:port,host:port/chroot` (upstream `ConnectStringParser`).
 
-use zk_core::tree::path::validate_path;
+use zk_core::znode::path::validate_path;
 
 /// The default port.
 const DEFAULT_PORT: u16 = 2181;

@@ -23,20 +23,19 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bytes::Bytes;
-use parking_lot::Mutex;
-use zk_core::tree::path::{PathError, validate_create_path, validate_path};
-use zk_jute::request::{Request, Response};
-use zk_jute::{ErrorCode, OpCode};
-
 pub(crate) use address::Servers;
+use bytes::Bytes;
 pub(crate) use error::Refusal;
 pub(crate) use event::Event;
 pub(crate) use login::Login;
+use parking_lot::Mutex;
 pub(crate) use settings::{Security, Settings};
 use shared::Shared;
 pub(crate) use shared::State;
 pub(crate) use watches::WatcherType;
+use zk_core::znode::path::{PathError, validate_create_path, validate_path};
+use zk_jute::request::{Request, Response};
+use zk_jute::{ErrorCode, OpCode};
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]

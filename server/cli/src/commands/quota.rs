@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use zk_core::tree::StatsTrack;
-use zk_core::tree::path::parent;
+use zk_core::znode::path::parent;
 use zk_jute::ErrorCode;
 use zk_jute::records::Acl;
 use zk_jute::request::{CreateRequest, Request, Response};

@@ -10,7 +10,7 @@ use super::frame::decode;
 use crate::Shared;
 use crate::config::Rules;
 use crate::pipeline::auth::fixup_acl;
-use crate::tree::{check_acl, path};
+use crate::znode::{check_acl, path};
 
 /// Whether a write may go on, as far as this member's tree knows.
 ///

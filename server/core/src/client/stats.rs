@@ -10,7 +10,7 @@ use zk_jute::{OpCode, SessionId};
 use crate::config::Rules;
 use crate::input::ConnId;
 use crate::time::{Instant, Now};
-use crate::tree::path;
+use crate::znode::path;
 
 /// The state of one connection. Latencies are whole milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,8 +1,10 @@
 //! The settings of a peer, the configurations of its ensemble, and what `reconfig` makes of them. It imports no role.
 
+mod digest_algorithm;
 pub mod membership;
 mod memory;
 pub mod properties;
+mod quorum_verifier;
 pub mod reconfig;
 pub mod server_line;
 pub mod static_file;
@@ -11,10 +13,10 @@ use std::sync::Arc;
 
 use zk_jute::ServerId;
 
-use crate::pipeline::DigestAlgorithm;
-
+pub use digest_algorithm::DigestAlgorithm;
 pub use membership::{Member, Membership};
 pub use memory::{MemoryBudget, TreeAge};
+pub use quorum_verifier::QuorumVerifier;
 pub use server_line::{HostPort, ServerLine};
 
 /// The configurations of the ensemble that a member knows.

@@ -7,8 +7,7 @@ use zk_jute::{ErrorCode, ServerId};
 
 use super::membership::{Member, Membership, parse_id};
 use super::server_line::ServerLine;
-use super::{Configurations, Rules};
-use crate::zab::QuorumVerifier;
+use super::{Configurations, QuorumVerifier, Rules};
 
 /// The request: changes to the present members, or a whole new list of them.
 #[derive(Clone, Copy, Debug)]

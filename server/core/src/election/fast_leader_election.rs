@@ -10,8 +10,8 @@ use zk_jute::{ServerId, Zxid};
 
 use super::turns::CandidacyTurns;
 use super::vote::{Round, Vote};
+use crate::config::QuorumVerifier;
 use crate::time::Instant;
-use crate::zab::QuorumVerifier;
 
 /// The leader in the vote of a member that may not offer itself and knows no candidate yet (upstream `getInitId`).
 const NO_CANDIDATE: ServerId = ServerId(i64::MIN);

@@ -13,8 +13,8 @@ use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
+use crate::config::QuorumVerifier;
 use crate::time::Instant;
-use crate::zab::QuorumVerifier;
 
 /// Messages of a voter after which its answer counts. One may be old, or two if the connection broke in between.
 const HEARD_AT: u32 = 3;

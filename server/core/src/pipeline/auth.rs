@@ -13,7 +13,7 @@ use zk_jute::records::{Acl, Id};
 
 use super::distinguished_name::is_distinguished_name;
 use crate::config::Rules;
-use crate::tree::is_valid_ip;
+use crate::znode::is_valid_ip;
 
 /// Why a claim is not accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

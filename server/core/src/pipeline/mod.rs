@@ -5,10 +5,8 @@
 
 pub mod auth;
 pub mod containers;
-mod digest;
 mod distinguished_name;
 mod path;
 mod prep;
 
-pub use digest::DigestAlgorithm;
 pub use prep::{Guard, Prep, ProposedRequest, SPLIT_CXID, WriteRoom, txn_limit};

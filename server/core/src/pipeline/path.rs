@@ -3,7 +3,7 @@
 
 use zk_jute::ErrorCode;
 
-use crate::tree::path::validate_path;
+use crate::znode::path::validate_path;
 
 /// Nodes that the server itself needs; they cannot be deleted (upstream `DataTree.isSpecialPath`).
 const SPECIAL: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];

@@ -3,8 +3,9 @@
 use zk_jute::consts::perms;
 use zk_jute::records::Id;
 
-use super::{CONFIG_NODE, DataTree, Node, ROOT, check_acl};
+use super::{CONFIG_NODE, DataTree, Node, ROOT};
 use crate::config::Rules;
+use crate::znode::check_acl;
 
 impl DataTree {
     /// True if `ids` have each of the five permissions on `node`.

@@ -11,7 +11,8 @@ use zk_jute::records::Stat;
 use zk_jute::request::{MultiHeader, Response};
 use zk_jute::{ErrorCode, OpCode, Writer};
 
-use super::{DataTree, Node, path};
+use super::{DataTree, Node};
+use crate::znode::path;
 
 /// Data up to this size is copied into the reply at once.
 pub(super) const SMALL_DATA: usize = 4 << 10;

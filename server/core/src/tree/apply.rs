@@ -1,16 +1,18 @@
 //! Applying transactions (upstream `DataTree.processTxn`).
 
 use std::sync::Arc;
+
 use zk_jute::consts::ErrorCode;
 use zk_jute::request::{MultiResult, Response};
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{OpCode, SessionId, Zxid};
 
+use super::DataTree;
 use super::change::Outcome;
 use super::digest::{AwaitedDigest, DIGEST_VERSION, DigestLog};
 use super::ephemeral::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS};
-use super::{DataTree, path};
 use crate::watch::{Events, WatchManager};
+use crate::znode::path;
 
 /// What a transaction did.
 #[derive(Clone, PartialEq, Debug)]

@@ -10,8 +10,9 @@ use super::acl_table::AclId;
 use super::ephemeral::EphemeralType;
 use super::footprint::COPIED;
 use super::node::Node;
-use super::{DataTree, ROOT, key, path};
+use super::{DataTree, ROOT, key};
 use crate::watch::{Events, WatchManager};
+use crate::znode::path;
 
 /// What a change needs from its transaction, and where the watches it fires go.
 pub(super) struct Outcome<'a> {

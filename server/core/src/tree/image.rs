@@ -14,7 +14,8 @@ use zk_jute::txn::LoggedTxn;
 use super::acl_table::{AclId, world};
 use super::digest::{AwaitedDigest, DIGEST_VERSION};
 use super::node::{ChildPaths, Node};
-use super::{DataTree, ROOT, key, path};
+use super::{DataTree, ROOT, key};
+use crate::znode::path;
 
 impl DataTree {
     /// Visits `from` and everything below it, parents first, children in order; stops when `visit` says false.

@@ -11,7 +11,8 @@ use foldhash::quality::FixedState;
 use zk_jute::{SessionId, Zxid};
 
 use super::node::Node;
-use super::{DataTree, EphemeralType, ROOT, ZOOKEEPER_NODE, path};
+use super::{DataTree, EphemeralType, ROOT, ZOOKEEPER_NODE};
+use crate::znode::path;
 
 /// What a comparison with a later tree needs of a tree.
 #[derive(Debug)]

@@ -8,7 +8,6 @@
 //! It imports neither the protocol nor the client connections.
 
 mod access;
-mod acl;
 mod acl_table;
 mod answer;
 mod apply;
@@ -17,10 +16,8 @@ mod digest;
 mod ephemeral;
 mod footprint;
 mod image;
-mod ip;
 mod lineage;
 mod node;
-pub mod path;
 mod quota;
 mod quota_roots;
 mod read;
@@ -39,7 +36,8 @@ use acl_table::{AclId, AclTable};
 use digest::AwaitedDigest;
 use node::PathSet;
 
-pub use acl::{check_acl, masked_acl};
+use crate::znode::path;
+
 pub use answer::{Answer, Pieces};
 pub use apply::{Applied, SessionChange};
 pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, node_digest};
@@ -49,7 +47,6 @@ pub use ephemeral::{
 };
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
-pub use ip::{ip_matches, is_valid_ip};
 pub use lineage::Outline;
 pub use node::{ChildPaths, Node};
 pub use quota::{QuotaError, StatsTrack};

@@ -13,7 +13,7 @@ use super::acl_table::AclId;
 use super::digest::node_digest;
 use super::ephemeral::EphemeralType;
 use super::footprint::node_footprint;
-use super::path;
+use crate::znode::path;
 
 /// Persistent ordered set of paths: cloned in O(1).
 pub(super) type PathSet = GenericOrdSet<Arc<str>, DefaultSharedPtr>;

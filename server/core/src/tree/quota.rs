@@ -11,7 +11,8 @@ use std::sync::Arc;
 use zk_jute::ErrorCode;
 
 use super::quota_roots::QuotaRoots;
-use super::{DataTree, Node, QUOTA_NODE, path};
+use super::{DataTree, Node, QUOTA_NODE};
+use crate::znode::path;
 
 const LIMIT_NODE: &str = "zookeeper_limits";
 const STAT_NODE: &str = "zookeeper_stats";

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::path;
+use crate::znode::path;
 
 /// The paths that have a limit node under `/zookeeper/quota`.
 #[derive(Clone, Debug, Default)]

@@ -12,11 +12,12 @@ use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
 use super::footprint::acl_footprint;
-use super::{DataTree, Node, check_acl, masked_acl};
+use super::{DataTree, Node};
 use crate::Shared;
 use crate::config::Rules;
 use crate::input::ConnId;
 use crate::watch::{EventKind, WatchManager, WatchMode, WatchSet, WatcherType};
+use crate::znode::{check_acl, masked_acl};
 
 /// Bytes of data and names that a `multiRead` may bring, unless `jute.maxbuffer` is larger. Clients read packets of 1 MiB
 /// unless they are told otherwise.

@@ -17,8 +17,12 @@ mod table;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+pub use events::{Burst, Delivery, Events};
 use foldhash::fast::FixedState;
 use parking_lot::{Mutex, MutexGuard};
+pub use report::{WatchesSummary, by_path, by_session};
+pub use table::WatchMode;
+use table::{Modes, WatchTable};
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::WatcherEvent;
@@ -26,12 +30,7 @@ use zk_jute::{ErrorCode, SessionId};
 
 use crate::config::Rules;
 use crate::input::ConnId;
-use crate::tree::check_acl;
-use table::{Modes, WatchTable};
-
-pub use events::{Burst, Delivery, Events};
-pub use report::{WatchesSummary, by_path, by_session};
-pub use table::WatchMode;
+use crate::znode::check_acl;
 
 /// One of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 
 use crate::input::ConnId;
-use crate::tree::path;
+use crate::znode::path;
 
 /// How long a watch lasts and what it covers (upstream `WatcherMode`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

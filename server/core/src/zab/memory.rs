@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
 
-use super::QuorumVerifier;
 use super::packets::{figure, with_figures};
 use crate::backlog::Backlog;
-use crate::config::{MemoryBudget, TreeAge};
+use crate::config::{MemoryBudget, QuorumVerifier, TreeAge};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;

@@ -19,11 +19,8 @@ mod observer_master;
 mod own_history;
 mod packets;
 pub(crate) mod primary;
-mod quorum_verifier;
 pub(crate) mod resync_state;
 mod snapshot_policy;
 pub(crate) mod standalone;
 mod sync_plan;
 pub(crate) mod trail;
-
-pub use quorum_verifier::QuorumVerifier;

@@ -1,9 +1,8 @@
 //! The election alone, notification by notification.
 
-use zk_core::config::Membership;
+use zk_core::config::{Membership, QuorumVerifier};
 use zk_core::election::{Candidacy, CandidacyTurns, Election, ElectionAction, Intervals, Round};
 use zk_core::time::Instant;
-use zk_core::zab::QuorumVerifier;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 

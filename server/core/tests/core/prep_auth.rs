@@ -2,15 +2,15 @@
 
 use std::net::IpAddr;
 
-use crate::prep_support::*;
-use zk_core::config::Rules;
-use zk_core::pipeline::DigestAlgorithm;
+use zk_core::config::{DigestAlgorithm, Rules};
 use zk_core::pipeline::auth::{
     Refusal, authenticate, authenticate_by_key, fixup_acl, host_address, ip_id, suffices,
 };
 use zk_core::pipeline::containers::{ContainerManager, delete_request};
 use zk_jute::records::Acl;
 use zk_jute::{ErrorCode, OpCode};
+
+use crate::prep_support::*;
 
 const SUPER: &str = "super:UdxDQl4f9v5oITwcAsO9bmWgHSI=";
 

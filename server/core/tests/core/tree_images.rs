@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_core::config::Rules;
-use zk_core::tree::{DataTree, SessionChange, TreeBuilder, check_acl};
+use zk_core::tree::{DataTree, SessionChange, TreeBuilder};
 use zk_core::watch::WatchManager;
+use zk_core::znode::check_acl;
 use zk_jute::image::{SnapshotSink, SnapshotSource};
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::Response;

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use zk_core::config::Rules;
-use zk_core::tree::path::{is_under, name, parent, sequential, validate_create_path, validate_path};
-use zk_core::tree::{
-    CONTAINER_OWNER, EphemeralType, MAX_TTL_MS, StatsTrack, check_acl, ip_matches, is_valid_ip, masked_acl,
-};
+use zk_core::tree::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS, StatsTrack};
+use zk_core::znode::path::{is_under, name, parent, sequential, validate_create_path, validate_path};
+use zk_core::znode::{check_acl, ip_matches, is_valid_ip, masked_acl};
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::{ErrorCode, SessionId};

@@ -20,7 +20,7 @@ use zk_store::FileDisk;
 use zk_store::log_piece::{self, Bookmark, Wanted};
 
 use super::refusal::{Authorized, Refusal, require_serving};
-use crate::acts::http::Caller;
+use crate::admin::acts::Caller;
 use crate::disk::store_config::store_config;
 use crate::net::log_limit::LogLimit;
 

@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-use crate::acts::http::{Caller, check_token};
+use crate::admin::acts::{Caller, check_token};
 use crate::admin::context::Admin;
 
 /// Why a request was not carried out.

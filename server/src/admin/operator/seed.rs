@@ -14,7 +14,7 @@ use zk_core::acts::{Act, Image};
 use zk_jute::Zxid;
 
 use super::refusal::{Authorized, Refusal};
-use crate::acts::http::Caller;
+use crate::admin::acts::Caller;
 use crate::admin::transfer::receive;
 
 /// Clients of the old ensemble may have seen later zxids than the snapshot has, and connect to no server that is behind

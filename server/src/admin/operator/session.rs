@@ -12,8 +12,8 @@ use zk_jute::{OpCode, SessionId, Writer};
 
 use super::refusal::Refusal;
 use crate::admin::context::Admin;
-use crate::driver::handle::{Handle, Message};
-use crate::driver::mailbox::Mailbox;
+use crate::handle::{Handle, Message};
+use crate::mailbox::Mailbox;
 
 /// The session is never renewed. Its user must finish sooner.
 const TIMEOUT_MS: i32 = 30_000;

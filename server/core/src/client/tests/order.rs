@@ -4,7 +4,7 @@ use zk_jute::ErrorCode;
 use zk_jute::records::Id;
 
 use super::*;
-use crate::pipeline::DigestAlgorithm;
+use crate::config::DigestAlgorithm;
 
 #[test]
 fn a_read_waits_for_the_writes_before_it() {

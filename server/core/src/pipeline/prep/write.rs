@@ -13,9 +13,8 @@ use super::Step;
 use super::overlay::NodeRecord;
 use crate::pipeline::auth::fixup_acl;
 use crate::pipeline::path::{parent_for_create, parent_for_delete, validate};
-use crate::tree::{
-    CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, check_acl, chroot_record, path,
-};
+use crate::tree::{CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, chroot_record};
+use crate::znode::{check_acl, path};
 
 /// Data version of the configuration's node, which has its own version in its text.
 const UNCOUNTED: i32 = -1;

@@ -10,11 +10,10 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 
 use super::{Base, Ctx};
-use crate::config::{Configurations, Membership};
+use crate::config::{Configurations, Membership, QuorumVerifier};
 use crate::effect::{Effect, Observation, PersistOp, Sink};
 use crate::mutants::mutant;
 use crate::time::Now;
-use crate::zab::QuorumVerifier;
 
 impl Base {
     /// True if this member takes over configurations from other members. Otherwise it keeps the one it was started

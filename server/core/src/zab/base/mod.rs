@@ -16,7 +16,6 @@ use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, OpCode, ServerId, Zxid};
 
 use self::load_state::{LoadState, TreePlace};
-use super::QuorumVerifier;
 use super::clients::Clients;
 use super::io_stream::IoStream;
 use super::journal::{Journal, WindowLimit};
@@ -26,7 +25,7 @@ use super::snapshot_policy::{SnapshotPolicy, Written};
 use super::trail::Trail;
 use crate::Shared;
 use crate::acts::Mark;
-use crate::config::{Configurations, Membership, PeerConfig};
+use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
 use crate::effect::{ClientMessage, Effect, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Room};
 use crate::mutants::mutant;

@@ -13,8 +13,8 @@ use zk_core::sasl::{Answer, SaslError};
 use zk_jute::Writer;
 use zk_jute::quorum::{AuthPacket, AuthStatus};
 
-use super::stream::Stream;
 use crate::login::{Login, MemberLogin};
+use crate::net::stream::Stream;
 
 /// How long an exchange may take.
 const LIMIT: Duration = Duration::from_secs(10);

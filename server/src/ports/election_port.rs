@@ -26,11 +26,12 @@ use zk_jute::election::{
 };
 use zk_jute::{ServerId, Writer};
 
-use super::stream::{ReadHalf, Stream, WriteHalf, is_tls, refused};
-use super::{MemberTransport, dial, sasl};
+use super::sasl;
 use crate::config::{HostPort, NetConfig, server_line};
-use crate::driver::handle::Handle;
+use crate::handle::Handle;
 use crate::members::Members;
+use crate::net::stream::{ReadHalf, Stream, WriteHalf, is_tls, refused};
+use crate::net::{MemberTransport, dial};
 
 /// Members with a queue here: 255 ids, and as many observers without an id.
 const MAX_PEERS: usize = 512;

@@ -24,18 +24,18 @@ use zk_core::time::Now;
 use zk_core::{Input, Shared};
 
 use super::beyond_limit::BeyondLimit;
-use super::connections::{Admission, Connections};
-use super::dial;
 use super::request_budget::{ALLOWANCE, RequestBudget, Share, stalled};
-use super::stream::{Acceptor, Stream};
 use crate::admin::context::Admin;
 use crate::admin::thread::AdminThread;
 use crate::admin::words::{self, First};
 use crate::clock::Clock;
-use crate::driver::handle::{Handle, Message};
-use crate::driver::mailbox::Mailbox;
+use crate::handle::{Handle, Message};
 use crate::login::Login;
+use crate::mailbox::Mailbox;
 use crate::metrics::{Metrics, RecentSummaries};
+use crate::net::connections::{Admission, Connections};
+use crate::net::dial;
+use crate::net::stream::{Acceptor, Stream};
 use crate::tls::names::subject;
 
 /// Bytes read at once from a client that sends much.

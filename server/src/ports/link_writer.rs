@@ -12,9 +12,9 @@ use zk_jute::image::SnapshotSource;
 use zk_jute::quorum::SNAP_SIGNATURE;
 use zk_jute::{Writer, snapshot};
 
-use super::link::{Item, Link};
-use super::stream::WriteHalf;
-use crate::driver::handle::{Handle, Message};
+use crate::handle::{Handle, Message};
+use crate::net::link::{Item, Link};
+use crate::net::stream::WriteHalf;
 
 /// Bytes written at once.
 const WRITE_CHUNK: usize = 256 << 10;

@@ -25,14 +25,15 @@ use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
 use zk_jute::{ServerId, Zxid};
 use zk_store::FileDisk;
 
-use super::link::Link;
 use super::link_writer::{self, Progress};
-use super::stream::{ReadHalf, Stream, refused};
-use super::{MemberTransport, dial, sasl};
+use super::sasl;
 use crate::config::{Config, HostPort};
 use crate::disk::store_config::store_config;
-use crate::driver::handle::{Handle, Message};
+use crate::handle::{Handle, Message};
 use crate::members::Members;
+use crate::net::link::Link;
+use crate::net::stream::{ReadHalf, Stream, refused};
+use crate::net::{MemberTransport, dial};
 
 /// Attempts to connect to a leader, which may not listen yet, and the pause between them (upstream
 /// `Learner.connectToLeader`).

@@ -16,17 +16,17 @@ use zk_jute::quorum::{AuthPacket, AuthStatus, PacketType, QuorumPacket, SNAP_SIG
 use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece};
 use zk_jute::{ServerId, Writer, Zxid};
 
-use super::MemberTransport;
-use super::dial::MemberDialer;
 use super::election_port::ElectionPort;
-use super::link::Link;
 use super::link_writer::{self, Progress};
 use super::quorum_port::QuorumPort;
-use super::stream::{Acceptor, Stream};
 use crate::config::{self, Config, HostPort, Membership, NetConfig, Sources};
-use crate::driver::handle::{Handle, Message};
+use crate::handle::{Handle, Message};
 use crate::login::{ClientLogin, Login, MemberLogin};
 use crate::members::Members;
+use crate::net::MemberTransport;
+use crate::net::dial::MemberDialer;
+use crate::net::link::Link;
+use crate::net::stream::{Acceptor, Stream};
 
 fn packet(kind: PacketType, zxid: i64, data: &Bytes) -> QuorumPacket {
     QuorumPacket { kind, zxid: Zxid(zxid), data: Some(data.clone()), auth_info: None }

@@ -22,7 +22,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::warn;
 use zk_http::Progress;
 
-use super::{Act, Failure, Fault, REQUEST_MAX};
+use crate::acts::{Act, Failure, Fault, REQUEST_MAX};
 use crate::admin::context::Admin;
 use crate::lifecycle::ExitGuard;
 use crate::net::log_limit::LogLimit;

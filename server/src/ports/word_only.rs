@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::client_port::{ClientPort, first_bytes};
-use super::stream::Acceptor;
 use crate::admin::words::{self, First};
+use crate::net::stream::Acceptor;
 
 /// How long the first bytes may take, with a TLS handshake.
 const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(3);

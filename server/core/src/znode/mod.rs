@@ -1,0 +1,8 @@
+//! The rules for one znode that the tree and the watches share: its path, and who may use it.
+
+mod acl;
+mod ip;
+pub mod path;
+
+pub use acl::{check_acl, masked_acl};
+pub use ip::{ip_matches, is_valid_ip};

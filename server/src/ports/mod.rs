@@ -1,0 +1,15 @@
+//! The three ports of the protocol.
+//!
+//! [`client_port`] answers clients and four-letter words, [`election_port`] carries votes, and [`quorum_port`] the
+//! links between learners and their leader. Only `server` and `driver` import this folder.
+
+mod beyond_limit;
+pub mod client_port;
+pub mod election_port;
+mod link_writer;
+pub mod quorum_port;
+pub mod request_budget;
+mod sasl;
+#[cfg(test)]
+mod tests;
+mod word_only;
