@@ -6,14 +6,14 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{info, warn};
 use zk_backup::{Archive, FORMAT, Pace, Retention, Schedule, Settings, Summary, Writer};
+use zk_crd::{BackupSpec, BackupStatus, TreeStatus};
+use zk_plan::agent::{Report, Task};
 
 use super::bucket::Bucket;
 use super::clock::SystemClock;
 use super::members::Voters;
 use super::messages::shortened;
 use super::store::Access;
-use crate::crd::{BackupSpec, BackupStatus, TreeStatus};
-use crate::plan::agent::{Report, Task};
 
 /// Kubernetes kills the agent 30 s after it has asked it to stop.
 const LAST_COPY_LIMIT: Duration = Duration::from_secs(25);

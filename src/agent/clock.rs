@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use zk_backup::Time;
 use zk_backup::ports::Clock;
-
-use crate::plan::Timestamp;
+use zk_plan::Timestamp;
 
 pub(super) struct SystemClock(Instant);
 

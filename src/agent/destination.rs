@@ -8,13 +8,13 @@ use serde_json::json;
 use zk_backup::ports::Clock as _;
 use zk_backup::{Archive, Listing, Row, Target, Time, drill, ensembles, list, restore};
 use zk_plain::Plain;
+use zk_plain::table::aligned;
 
 use super::backup::describe;
 use super::bucket::Bucket;
 use super::clock::SystemClock;
 use super::store::{Access, Origin};
 use crate::args::{BackupsArgs, DrillArgs};
-use crate::table::aligned;
 
 /// Ensembles that a message names.
 const NAMED_MAX: usize = 6;
@@ -105,7 +105,7 @@ fn open(args: &BackupsArgs) -> anyhow::Result<Arc<Bucket>> {
 ///
 /// # Errors
 /// The destination cannot be read, or has no such backups.
-pub(crate) async fn backups(args: &BackupsArgs, as_json: bool) -> anyhow::Result<()> {
+pub async fn backups(args: &BackupsArgs, as_json: bool) -> anyhow::Result<()> {
     let mut all = Vec::new();
     for archive in fitting(&open(args)?, args.name.as_deref(), args.uid.as_deref()).await? {
         all.push(list(&archive).await?);
@@ -118,7 +118,7 @@ pub(crate) async fn backups(args: &BackupsArgs, as_json: bool) -> anyhow::Result
 ///
 /// # Errors
 /// As [`backups`], or the point cannot be restored.
-pub(crate) async fn drills(args: &DrillArgs, as_json: bool) -> anyhow::Result<()> {
+pub async fn drills(args: &DrillArgs, as_json: bool) -> anyhow::Result<()> {
     let (bucket, name, uid) =
         (open(&args.backups)?, args.backups.name.as_deref(), args.backups.uid.as_deref());
     let target = target(args.time.as_deref(), args.zxid.as_deref()).map_err(|why| anyhow!("--{why}"))?;
@@ -147,7 +147,7 @@ pub(crate) async fn drills(args: &DrillArgs, as_json: bool) -> anyhow::Result<()
 ///
 /// # Errors
 /// A backup is damaged, or there is none.
-pub(crate) fn verdict(all: Vec<Listing>, as_json: bool) -> anyhow::Result<()> {
+pub fn verdict(all: Vec<Listing>, as_json: bool) -> anyhow::Result<()> {
     let rows = || all.iter().flat_map(|listing| &listing.backups);
     let (count, damaged) = (rows().count(), rows().filter(|row| row.damage.is_some()).count());
     print(all, as_json);
@@ -157,7 +157,7 @@ pub(crate) fn verdict(all: Vec<Listing>, as_json: bool) -> anyhow::Result<()> {
 }
 
 /// One table for each ensemble, the most recent one last.
-pub(crate) fn print(mut all: Vec<Listing>, as_json: bool) {
+pub fn print(mut all: Vec<Listing>, as_json: bool) {
     all.sort_by_key(|listing| {
         (listing.ensemble.clone(), listing.backups.last().map(|newest| newest.first_time))
     });

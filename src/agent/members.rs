@@ -9,11 +9,10 @@ use hyper::StatusCode;
 use parking_lot::Mutex;
 use zk_backup::ports::{Member, Members, Parts};
 use zk_backup::{Fault, Time, Zxid};
-
-use crate::plan::agent::{SECRETS, Task};
-use crate::plan::objects::TOKEN_KEY;
-use crate::plan::{AUTHORITY, CERTIFICATE, MemberFacts};
-use crate::probe::{self, AdminPort, MemberTls, ProbeError};
+use zk_plan::agent::{SECRETS, Task};
+use zk_plan::template::objects::TOKEN_KEY;
+use zk_plan::{AUTHORITY, CERTIFICATE, MemberFacts};
+use zk_probe::{AdminPort, MemberTls, ProbeError};
 
 pub(super) struct Voters {
     task: Task,
@@ -41,7 +40,7 @@ impl Voters {
             Ok(Arc::new(AdminPort { host, port, tls, token: token.trim().to_owned() }))
         });
         *self.ports.lock() = ports.collect::<Result<_, Fault>>()?;
-        let answers = join_all(task.members.iter().map(|(host, port)| probe::member(host, *port))).await;
+        let answers = join_all(task.members.iter().map(|(host, port)| zk_probe::member(host, *port))).await;
         let answers = answers.into_iter().enumerate().filter_map(|(index, facts)| Some((index, facts.ok()?)));
         Ok(answers.filter(|(_, facts)| facts.error.is_none()).collect())
     }

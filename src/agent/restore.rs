@@ -14,6 +14,10 @@ use tracing::{info, warn};
 use zk_backup::ports::Clock as _;
 use zk_backup::{Archive, Refusal, Restored, Summary, Target, Zxid, restore};
 use zk_core::tree::DataTree;
+use zk_crd::RecoverySpec;
+use zk_plan::agent::{Job, OldVolume, Report, Task};
+use zk_probe::backoff::Backoff;
+use zk_probe::{AdminPort, Seed};
 use zk_store::stream_snapshot;
 
 use super::backup::describe;
@@ -24,10 +28,6 @@ use super::members::Voters;
 use super::messages::shortened;
 use super::store::Access;
 use super::volume;
-use crate::backoff::Backoff;
-use crate::crd::RecoverySpec;
-use crate::plan::agent::{Job, OldVolume, Report, Task};
-use crate::probe::{AdminPort, Seed};
 
 const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(40) };
 const FIELD: &str = "spec.bootstrap.backup";

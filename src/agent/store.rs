@@ -16,10 +16,10 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 use serde_json::json;
+use zk_crd::{Encryption, StoreSpec};
+use zk_plan::agent::{SECRETS, VOLUME};
 
 use crate::args::BackupsArgs;
-use crate::crd::{Encryption, StoreSpec};
-use crate::plan::agent::{SECRETS, VOLUME};
 
 /// The values of Secrets, by their fields.
 type Secrets = BTreeMap<&'static str, String>;
@@ -160,7 +160,7 @@ impl Access {
             Origin::Pod { root, .. } => root,
             Origin::Command(secrets) => return Ok(secrets.clone()),
         };
-        let read = |(field, secret): (&'static str, crate::crd::SecretKey)| {
+        let read = |(field, secret): (&'static str, zk_crd::SecretKey)| {
             let value = zk_text::read(root.join(SECRETS).join(field)).unwrap_or_default().trim().to_owned();
             match value.is_empty() {
                 true => Err((
@@ -175,7 +175,7 @@ impl Access {
 
     fn open(&self, secrets: Secrets) -> Result<Connection, Wrong> {
         // It fails only if it was done before.
-        let _ = Arc::unwrap_or_clone(crate::probe::provider()).install_default();
+        let _ = Arc::unwrap_or_clone(zk_probe::provider()).install_default();
         let (spec, wrong) = (&self.spec, || ("destinationPath", FORMS.to_owned()));
         let (scheme, rest) =
             spec.destination_path.trim().split_once("://").unwrap_or(("", spec.destination_path.trim()));

@@ -6,11 +6,10 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use zk_backup::apply;
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
+use zk_plan::agent::OldVolume;
 use zk_store::check::{Severity, check_dir};
 use zk_store::dump::for_each_txn;
 use zk_store::{FileDisk, StoreConfig, load_snapshot};
-
-use crate::plan::agent::OldVolume;
 
 /// `currentEpoch`, and the tree with the whole log. That is the tree that this member would have as the next leader.
 pub(super) fn read(root: &Path, volume: &OldVolume) -> anyhow::Result<(u32, DataTree)> {
@@ -33,7 +32,7 @@ fn load(config: &StoreConfig) -> anyhow::Result<(u32, DataTree)> {
     ensure!(!report.logs.is_empty(), "{} has no transaction log", config.log_dir.display());
     let (mut builder, mut at, mut log) = (TreeBuilder::new(), None, Vec::new());
     if let Some(snapshot) = report.snapshots.iter().find(|snapshot| snapshot.valid) {
-        let zxid: crate::plan::Zxid = snapshot.zxid.parse().map_err(|why: String| anyhow!(why))?;
+        let zxid: zk_plan::Zxid = snapshot.zxid.parse().map_err(|why: String| anyhow!(why))?;
         at = Some((Zxid(zxid.0), load_snapshot(&FileDisk, &snapshot.file, &mut builder)?));
     }
     let after = at.map_or(Zxid::ZERO, |(zxid, _)| zxid);

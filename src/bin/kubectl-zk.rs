@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use zk_plain::Plain;
 
 fn main() -> ExitCode {
-    match zk_operator::kubectl::run(std::env::args_os().collect()) {
+    match zk_kubectl::run(std::env::args_os().collect()) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {}", Plain(&format!("{error:#}")));

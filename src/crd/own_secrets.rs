@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::violation::{Violation, violation};
 
 /// The suffix of the names of these Secrets.
-pub(crate) const ACTS_SUFFIX: &str = "-acts";
+pub const ACTS_SUFFIX: &str = "-acts";
 pub(super) const OWN_SECRET_MESSAGE: &str =
     "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them";
 /// Fields that refer to Secrets of the namespace.

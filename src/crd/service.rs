@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::violation::{Violation, is_domain, violation};
 
 /// The placeholder for the id of a member in `perMember.annotations`.
-pub(crate) const MEMBER_ID: &str = "{memberId}";
+pub const MEMBER_ID: &str = "{memberId}";
 /// Likely mistakes in the placeholder, in lower case.
 const WRONG_PLACEHOLDERS: [&str; 4] = ["id", "memberid", "member-id", "member_id"];
 /// Labels by which the operator finds its objects.

@@ -38,7 +38,7 @@ pub(crate) const MAX_CONFIG_VALUE: usize = 512;
 
 pub(crate) const NAME_MESSAGE: &str =
     "must be a DNS label of at most 40 characters that starts with a letter; members are named after it";
-pub(crate) const ODD_MESSAGE: &str =
+pub const ODD_MESSAGE: &str =
     "must be odd: an even number of voters tolerates no more failures than one voter fewer";
 pub(crate) const IMAGE_MESSAGE: &str = "must not be empty or contain spaces";
 pub(crate) const SIZE_MESSAGE: &str = "must be a size such as 10Gi, and more than zero";
@@ -444,7 +444,7 @@ impl ZkEnsembleSpec {
 
     /// The same for an operator whose own version is `default`.
     #[must_use]
-    pub(crate) fn image_at(&self, default: &str) -> String {
+    pub fn image_at(&self, default: &str) -> String {
         let version = self.version.as_deref().unwrap_or(default);
         self.image.clone().unwrap_or_else(|| format!("ghcr.io/zkensemble/zk-server:{version}"))
     }

@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_backup::Listing;
+use zk_crd::{BACKUP, BackupStatus, ConditionType, DRILL, ZkEnsemble};
 use zk_plain::Plain;
+use zk_plan::Timestamp;
+use zk_plan::agent::{PORT, backup_deployment, request};
 
 use super::cli::{Output, Scope};
 use super::cluster::Cluster;
 use super::edits::Edit;
 use super::transfer::forward;
-use crate::crd::{BACKUP, BackupStatus, ConditionType, DRILL, ZkEnsemble};
-use crate::plan::Timestamp;
-use crate::plan::agent::{PORT, backup_deployment, request};
-use crate::probe;
 
 const FROM_ADVICE: &str = "to read the store directly, add --from DESTINATION";
 
@@ -101,7 +100,7 @@ pub(super) async fn listings(
         let agent = format!("deployment/{}", backup_deployment(ensemble.name()));
         let (_forward, port) = forward(cluster, scope, &agent, PORT).await.with_context(silent)?;
         let listing: Option<Listing> =
-            probe::download("127.0.0.1", port, "/backups").await.with_context(silent)?;
+            zk_probe::download("127.0.0.1", port, "/backups").await.with_context(silent)?;
         all.push(listing.with_context(|| {
             format!("the agent has not read the store: see `kubectl zk status {}`", ensemble.name())
         })?);

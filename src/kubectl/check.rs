@@ -5,14 +5,14 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
+use zk_crd::ZkEnsemble;
 use zk_plain::Plain;
+use zk_plan::template::objects::CONTAINER;
+use zk_plan::{MemberFacts, MemoryFacts, POD_ADMIN_PORT, pod_directories};
 
 use super::cli::{Output, Scope};
 use super::cluster::Cluster;
 use super::edits;
-use crate::crd::ZkEnsemble;
-use crate::plan::objects::CONTAINER;
-use crate::plan::{MemberFacts, MemoryFacts, POD_ADMIN_PORT, pod_directories};
 
 /// Keys of `spec.config` that change how files are read.
 const PROPERTIES: [&str; 2] = ["emulate353TTLNodes", "extendedTypesEnabled"];

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-
-use crate::args::{BackupsArgs, DrillArgs};
+use zk_agent::args::{BackupsArgs, DrillArgs};
 
 /// Manages ZooKeeper ensembles on Kubernetes.
 ///

@@ -9,10 +9,10 @@ use kube::api::{Api, EvictParams, ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config, Resource};
 use serde_json::json;
+use zk_crd::ZkEnsemble;
 
 use super::cli::Scope;
 use super::edits::Edit;
-use crate::crd::ZkEnsemble;
 
 /// The field manager of this program's changes.
 const MANAGER: &str = "kubectl-zk";

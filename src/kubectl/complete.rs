@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use clap::{Command, CommandFactory as _};
+use zk_crd::ZkEnsemble;
+use zk_plain::Plain;
 
 use super::cli::{Cli, Scope};
 use super::cluster::Cluster;
-use crate::crd::ZkEnsemble;
-use zk_plain::Plain;
 
 /// The directive that stops the shell from completing file names.
 const NO_FILES: &str = ":4\n";
@@ -104,8 +104,9 @@ fn positional(root: &Command, words: &[String]) -> Vec<String> {
 
 async fn from_cluster(words: &[String], asked: &Next) -> Option<Vec<Candidate>> {
     let cluster = Cluster::connect(&scope(words)).await.ok()?;
-    let word =
-        |ensemble: &ZkEnsemble| (ensemble.name().to_owned(), crate::summary::of(ensemble).1.to_owned());
+    let word = |ensemble: &ZkEnsemble| {
+        (ensemble.name().to_owned(), zk_plan::status::summary::of(ensemble).1.to_owned())
+    };
     match asked {
         Next::Known(_) => None,
         Next::Ensemble => Some(cluster.list(false).await.ok()?.iter().map(word).collect()),

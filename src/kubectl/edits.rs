@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
-
-use crate::crd::{APPROVE, FENCE, MemberStatus, PAUSE, PROMOTE, REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble};
-use crate::plan::Timestamp;
+use zk_crd::{APPROVE, FENCE, MemberStatus, PAUSE, PROMOTE, REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble};
+use zk_plan::Timestamp;
 
 /// A change of one annotation.
 #[derive(Debug, PartialEq, Eq)]

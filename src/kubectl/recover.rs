@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, ensure};
+use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
+use zk_plain::Plain;
+use zk_plan::Timestamp;
 
 use super::cli::RecoverArgs;
 use super::edits::{Edit, member, seconds};
-use crate::crd::{ConditionType, RECOVER, ZkEnsemble};
-use crate::plan::Timestamp;
-use zk_plain::Plain;
 
 /// The explanation that the user has to confirm.
 fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {

@@ -18,13 +18,13 @@ use kube::api::{Api, ListParams, LogParams};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use zk_plan::template::objects::{AGENT, CONTAINER, INSTANCE, MANAGED_BY, MANAGER as OPERATOR};
+use zk_plan::{POD_ADMIN_PORT, Timestamp, agent};
 
 use self::archive::Archive;
 use self::filter::{Filter, lines_about};
 use super::cluster::Cluster;
 use super::edits::seconds;
-use crate::plan::objects::{AGENT, CONTAINER, INSTANCE, MANAGED_BY, MANAGER as OPERATOR};
-use crate::plan::{POD_ADMIN_PORT, Timestamp, agent};
 
 /// The maximum size of one log in bytes. The report has the newest lines.
 const LOG_BYTES: i64 = 8 << 20;

@@ -7,13 +7,12 @@ use std::io::{IsTerminal as _, Write as _};
 use futures::StreamExt as _;
 use kube::runtime::watcher::{self, Event};
 use serde_json::json;
+use zk_crd::{MemberStatus, ZkEnsemble};
+use zk_plain::{Plain, table};
+use zk_plan::status::summary;
 
 use super::cli::Output;
 use super::cluster::{Cluster, explained};
-use crate::crd::{MemberStatus, ZkEnsemble};
-use crate::summary;
-use crate::table;
-use zk_plain::Plain;
 
 /// Moves the terminal's cursor to the start and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";

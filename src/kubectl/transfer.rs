@@ -12,13 +12,13 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio_util::io::ReaderStream;
 use zk_plain::Plain;
+use zk_plan::POD_ADMIN_PORT;
+use zk_plan::template::objects::{TOKEN_KEY, token_secret_name};
+use zk_probe::{AdminPort, Seed};
 use zk_store::{NullSink, read_snapshot};
 
 use super::cli::Scope;
 use super::cluster::Cluster;
-use crate::plan::POD_ADMIN_PORT;
-use crate::plan::objects::{TOKEN_KEY, token_secret_name};
-use crate::probe::{AdminPort, Seed};
 
 const FORWARD_LIMIT: Duration = Duration::from_secs(30);
 /// Seconds that `restore` waits for the empty members.

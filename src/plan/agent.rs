@@ -6,8 +6,7 @@
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-
-use crate::crd::{BackupSpec, BackupStatus, RecoverySpec, TreeStatus, ZkEnsemble};
+use zk_crd::{BackupSpec, BackupStatus, RecoverySpec, TreeStatus, ZkEnsemble};
 
 /// The environment variable with the [`Task`] in JSON.
 pub const TASK_VARIABLE: &str = "ZK_AGENT_TASK";

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
+use zk_crd::{ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant};
 
 use super::layout::POD_SECURE_PORT;
-use super::secrets::client_tls;
-use crate::crd::{ZkEnsemble, ZkNode, ZkNodeStatus};
+use crate::template::secrets::client_tls;
 
 /// The key of the connection string. The keys are those of Stackable's operator, and valid in `envFrom`.
 pub const CONNECTION_KEY: &str = "ZOOKEEPER";

@@ -6,11 +6,11 @@
 //! restarts. They are stored in an annotation of the set, so that a restarted operator continues correctly.
 
 use super::Plan;
-use super::ensemble::MemberId;
-use super::objects::{Component, PendingRestarts};
-use super::observed::{Observed, Process};
-use super::revision::Revision;
 use super::step::Step;
+use crate::membership::MemberId;
+use crate::observation::observed::{Observed, Process};
+use crate::template::objects::{Component, PendingRestarts};
+use crate::template::revision::Revision;
 
 /// What the StatefulSet should hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

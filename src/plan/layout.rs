@@ -1,6 +1,6 @@
 //! The hosts, ports and directories that a platform gives to members.
 
-use super::ensemble::MemberId;
+use crate::membership::MemberId;
 
 /// How a platform places members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,13 +51,13 @@ const BLOCK: u16 = 100;
 /// Offset of the observers within a block. It is above that of every voter.
 const OBSERVER_OFFSET: u16 = 10;
 /// The highest base port for which the last block fits.
-pub(crate) const MAX_BASE_PORT: u16 = u16::MAX - 5 * BLOCK;
+pub const MAX_BASE_PORT: u16 = u16::MAX - 5 * BLOCK;
 
 /// `dataDir` of a pod. It is a directory below the volume's root, because a new file system has entries of its own
 /// there.
-pub(super) const POD_DATA_DIR: &str = "/var/lib/zookeeper/data";
+pub(crate) const POD_DATA_DIR: &str = "/var/lib/zookeeper/data";
 /// Port of a pod for clients with TLS.
-pub(super) const POD_SECURE_PORT: u16 = 2281;
+pub(crate) const POD_SECURE_PORT: u16 = 2281;
 /// Admin port of a pod.
 pub const POD_ADMIN_PORT: u16 = 8080;
 
@@ -85,7 +85,7 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// The name of the volume, and the last part of its directory's name.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Client => "tls-client",
             Self::Quorum => "tls-quorum",
@@ -97,7 +97,7 @@ impl Purpose {
 }
 
 /// Directory of a pod with the files of a Secret.
-pub(super) fn pod_secret(purpose: Purpose) -> String {
+pub(crate) fn pod_secret(purpose: Purpose) -> String {
     format!("/etc/zookeeper-{}", purpose.name())
 }
 
@@ -156,7 +156,7 @@ impl Layout {
     }
 
     /// Directory with the files of `secret`.
-    pub(super) fn secret(&self, purpose: Purpose, secret: &str) -> String {
+    pub(crate) fn secret(&self, purpose: Purpose, secret: &str) -> String {
         match self {
             Self::Machine { secrets, .. } => format!("{secrets}/{secret}"),
             Self::Cluster { .. } => pod_secret(purpose),

@@ -2,8 +2,8 @@
 
 use zk_member_api::Zxid;
 
-use super::ensemble::{MemberId, Membership};
-use super::revision::Revision;
+use crate::membership::{MemberId, Membership};
+use crate::template::revision::Revision;
 
 /// One step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +65,17 @@ impl Change {
     }
 }
 
+/// A step's kind and the member that it is for, if any. The step's reason is not part of the key, because its text may
+/// differ from pass to pass.
+pub type StepKey = (&'static str, Option<MemberId>);
+
 impl Step {
+    /// The key under which an adapter keeps the step's last result.
+    #[must_use]
+    pub fn key(&self) -> StepKey {
+        (self.kind(), self.member())
+    }
+
     /// The kind of the step, in one word.
     #[must_use]
     pub fn kind(&self) -> &'static str {

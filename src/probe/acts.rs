@@ -5,10 +5,10 @@ use std::time::Duration;
 use hyper::Method;
 use serde_json::{Value, json};
 use zk_member_api::{Act, TextOrList, Version};
+use zk_plan::{Change, MemberId, Step};
 
 use super::http::{ProbeError, Question};
 use super::tls::MemberTls;
-use crate::plan::{Change, MemberId, Step};
 
 /// The request for `step`, and the member that gets it. None for a step that the platform carries out.
 #[must_use]
@@ -81,8 +81,9 @@ pub async fn act(
 
 #[cfg(test)]
 mod tests {
+    use zk_plan::Zxid;
+
     use super::*;
-    use crate::plan::Zxid;
 
     #[test]
     fn a_change_of_the_members_is_asked_of_the_leader_for_the_version_it_was_decided_on() {

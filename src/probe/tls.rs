@@ -67,7 +67,7 @@ impl MemberTls {
 
 /// The cryptography that rustls uses.
 #[expect(deprecated, reason = "it has no post-quantum algorithms, but is the one provider of the workspace")]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 

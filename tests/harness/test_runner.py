@@ -7,7 +7,7 @@ from runner.outcome import counted, failures, read_log
 from runner.stages import Level, Stage, stages
 
 CARGO = """
-     Running unittests src/lib.rs (target/debug/deps/zk_core-99afd6a3bef718ab)
+     Running unittests src/operator/lib.rs (target/debug/deps/zk_core-99afd6a3bef718ab)
 test result: ok. 104 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.31s
      Running tests/server/main.rs (/elsewhere/debug/deps/server-d7d6405d36f86879)
 test acts::a_drain ... FAILED

@@ -6,8 +6,8 @@ use std::panic::catch_unwind;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{from_value, json};
-use zk_operator::crd::{ConditionType, RECOVER, ZkEnsemble};
-use zk_operator::plan::{
+use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
+use zk_plan::{
     History, MemberFacts, MemberId, Membership, Observed, Plan, Process, Step, Timestamp, Volume, Zxid, plan,
 };
 

@@ -1,9 +1,9 @@
 //! Stories about how an ensemble begins.
 
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::old_volumes::newest;
-use zk_operator::plan::{History, MemberId, Membership, Plan, Zxid};
-use zk_operator::summary;
+use zk_crd::ConditionType;
+use zk_plan::status::summary;
+use zk_plan::volumes::old_volumes::newest;
+use zk_plan::{History, MemberId, Membership, Plan, Zxid};
 
 use crate::beginnings::{ask_for_restore, leave_data};
 use crate::fake::{Fake, Quality, ensemble};

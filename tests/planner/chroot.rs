@@ -1,9 +1,9 @@
 //! The credentials of a `ZkNode` while the servers are too old to change a password.
 
 use serde_json::{from_value, json};
-use zk_operator::crd::ZkNode;
-use zk_operator::plan::Timestamp;
-use zk_operator::plan::chroot::{Applied, check_secret_for_old_server, fingerprint, status};
+use zk_crd::ZkNode;
+use zk_plan::Timestamp;
+use zk_plan::chroot::{Applied, check_secret_for_old_server, fingerprint, status};
 
 /// A pass with this token, version of the Secret and credentials. Returns whether it applies them.
 fn pass(node: &mut ZkNode, token: &str, version: &str, owner: &str) -> bool {

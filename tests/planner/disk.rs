@@ -1,9 +1,11 @@
 //! Tests disks that fill up: purges, growth of volumes, and handovers.
 
+use zk_crd::{AutoExpandSpec, ConditionType, LogStorageSpec};
+use zk_plan::status::summary;
+use zk_plan::status::summary::Mood;
+use zk_plan::{DiskState, MemberFacts, MemberId, Volume};
+
 use crate::fake::{Fake, ensemble};
-use zk_operator::crd::{AutoExpandSpec, ConditionType, LogStorageSpec};
-use zk_operator::plan::{DiskState, MemberFacts, MemberId, Volume};
-use zk_operator::summary::{self, Mood};
 
 const GI: u64 = 1 << 30;
 

@@ -1,11 +1,10 @@
 //! What the planner reads (a member's facts) and what it writes for members (`zoo.cfg`).
 
-use zk_operator::crd::{ZkEnsemble, strict};
-use zk_operator::plan::{
+use zk_crd::{ZkEnsemble, strict};
+use zk_plan::{
     DiskState, Layout, MemberFacts, MemberId, Membership, Objects, Past, ResyncPhase, Revision, Role,
     SelfCheck, Zxid,
 };
-use zk_operator::probe;
 
 const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.1.0","boot_id":"a1","my_id":1,"role":"leader",
 "leader_id":1,"accepted_epoch":3,"current_epoch":3,"accepted_epoch_disk":3,"current_epoch_disk":3,
@@ -119,7 +118,7 @@ async fn serve(response: String) -> u16 {
 async fn a_probe_brings_the_facts_over_http() {
     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", ANSWER.len());
     let port = serve(format!("{head}{ANSWER}")).await;
-    let facts = probe::member("127.0.0.1", port).await.expect("an answer");
+    let facts = zk_probe::member("127.0.0.1", port).await.expect("an answer");
     assert_eq!(facts.role, Role::Leader);
 }
 
@@ -129,7 +128,7 @@ async fn a_chunked_answer_that_ends_with_the_connection_is_read_too() {
         "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n{:x}\r\n{ANSWER}\r\n0\r\n\r\n",
         ANSWER.len()
     );
-    let facts = probe::member("127.0.0.1", serve(text).await).await.expect("an answer");
+    let facts = zk_probe::member("127.0.0.1", serve(text).await).await.expect("an answer");
     assert_eq!(facts.my_id, MemberId(1));
 }
 
@@ -143,7 +142,7 @@ async fn what_is_no_answer_is_an_error_and_never_facts() {
         "imok".to_owned(),
         endless,
     ] {
-        let error = probe::member("127.0.0.1", serve(response.clone()).await).await;
+        let error = zk_probe::member("127.0.0.1", serve(response.clone()).await).await;
         assert!(error.is_err(), "{:?}", &response[..response.len().min(60)]);
     }
 }
@@ -152,9 +151,9 @@ async fn what_is_no_answer_is_an_error_and_never_facts() {
 async fn a_member_that_accepts_and_says_nothing_costs_a_bounded_time() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let started = std::time::Instant::now();
-    let error = probe::member("127.0.0.1", listener.local_addr().expect("an address").port()).await;
-    assert!(matches!(error, Err(probe::ProbeError::Timeout { .. })), "{error:?}");
-    assert!(started.elapsed() < 2 * probe::TIMEOUT);
+    let error = zk_probe::member("127.0.0.1", listener.local_addr().expect("an address").port()).await;
+    assert!(matches!(error, Err(zk_probe::ProbeError::Timeout { .. })), "{error:?}");
+    assert!(started.elapsed() < 2 * zk_probe::TIMEOUT);
 }
 
 /// Fault: a member that still read its disk said `no_history: false`, which was taken for a history, and the ensemble for

@@ -1,8 +1,9 @@
 //! The gate before a live member: one case an arm. Each ensemble is healthy but for one thing, has an edit to roll out,
 //! and must leave every member alone and say why; without that one thing the rollout starts.
 
+use zk_plan::{MemberId, Revision, Role};
+
 use crate::fake::{Fake, Quality, State, ensemble};
-use zk_operator::plan::{MemberId, Revision, Role};
 
 /// One reason for the gate to be closed.
 struct Case {

@@ -1,8 +1,9 @@
 //! Tests which template a StatefulSet holds: it must create lost members from the template that the planner wants.
 
+use zk_plan::template::objects::Component;
+use zk_plan::{HeldTemplate, MemberId, PendingRestarts, Plan, Revision, Step};
+
 use crate::fake::{Fake, Quality, State, ensemble};
-use zk_operator::plan::objects::Component;
-use zk_operator::plan::{HeldTemplate, MemberId, PendingRestarts, Plan, Revision, Step};
 
 /// The set of the voters.
 struct Set {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use zk_crd::{ConditionType, RECOVER};
+use zk_plan::{MemberId, Plan, Revision};
+
 use crate::fake::{Fake, Quality, ensemble};
-use zk_operator::crd::{ConditionType, RECOVER};
-use zk_operator::plan::{MemberId, Plan, Revision};
 
 fn reason(planned: &Plan, kind: ConditionType) -> (&str, &str) {
     let condition = planned.status.condition(kind).expect("every condition is computed");

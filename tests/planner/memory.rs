@@ -1,9 +1,11 @@
 //! Tests members whose memory fills up or runs out: what the status says, and that a higher limit reaches them.
 
+use zk_crd::ConditionType;
+use zk_plan::status::summary;
+use zk_plan::status::summary::Mood;
+use zk_plan::{Hold, MemberId};
+
 use crate::fake::{Fake, Quality, ensemble};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{Hold, MemberId};
-use zk_operator::summary::{self, Mood};
 
 const MI: u64 = 1 << 20;
 

@@ -1,11 +1,12 @@
 //! The promotion loses no write, and waits while the old ensemble may run.
 
 use serde_json::json;
+use zk_crd::ZkEnsemble;
 use zk_member_api::{Source, SourceServer, SourceSummary};
-use zk_operator::crd::ZkEnsemble;
-use zk_operator::plan::{
+use zk_plan::volumes::old_volumes;
+use zk_plan::{
     Layout, MemberFacts, MemberId, Observed, ObservedMember, Plan, Process, Revision, Role, Step, Timestamp,
-    Zxid, old_volumes, plan,
+    Zxid, plan,
 };
 
 struct World {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use zk_crd::{ConditionType, REPLACE, RequestState};
+use zk_plan::{History, MemberId, Plan, Volume};
+
 use crate::fake::{Fake, ensemble};
-use zk_operator::crd::{ConditionType, REPLACE, RequestState};
-use zk_operator::plan::{History, MemberId, Plan, Volume};
 
 /// Members with volumes on their own nodes.
 fn on_local_disks(voters: i32) -> Fake {

@@ -1,8 +1,9 @@
 //! Tests requests by annotation: fences, and the recovery from one copy after a majority lost its data.
 
+use zk_crd::{FENCE, RECOVER, RequestState};
+use zk_plan::{MemberId, Plan};
+
 use crate::fake::{Fake, ensemble};
-use zk_operator::crd::{FENCE, RECOVER, RequestState};
-use zk_operator::plan::{MemberId, Plan};
 
 /// The state of the only request.
 fn answer(planned: &Plan) -> (RequestState, &str) {

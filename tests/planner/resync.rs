@@ -1,8 +1,9 @@
 //! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
+use zk_crd::{ConditionType, RECOVER, RESYNC, RequestState, ResyncPolicy};
+use zk_plan::{MemberId, Plan, ResyncPhase, Revision};
+
 use crate::fake::{Fake, Quality, State, Store, ensemble};
-use zk_operator::crd::{ConditionType, RECOVER, RESYNC, RequestState, ResyncPolicy};
-use zk_operator::plan::{MemberId, Plan, ResyncPhase, Revision};
 
 fn told(planned: &Plan, kind: ConditionType) -> (&str, &str, &str) {
     let condition = planned.status.condition(kind).expect("every condition is computed");

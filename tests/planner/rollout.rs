@@ -1,11 +1,12 @@
 //! Tests the rolling restart: its order, its gate, and when it stalls and continues.
 
-use crate::fake::{Fake, Quality, State, TICK, ensemble};
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use k8s_openapi::jiff::SignedDuration;
-use zk_operator::crd::{APPROVE, ConditionType, PAUSE, RESTARTED_AT, ZkEnsemble};
-use zk_operator::plan::{MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Step, plan};
+use zk_crd::{APPROVE, ConditionType, PAUSE, RESTARTED_AT, ZkEnsemble};
+use zk_plan::{MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Step, plan};
+
+use crate::fake::{Fake, Quality, State, TICK, ensemble};
 
 fn reason(planned: &Plan, kind: ConditionType) -> String {
     planned.status.condition(kind).expect("every condition is computed").reason.clone()
@@ -72,7 +73,7 @@ fn the_next_member_waits_until_the_last_one_has_settled() {
 fn a_restarted_operator_waits_to_see_a_quorum_twice_before_it_acts() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.edit(2000, Quality::Good);
-    fake.history = zk_operator::plan::History::default();
+    fake.history = zk_plan::History::default();
     let planned = fake.pass();
     assert!(planned.steps.is_empty(), "{:?}", planned.steps);
     fake.run(8);

@@ -1,8 +1,9 @@
 //! Tests scaling: the order in which members join and leave.
 
+use zk_crd::ConditionType;
+use zk_plan::{History, MemberId, Plan, Revision, Zxid};
+
 use crate::fake::{Fake, Quality, State, ensemble};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{History, MemberId, Plan, Revision, Zxid};
 
 /// A settled ensemble that is asked to have this many voters and observers instead.
 fn resized(from: (i32, i32), to: (i32, i32)) -> Fake {
@@ -208,7 +209,7 @@ fn the_configuration_is_the_members_own_and_outlives_their_silence() {
     assert_eq!(planned.membership.voters.len(), 5);
     assert!(planned.membership.version > Zxid(0));
     // An operator that starts anew with the first record, and sees one follower only.
-    fake.recorded = fake.recorded.take().map(|_| zk_operator::plan::Membership::wanted(&ensemble(3, 0).spec));
+    fake.recorded = fake.recorded.take().map(|_| zk_plan::Membership::wanted(&ensemble(3, 0).spec));
     fake.ensemble.status = None;
     for id in [1, 3, 4, 5] {
         fake.member(id).unreachable = 2;

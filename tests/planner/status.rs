@@ -1,8 +1,9 @@
 //! Tests that the status claims only what members reported, and that a user can wait for its conditions.
 
+use zk_crd::ConditionType;
+use zk_plan::{Digest, MemberFacts, Plan, Zxid};
+
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{Digest, MemberFacts, Plan, Zxid};
 
 /// Status and reason of a condition.
 fn told(planned: &Plan, kind: ConditionType) -> (&str, &str) {
@@ -186,7 +187,7 @@ fn silence_without_a_leader_is_an_outage_only_where_the_platform_agrees() {
             }
         }
         fake.leader = fake.leader.filter(|_| !local);
-        for _ in 0..(2 * zk_operator::plan::NO_LEADER_GRACE_SECONDS / TICK) {
+        for _ in 0..(2 * zk_plan::NO_LEADER_GRACE_SECONDS / TICK) {
             fake.pass();
             fake.tick();
         }

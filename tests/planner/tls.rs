@@ -1,9 +1,10 @@
 //! A running ensemble moves from plain connections between its members to TLS, and back. At every tick, `fake` asserts that the
 //! members can connect to one another while the ensemble has a leader.
 
+use zk_crd::ConditionType;
+use zk_plan::{MemberId, QuorumTls, Revision};
+
 use crate::fake::{Fake, Quality, ensemble, quorum_tls};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{MemberId, QuorumTls, Revision};
 
 /// Lets the ensemble go on until all is as asked for, and answers the steps that members were brought to on the way.
 fn arrive(fake: &mut Fake) -> Vec<QuorumTls> {

@@ -1,9 +1,10 @@
 //! Tests unproven templates, with which no member has joined yet: only one member gets such a template, whatever happens to
 //! the others.
 
+use zk_crd::ConditionType;
+use zk_plan::{MemberId, Revision};
+
 use crate::fake::{Fake, Quality, State, ensemble};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{MemberId, Revision};
 
 /// An ensemble in which member 2 runs a new template, answers, and never joins.
 fn tried(voters: i32) -> (Fake, Revision) {

@@ -1,7 +1,8 @@
 //! A new operator renders another template. Tests which ensembles get it, and when.
 
-use zk_operator::crd::{ConditionType, PAUSE, strict};
-use zk_operator::plan::{Hold, MemberId, QuorumTls, Release, Revision, Upgrade, upgrade, was_upgrading};
+use zk_crd::{ConditionType, PAUSE, strict};
+use zk_plan::upgrade;
+use zk_plan::{Hold, MemberId, QuorumTls, Release, Revision, Upgrade, was_upgrading};
 
 use crate::fake::{Fake, Quality, ensemble};
 

@@ -1,8 +1,9 @@
 //! Tests answers that members gave at different moments, and answers of foreign servers.
 
+use zk_crd::ConditionType;
+use zk_plan::{MemberFacts, MemberId, NO_LEADER_GRACE_SECONDS, Plan, Role, Zxid};
+
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
-use zk_operator::crd::ConditionType;
-use zk_operator::plan::{MemberFacts, MemberId, NO_LEADER_GRACE_SECONDS, Plan, Role, Zxid};
 
 /// Transactions between two passes of a busy ensemble.
 const BUSY: i64 = 100_000;

@@ -3,11 +3,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use zk_crd::{AutoExpandSpec, ConditionType, FENCE, REPLACE, RESYNC, ResyncPolicy};
+use zk_plan::{History, MemberId, Membership, Volume};
+
 use crate::beginnings::{begin, new_ensemble, recover};
 use crate::fake::{Fake, FakeMember, Quality, quorum_tls};
 use crate::random::Random;
-use zk_operator::crd::{AutoExpandSpec, ConditionType, FENCE, REPLACE, RESYNC, ResyncPolicy};
-use zk_operator::plan::{History, MemberId, Membership, Volume};
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
 const SEEDS: u64 = 100;

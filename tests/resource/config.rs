@@ -5,9 +5,10 @@ use std::path::Path;
 
 use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::json;
-use zk_operator::crd::validate::validate;
-use zk_operator::crd::{CONFIG_KEYS, ValueKind, ZkEnsemble, generate};
-use zk_operator::plan::{Layout, MemberId, Membership, QuorumTls, zoo_cfg};
+use zk_crd::validate::validate;
+use zk_crd::{CONFIG_KEYS, ValueKind, ZkEnsemble, generate};
+use zk_plan::zoo_cfg;
+use zk_plan::{Layout, MemberId, Membership, QuorumTls};
 use zk_server::config::keys::{Treatment, treatment, with_effect};
 use zk_server::config::{Sources, load};
 

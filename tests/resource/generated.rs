@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zk_operator::crd::generate;
+use zk_crd::generate;
 
 #[test]
 fn crds_zkensembles_yaml_is_what_crdgen_prints() {
@@ -29,7 +29,7 @@ fn crds_zknodes_yaml_is_what_crdgen_prints() {
 fn the_chart_has_the_same_crd_and_the_same_rights() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap_or_default();
-    for file in ["crds/zkensembles.yaml", "crds/zknodes.yaml", "src/kube/rbac.yaml"] {
+    for file in ["crds/zkensembles.yaml", "crds/zknodes.yaml", "src/operator/kube/rbac.yaml"] {
         let copy = file
             .replace("crds/", "charts/zk-operator/files/")
             .replace("src/kube/", "charts/zk-operator/files/");

@@ -1,7 +1,7 @@
 //! A resource that the last release wrote is read whole.
 
 use serde_json::{Value, json};
-use zk_operator::crd::ZkEnsemble;
+use zk_crd::ZkEnsemble;
 
 /// Asserts that `new` has each value of `old`.
 fn assert_keeps(new: &Value, old: &Value, path: &str) {

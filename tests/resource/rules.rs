@@ -3,8 +3,8 @@
 
 use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::{Value, json};
-use zk_operator::crd::validate::{validate, validate_update};
-use zk_operator::crd::{VolumesStatus, ZkEnsemble, ZkEnsembleStatus, generate, strict};
+use zk_crd::validate::{validate, validate_update};
+use zk_crd::{VolumesStatus, ZkEnsemble, ZkEnsembleStatus, generate, strict};
 
 fn named(name: &str, spec: Value) -> ZkEnsemble {
     let value = json!({

@@ -1,6 +1,6 @@
 //! Reading a resource strictly: every refusal names the field that is wrong, and nothing in a file is dropped in silence.
 
-use zk_operator::crd::strict;
+use zk_crd::strict;
 
 const HEAD: &str = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\n";
 

@@ -8,8 +8,7 @@ use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-
-use crate::plan::Timestamp;
+use zk_plan::Timestamp;
 
 /// Only the owner may read the report and the files in it.
 const MODE: u32 = 0o600;

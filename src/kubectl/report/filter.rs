@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::crd::ZkEnsemble;
-use crate::plan::objects::CONTAINER;
-use crate::redact::{self, LEFT_OUT};
+use zk_crd::ZkEnsemble;
+use zk_plain::redact;
+use zk_plain::redact::LEFT_OUT;
+use zk_plan::template::objects::CONTAINER;
 
 /// The setting with a digest of the superuser's password.
 const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";

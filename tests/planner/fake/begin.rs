@@ -4,9 +4,8 @@
 //! Each of its messages starts with "oracle".
 
 use zk_member_api::{Source, SourceServer, SourceSummary};
-use zk_operator::plan::{
-    MemberFacts, MemberId, Membership, OldEnsemble, Plan, Role, Step, Zxid, old_volumes,
-};
+use zk_plan::volumes::old_volumes;
+use zk_plan::{MemberFacts, MemberId, Membership, OldEnsemble, Plan, Role, Step, Zxid};
 
 use super::{Fake, FakeMember, OldVoters, Quality, State, Store};
 

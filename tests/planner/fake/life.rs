@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zk_operator::plan::{MemberId, QuorumTls, ResyncPhase, Revision};
+use zk_plan::{MemberId, QuorumTls, ResyncPhase, Revision};
 
 use super::{Fake, FakeMember, Quality, State, Store, TICK};
 

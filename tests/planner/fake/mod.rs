@@ -11,8 +11,8 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use zk_operator::crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
-use zk_operator::plan::{
+use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_plan::{
     History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, QuorumTls,
     ResyncPhase, Revision, Timestamp, Volume, plan,
 };

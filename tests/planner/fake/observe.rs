@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zk_operator::plan::{
+use zk_plan::{
     Digest, DiskState, Layout, MemberFacts, MemberId, MemoryFacts, Node, Observed, ObservedMember, Process,
     ResyncFacts, Role, SelfCheck, Zxid, secrets_of,
 };

@@ -1,7 +1,7 @@
 //! The truth about how the fake ensemble begins.
 
-use zk_operator::crd::ZkEnsemble;
-use zk_operator::plan::{Membership, Observed, Plan, Timestamp};
+use zk_crd::ZkEnsemble;
+use zk_plan::{Membership, Observed, Plan, Timestamp};
 
 /// A planner that decides wrongly.
 pub(crate) type Mutant = fn(&ZkEnsemble, &Observed, Timestamp) -> Plan;

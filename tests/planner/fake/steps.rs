@@ -1,7 +1,7 @@
 //! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth.
 
-use zk_operator::crd::RESYNC;
-use zk_operator::plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
+use zk_crd::RESYNC;
+use zk_plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, FakeMember, State, Store};
 

@@ -1,0 +1,117 @@
+//! The `ZkEnsemble` custom resource: what a user asks for (`spec`) and what the operator found (`status`).
+//!
+//! No code here connects to a cluster. [`validate`] also checks every rule that the API server enforces through CEL. So
+//! local mode and the command line refuse the same files with the same messages. The exceptions are backups, bootstraps
+//! and `ZkNode`, which exist only on a cluster. The operator never writes to `spec`.
+
+mod backup;
+mod bootstrap;
+mod config_keys;
+mod config_refusals;
+mod config_values;
+mod data_status;
+pub mod generate;
+mod node;
+mod own_secrets;
+mod pod_template;
+mod protection;
+mod quantity;
+mod service;
+mod spec;
+mod status;
+pub mod strict;
+mod surroundings;
+pub mod validate;
+mod violation;
+
+pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
+pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};
+pub use config_keys::{CONFIG_KEYS, ConfigKey};
+pub use config_values::ValueKind;
+pub use data_status::{BackupStatus, MigrationStatus, RestoreStatus, TreeStatus};
+pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
+pub use own_secrets::ACTS_SUFFIX;
+pub use pod_template::{PodTemplate, PodVolume};
+pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, QuorumTlsSpec, TlsSpec};
+pub use quantity::{Quantity, canonical, in_words, shortest};
+pub use service::{
+    ExternalAccess, ExternalTrafficPolicy, IpFamilies, IpFamily, IpFamilyPolicy, MEMBER_ID,
+    MemberServiceSpec, MemberServiceType, ServiceSpec, ServiceType,
+};
+pub use spec::{
+    AutoExpandSpec, LogStorageSpec, MAX_OBSERVERS, MAX_VOTERS, ODD_MESSAGE, ReclaimPolicy, ResyncPolicy,
+    ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
+};
+pub use status::{
+    ConditionType, ConfigurationStatus, HandoverStatus, MemberStatus, Reason, RequestState, RequestStatus,
+    RolloutStatus, VolumesStatus, ZkEnsembleStatus,
+};
+pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec};
+
+/// Annotation that makes the operator restart all members, one by one, when its value changes.
+pub const RESTARTED_AT: &str = "zkensemble.dev/restartedAt";
+/// The annotation that `kubectl rollout restart` writes. It has the same effect as [`RESTARTED_AT`].
+pub const KUBECTL_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Annotation that stops all steps of the operator for this ensemble while its value is `"true"`.
+pub const PAUSE: &str = "zkensemble.dev/pause";
+/// Annotation with a revision. A supervised rollout to that revision may restart the leader.
+pub const APPROVE: &str = "zkensemble.dev/approve-rollout";
+/// Annotation with a JSON list of member ids, such as `[2]`. These members take no part until they are removed from the
+/// list.
+pub const FENCE: &str = "zkensemble.dev/fence";
+/// Annotation `ID@TIME` that asks once to replace a member's data with the leader's. The time is in RFC 3339 and
+/// distinguishes one request from the next.
+pub const RESYNC: &str = "zkensemble.dev/resync";
+/// Annotation `ID@TIME` that asks once for a new volume for a member whose volume is lost. The time is the present one,
+/// in RFC 3339. The request expires an hour after that time.
+pub const REPLACE: &str = "zkensemble.dev/replace";
+/// Annotation `SURVIVING-ID@EXPIRY` that allows an ensemble that lost its majority to continue with one member's data,
+/// until the given time in RFC 3339.
+pub const RECOVER: &str = "zkensemble.dev/recover";
+/// Annotation that asks for a snapshot in `spec.backup` when its value changes.
+pub const BACKUP: &str = "zkensemble.dev/backup";
+/// Annotation that asks for a replay of every backup when its value changes.
+pub const DRILL: &str = "zkensemble.dev/drill";
+/// Annotation with the same effect as `spec.bootstrap.promote` while its value is `"true"`.
+pub const PROMOTE: &str = "zkensemble.dev/promote";
+/// Prefix of a `spec.image` that names a zk-server binary on this machine. Only for local mode.
+pub const LOCAL_IMAGE: &str = "local:";
+
+impl ZkEnsemble {
+    /// The value of the annotation `key`, if it is set.
+    #[must_use]
+    pub fn annotation(&self, key: &str) -> Option<&str> {
+        self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
+    }
+
+    /// The resource's name. Empty only for an object that was never validated.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    /// The name and the offset of the ids, which together say which member runs in a pod.
+    #[must_use]
+    pub fn numbering(&self) -> (&str, u64) {
+        (self.name(), self.spec.id_offset())
+    }
+
+    /// Whether the last status shows that a quorum has had data.
+    #[must_use]
+    pub fn has_begun(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.configuration.is_some())
+    }
+
+    /// Whether a user asked the members to take over from the old ensemble.
+    #[must_use]
+    pub fn wants_promotion(&self) -> bool {
+        self.annotation(PROMOTE) == Some("true")
+            || self.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.promote)
+    }
+
+    /// Whether a user stopped all steps of the operator for this ensemble.
+    #[must_use]
+    pub fn reconciliation_paused(&self) -> bool {
+        self.annotation(PAUSE) == Some("true")
+    }
+}

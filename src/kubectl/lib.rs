@@ -1,0 +1,170 @@
+//! `kubectl zk`: the user's commands for ensembles.
+//!
+//! The program makes requests by annotation, which the operator carries out when that is safe, and it shows the status. So
+//! no command does what the operator would refuse. The exceptions go through Kubernetes: an eviction, a program that only
+//! reads, and the transfer of a file.
+
+mod backup;
+mod check;
+mod cli;
+mod cluster;
+mod complete;
+mod edits;
+mod recover;
+mod report;
+mod status;
+mod transfer;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{CommandFactory as _, Parser as _};
+use zk_agent::destination;
+use zk_crd::{BACKUP, DRILL, ZkEnsemble};
+use zk_plain::Plain;
+use zk_plan::Timestamp;
+
+use self::cli::{Cli, Command, Output, Scope};
+use self::cluster::Cluster;
+use self::edits::Edit;
+
+/// The name under which kubectl runs this program for completions.
+const COMPLETER: &str = "kubectl_complete-zk";
+
+/// Runs the command line `words`, which begins with the name of the program.
+///
+/// # Errors
+/// The reason why the command failed, for the user at the terminal.
+pub fn run(words: Vec<OsString>) -> anyhow::Result<ExitCode> {
+    let program = words.first().map(Path::new).and_then(Path::file_name);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if program.is_some_and(|name| name == COMPLETER) {
+        let words: Vec<String> =
+            words.into_iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+        print!("{}", runtime.block_on(complete::answer(&words)));
+        return Ok(ExitCode::SUCCESS);
+    }
+    runtime.block_on(command(Cli::parse_from(words)))
+}
+
+async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
+    let Cli { scope, command } = cli;
+    let as_json = scope.output.is_some();
+    // These need no cluster.
+    match &command {
+        Command::Completion { shell } => {
+            clap_complete::generate(*shell, &mut Cli::command(), "kubectl-zk", &mut std::io::stdout());
+        }
+        Command::Backups(args) if args.from.is_some() => destination::backups(args, as_json).await?,
+        Command::Drill { args, .. } if args.backups.from.is_some() => {
+            destination::drills(args, as_json).await?
+        }
+        _ => return on_cluster(scope, command).await,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> {
+    let cluster = Cluster::connect(&scope).await?;
+    let now = Timestamp::now();
+    match command {
+        Command::Completion { .. } => {}
+        Command::Status { name, all_namespaces, watch } => {
+            status::run(&cluster, name.as_deref(), all_namespaces, watch, scope.output).await?;
+        }
+        Command::Restart { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::restart(now))).await?,
+        Command::Pause { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(true))).await?,
+        Command::Resume { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(false))).await?,
+        Command::Approve { name } => ask(&cluster, &name, scope.output, edits::approve).await?,
+        Command::Fence { name, members } => {
+            ask(&cluster, &name, scope.output, |ensemble| edits::fence(ensemble, &members)).await?;
+        }
+        Command::Unfence { name, members } => {
+            ask(&cluster, &name, scope.output, |ensemble| edits::unfence(ensemble, &members)).await?;
+        }
+        Command::Resync { name, member } => {
+            ask(&cluster, &name, scope.output, |ensemble| edits::resync(ensemble, &member, now)).await?;
+        }
+        Command::Replace { name, member: Some(member), .. } => {
+            ask(&cluster, &name, scope.output, |ensemble| edits::replace(ensemble, &member, now)).await?;
+        }
+        Command::Replace { name, .. } => ask(&cluster, &name, scope.output, edits::cancel_replace).await?,
+        Command::Recover(args) => {
+            let ensemble = cluster.get(&args.name).await?;
+            recover::confirm(&ensemble, &args)?;
+            ask(&cluster, &args.name, scope.output, |ensemble| recover::edit(ensemble, &args, now)).await?;
+        }
+        Command::Drain { name, member } => {
+            let pod = edits::member(&cluster.get(&name).await?, &member)?.name.clone();
+            cluster.evict(&pod).await?;
+            println!("{} drains; it comes back by itself", Plain(&pod));
+        }
+        Command::Check { name, member } => return check::run(&cluster, &scope, &name, &member).await,
+        Command::Promote { name, cancel } => {
+            ask(&cluster, &name, scope.output, |ensemble| edits::promote(ensemble, cancel)).await?
+        }
+        Command::Backup { name, timeout } => {
+            ask(&cluster, &name, scope.output, |ensemble| backup::edit(ensemble, BACKUP, now)).await?;
+            backup::take(&cluster, &name, timeout, scope.output).await?;
+        }
+        Command::Backups(args) => {
+            destination::print(
+                backup::listings(&cluster, &scope, args.name.as_deref()).await?,
+                scope.output.is_some(),
+            );
+        }
+        Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
+        Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,
+        Command::Restore { name, file } => transfer::restore(&cluster, &scope, &name, &file).await?,
+        Command::Report { name, file } => report::run(&cluster, &name, file, now).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Has the agent replay each backup, and prints the results.
+async fn drill(cluster: &Cluster, scope: &Scope, name: Option<String>, seconds: u32) -> anyhow::Result<()> {
+    let name = name.context("name an ensemble, or add --from DESTINATION")?;
+    let (_, told) =
+        change(cluster, &name, |ensemble| backup::edit(ensemble, DRILL, Timestamp::now())).await?;
+    eprintln!("{told}");
+    match backup::wait(cluster, &name, DRILL, seconds).await? {
+        Some(_) => {
+            destination::verdict(backup::listings(cluster, scope, Some(&name)).await?, scope.output.is_some())
+        }
+        None => Ok(()),
+    }
+}
+
+/// Makes the change that `edit` computes, and tells the user about its effect.
+async fn ask(
+    cluster: &Cluster,
+    name: &str,
+    output: Option<Output>,
+    edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
+) -> anyhow::Result<()> {
+    let (changed, told) = change(cluster, name, edit).await?;
+    match output {
+        Some(Output::Json) => println!("{}", serde_json::to_string_pretty(&changed)?),
+        None => println!("{}", Plain(&told)),
+    }
+    Ok(())
+}
+
+/// Returns the changed resource, and the effect in words.
+async fn change(
+    cluster: &Cluster,
+    name: &str,
+    edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
+) -> anyhow::Result<(ZkEnsemble, String)> {
+    // Another client may write at the same time. Each attempt starts from the present resource.
+    for _ in 0..5 {
+        let ensemble = cluster.get(name).await?;
+        let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
+        if let Some(changed) = cluster.annotate(&ensemble, &edit).await? {
+            return Ok((changed, edit.told));
+        }
+    }
+    bail!("{name} is being changed by others all the time")
+}

@@ -1,0 +1,93 @@
+//! The command line of `zk-operator`.
+
+use std::io::Write as _;
+
+use clap::{Parser, Subcommand};
+use tracing_subscriber::EnvFilter;
+use zk_agent::args::{AgentArgs, BackupsArgs, DrillArgs};
+use zk_plain::{LogFields, OneLine};
+
+use crate::args::{LocalArgs, LogFormat, RunArgs};
+use crate::{controller, local};
+
+/// Runs ensembles of zk-server through the ZkEnsemble resource.
+#[derive(Debug, Parser)]
+#[command(name = "zk-operator", version, about)]
+pub struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Print the CustomResourceDefinition of ZkEnsemble as YAML.
+    Crdgen {
+        /// Print that of ZkNode instead.
+        #[arg(long)]
+        nodes: bool,
+    },
+    /// Write or restore the backups of one ensemble. The operator runs this in a pod.
+    #[command(hide = true)]
+    Agent(AgentArgs),
+    /// List the backups of a destination, as `kubectl zk backups` does. A pod can run this on a volume.
+    #[command(mut_arg("from", |from| from.required(true)))]
+    Backups(BackupsArgs),
+    /// Restore the backups of a destination in memory, as `kubectl zk drill` does.
+    #[command(mut_arg("from", |from| from.required(true)))]
+    Drill(DrillArgs),
+    /// Run ensembles on a Kubernetes cluster until a signal stops the operator.
+    Run(RunArgs),
+    /// Run the ensemble that a file describes as child processes on this machine, and apply edits of the file.
+    Local(LocalArgs),
+}
+
+impl Cli {
+    /// Runs the command until it is done. `run` and `local` end after a signal.
+    ///
+    /// # Errors
+    /// The reason why the command failed, for the user at the terminal.
+    pub fn run(self) -> anyhow::Result<()> {
+        match self.command {
+            Command::Crdgen { nodes } => {
+                let yaml = if nodes { zk_crd::generate::node_yaml() } else { zk_crd::generate::yaml() };
+                Ok(std::io::stdout().write_all(yaml?.as_bytes())?)
+            }
+            Command::Agent(args) => {
+                log(LogFormat::Text);
+                let runtime =
+                    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+                let ended = runtime.block_on(zk_agent::run(args));
+                // A replay must not delay the exit.
+                runtime.shutdown_background();
+                ended
+            }
+            Command::Backups(args) => one_thread()?.block_on(zk_agent::destination::backups(&args, false)),
+            Command::Drill(args) => one_thread()?.block_on(zk_agent::destination::drills(&args, false)),
+            Command::Run(args) => {
+                log(args.log_format);
+                tokio::runtime::Builder::new_multi_thread()
+                    .enable_all()
+                    .build()?
+                    .block_on(controller::run(args))
+            }
+            Command::Local(args) => one_thread()?.block_on(local::run(args)),
+        }
+    }
+}
+
+fn one_thread() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()
+}
+
+/// Writes log lines to standard error.
+fn log(format: LogFormat) {
+    let filter =
+        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info,kube_runtime=warn"));
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| OneLine(std::io::stderr()));
+    match format {
+        LogFormat::Text => {
+            lines.fmt_fields(LogFields).with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init()
+        }
+        LogFormat::Json => lines.json().flatten_event(true).init(),
+    }
+}

@@ -1,0 +1,259 @@
+//! `zk-operator run`: decides when to run a pass over which ensemble.
+//!
+//! The module `kube` decides what a pass does. This module starts the passes: watches start one at once when an object
+//! of an ensemble changes, and a timer starts one for changes that only members know of. After failures, the pause
+//! between passes grows. Without the lease, the operator does nothing.
+
+mod chroots;
+mod reconcile;
+mod shared;
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures::StreamExt as _;
+use futures::future::{join, join_all};
+use k8s_openapi::NamespaceResourceScope;
+use kube::api::{Api, ListParams};
+use kube::runtime::controller::{Config, Controller};
+use kube::runtime::reflector::{self, ObjectRef};
+use kube::runtime::{PredicateConfig, WatchStreamExt as _, watcher};
+use kube::{Client, Resource, ResourceExt as _};
+use parking_lot::Mutex;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tracing::{error, info, warn};
+use zk_http::listen;
+use zk_plan::was_upgrading;
+
+use self::reconcile::{Guarded, again, pass};
+use self::shared::Shared;
+use crate::admin;
+use crate::admin::{Access, Report};
+use crate::args::RunArgs;
+use crate::kube::lease::Elector;
+use crate::kube::{Cache, Cluster, PAGE_SIZE, Turns, watch_nodes, words};
+use crate::metrics::{Metrics, Name};
+
+/// Changes within this time lead to one pass. Each change starts the time anew, and a restart needs several passes.
+const DEBOUNCE: Duration = Duration::from_millis(50);
+/// Pause between two attempts to reach a cluster that has the resource's definition.
+const REACH_PAUSE: Duration = Duration::from_secs(5);
+
+/// Longest time for a request outside of a pass.
+const REQUEST_LIMIT: Duration = Duration::from_secs(15);
+
+/// Manages the ensembles of a cluster until a signal asks the operator to stop.
+///
+/// # Errors
+/// No cluster is configured, the admin port cannot be used, or the lease was lost. After the loss of the lease this
+/// process must end, because another one may already be active.
+pub async fn run(args: RunArgs) -> anyhow::Result<()> {
+    let metrics = Arc::<Metrics>::default();
+    let client = metrics.watches.client().await;
+    let client = client.context("no cluster: neither a service account nor a kubeconfig")?;
+    let access = args.admin_authentication.then(|| Arc::new(Access::new(client.clone())));
+    let report = Report { metrics, access };
+    let listener = listen(&args.admin_address)
+        .await
+        .with_context(|| format!("--admin-address {} cannot be used", args.admin_address))?;
+    tokio::spawn(admin::serve(listener, report.clone()));
+    let stop = stopped()?;
+    let mut asked = stop.clone();
+    tokio::select! {
+        () = reach(&client, &args.namespaces) => report.metrics.watches.reached(),
+        _ = asked.wait_for(|stop| *stop) => return Ok(()),
+    }
+    if !args.leader_elect {
+        report.metrics.leads(true);
+        look_after(&client, &args, &report, stop).await;
+        return Ok(());
+    }
+    let namespace = args.lease_namespace.clone().unwrap_or_else(|| client.default_namespace().to_owned());
+    let mut elector = Elector::new(client.clone(), &namespace, &args.lease_name, identity());
+    tokio::select! {
+        () = elector.acquire() => report.metrics.leads(true),
+        _ = asked.wait_for(|stop| *stop) => return Ok(()),
+    }
+    let kept = tokio::select! {
+        () = look_after(&client, &args, &report, stop) => true,
+        () = elector.keep() => false,
+    };
+    report.metrics.leads(false);
+    anyhow::ensure!(kept, "the lease was lost");
+    elector.release().await;
+    Ok(())
+}
+
+/// Becomes true when a signal asks this process to stop.
+fn stopped() -> anyhow::Result<watch::Receiver<bool>> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (sender, receiver) = watch::channel(false);
+    tokio::spawn(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        info!("stopping: passes under way are finished first");
+        sender.send_replace(true);
+        // A second signal ends the process at once.
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        std::process::exit(1);
+    });
+    Ok(receiver)
+}
+
+/// An identity that is unique among all processes that may take the lease.
+fn identity() -> String {
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    format!("{host}_{:x}_{}", zk_plan::Timestamp::now().as_nanosecond(), std::process::id())
+}
+
+fn api<K>(client: &Client, namespace: Option<&str>) -> Api<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+{
+    namespace.map_or_else(|| Api::all(client.clone()), |namespace| Api::namespaced(client.clone(), namespace))
+}
+
+/// The scopes to watch: each of the namespaces, or None for all of them.
+fn scopes(namespaces: &[String]) -> Vec<Option<&str>> {
+    if namespaces.is_empty() {
+        vec![None]
+    } else {
+        namespaces.iter().map(|name| Some(name.as_str())).collect()
+    }
+}
+
+/// Waits until the API server answers and has the definition of the resource.
+async fn reach(client: &Client, namespaces: &[String]) {
+    loop {
+        let first = scopes(namespaces).first().copied().flatten();
+        let (api, one) = (api::<Guarded>(client, first), ListParams::default().limit(1));
+        match tokio::time::timeout(REQUEST_LIMIT, api.list(&one)).await {
+            Ok(Ok(_)) => return,
+            Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
+                warn!("the cluster has no definition of ZkEnsemble: kubectl apply -f crds/zkensembles.yaml");
+            }
+            Ok(Err(error)) => warn!(error = words(&error), "the cluster cannot be reached"),
+            Err(_) => warn!("the cluster does not answer"),
+        }
+        tokio::time::sleep(REACH_PAUSE).await;
+    }
+}
+
+async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watch::Receiver<bool>) {
+    let (nodes, writer) = reflector::store();
+    let scopes = scopes(&args.namespaces);
+    info!(
+        namespaces = if args.namespaces.is_empty() { "*".to_owned() } else { args.namespaces.join(",") },
+        "looking after ensembles"
+    );
+    let turns = Arc::new(Turns::new(args.max_concurrent_rollouts));
+    // An operator of some namespaces has no permission to read nodes.
+    let watching = args
+        .namespaces
+        .is_empty()
+        .then(|| tokio::spawn(watch_nodes(client.clone(), writer, report.metrics.watches.clone())));
+    join_all(scopes.into_iter().map(|scope| {
+        let cache = Arc::new(Cache::default());
+        let shared = Arc::new(Shared {
+            cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), turns.clone())
+                .with_agent_image(args.agent_image.clone()),
+            metrics: report.metrics.clone(),
+            ensembles: Mutex::default(),
+        });
+        let chroots = chroots::run(api(client, scope), shared.cluster.clone(), stop.clone());
+        join(watch_scope(client, scope, args.concurrency, shared, cache, stop.clone()), chroots)
+    }))
+    .await;
+    if let Some(watching) = watching {
+        watching.abort();
+    }
+}
+
+/// Runs passes over the ensembles of one scope, until `stop`.
+async fn watch_scope(
+    client: &Client,
+    namespace: Option<&str>,
+    concurrency: u16,
+    shared: Arc<Shared>,
+    cache: Arc<Cache>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let config = Config::default().debounce(DEBOUNCE).concurrency(concurrency);
+    let ends = shared.clone();
+    let watches = &shared.metrics.watches;
+    watches.expect::<Guarded>(namespace);
+    let changes = cache.watch(client, namespace, watches, move |pod| ends.note_end(pod));
+    let (ensembles, writer) = reflector::store();
+    let edits = watcher(api::<Guarded>(client, namespace), watcher::Config::default().page_size(PAGE_SIZE))
+        .default_backoff()
+        // They are larger than the rest of the resource.
+        .modify(|object| object.meta_mut().managed_fields = None)
+        .reflect(writer)
+        .applied_objects()
+        .predicate_filter(edition, PredicateConfig::default());
+    let (known, learned) = (ensembles.clone(), Once::new());
+    let passes = Controller::for_stream(edits, ensembles)
+        .with_config(config)
+        .reconcile_on(changes.map(|(namespace, name)| ObjectRef::new(&name).within(&namespace)))
+        .graceful_shutdown_on(async move {
+            // An error means that the sender is gone. The passes stop then, too.
+            let _ = stop.wait_for(|stop| *stop).await;
+        })
+        .run(
+            move |object, shared| {
+                // The first pass starts when all ensembles are known.
+                learned.call_once(|| {
+                    shared.cluster.turns.learn(known.state().iter().filter_map(|object| upgrading(object)));
+                });
+                pass(object, shared)
+            },
+            again,
+            shared.clone(),
+        );
+    passes
+        .for_each(|passed| async {
+            use kube::runtime::controller::Error::{
+                ObjectNotFound, QueueError, ReconcilerFailed, RunnerError,
+            };
+            match passed {
+                Ok(_) | Err(ReconcilerFailed(..)) => {}
+                Err(ObjectNotFound(gone)) => shared.forget(&(gone.namespace.unwrap_or_default(), gone.name)),
+                Err(QueueError(error)) => warn!(%error, "a watch failed and is restarted"),
+                Err(RunnerError(error)) => error!(%error, "the controller failed"),
+            }
+        })
+        .await;
+}
+
+/// The name of an ensemble for which an earlier process began to introduce a new operator's template.
+fn upgrading(object: &Guarded) -> Option<Name> {
+    let ensemble = object.0.as_ref().ok().filter(|ensemble| was_upgrading(ensemble))?;
+    Some((ensemble.namespace().unwrap_or_default(), ensemble.name_any()))
+}
+
+/// A value that changes when a user edits the resource, but not when a pass writes the status.
+fn edition(object: &Guarded) -> Option<u64> {
+    let metadata = object.meta();
+    let mut hasher = DefaultHasher::new();
+    (metadata.generation, &metadata.annotations, &metadata.deletion_timestamp.is_some()).hash(&mut hasher);
+    Some(hasher.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn every_address_means_ipv4_too() {
+        assert!(listen("[::]:0").await.is_ok());
+        assert!(listen("192.0.2.1:0").await.is_err(), "no address of this machine");
+    }
+}

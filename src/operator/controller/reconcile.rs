@@ -1,0 +1,129 @@
+//! Runs one pass within its deadline, and says when the next one is due.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use kube::core::DeserializeGuard;
+use kube::core::error_boundary::InvalidObject;
+use kube::runtime::controller::Action;
+use kube::{Resource as _, ResourceExt as _};
+use tracing::warn;
+use zk_crd::ZkEnsemble;
+use zk_probe::backoff::Backoff;
+
+use super::shared::Shared;
+use crate::kube::{Error, Memory, Outlook};
+use crate::metrics::{Finding, Name};
+
+/// Pauses after failed passes.
+const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(60) };
+
+/// Longest time for one pass. The API server may accept a request and never answer it. The next pass decides again from
+/// facts.
+const PASS_LIMIT: Duration = Duration::from_secs(120);
+
+/// A resource that this version may be unable to read. Such a resource must not stop the watch.
+pub(super) type Guarded = DeserializeGuard<ZkEnsemble>;
+
+pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Action, Error> {
+    let name = (object.namespace().unwrap_or_default(), object.name_any());
+    let ensemble = match &object.0 {
+        Ok(ensemble) => ensemble,
+        Err(invalid) => return refuse(&name, invalid, &shared).await,
+    };
+    if ensemble.metadata.deletion_timestamp.is_some() {
+        // Kubernetes deletes the objects that the ensemble owns.
+        shared.forget(&name);
+        return Ok(Action::await_change());
+    }
+    let known = shared.known(&name, ensemble.metadata.uid.as_deref().unwrap_or_default());
+    let counted = shared.metrics.pass();
+    let outcome = within(PASS_LIMIT, async {
+        for pod in known.untold() {
+            shared.cluster.tell_overrun(ensemble, &pod).await;
+        }
+        shared.cluster.pass(ensemble, &mut *known.memory.lock().await).await
+    })
+    .await;
+    counted.ended(outcome.is_ok());
+    let outlook = outcome?;
+    known.failures.store(0, Ordering::Relaxed);
+    let wait = spread(outlook.again);
+    let Outlook { status, facts, steps, again } = outlook;
+    let ensemble = ZkEnsemble { status: Some(status), ..ensemble.clone() };
+    shared.metrics.found(Finding { ensemble, facts, steps, again });
+    Ok(Action::requeue(wait))
+}
+
+/// Cancels a pass after `limit`, so that it cannot occupy its worker forever.
+async fn within<T>(limit: Duration, pass: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    tokio::time::timeout(limit, pass).await.unwrap_or(Err(Error::Overdue(limit)))
+}
+
+/// When a failed pass is retried.
+pub(super) fn again(object: Arc<Guarded>, error: &Error, shared: Arc<Shared>) -> Action {
+    let name = (object.namespace().unwrap_or_default(), object.name_any());
+    let known = shared.known(&name, object.meta().uid.as_deref().unwrap_or_default());
+    let failures = known.failures.fetch_add(1, Ordering::Relaxed);
+    let pause = spread(RETRY.pause(failures));
+    warn!(namespace = name.0, ensemble = name.1, reason = error.reason(), retry_in = ?pause, %error, "pass failed");
+    Action::requeue(pause)
+}
+
+/// Adds up to a tenth to `time`, so that passes that started at the same time spread out.
+fn spread(time: Duration) -> Duration {
+    let nanos = zk_plan::Timestamp::now().subsec_nanosecond().unsigned_abs();
+    time + time / 10 * (nanos / 1000 % 100) / 100
+}
+
+/// Reports in the status of the resource that it cannot be read. The pass counts as failed, so that metrics and alerts
+/// show it and the operator retries it.
+async fn refuse(name: &Name, invalid: &InvalidObject, shared: &Arc<Shared>) -> Result<Action, Error> {
+    if invalid.metadata.deletion_timestamp.is_some() {
+        shared.forget(name);
+        return Ok(Action::await_change());
+    }
+    let known = shared.known(name, invalid.metadata.uid.as_deref().unwrap_or_default());
+    // The memory contains the last written status, which the API server no longer has.
+    *known.memory.lock().await = Memory::default();
+    let counted = shared.metrics.pass();
+    let refused = within(PASS_LIMIT, shared.cluster.refuse(invalid)).await;
+    counted.ended(matches!(refused, Ok(None)));
+    let Some(ensemble) = refused? else { return Ok(Action::await_change()) };
+    let steps = Vec::new();
+    shared.metrics.found(Finding { ensemble, facts: Vec::new(), steps, again: RETRY.longest * 2 });
+    Err(Error::Unreadable)
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::Client;
+    use kube::runtime::reflector;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::kube::{Cluster, Turns};
+
+    /// Fault: an API server that accepted requests and answered none blocked every worker forever.
+    #[tokio::test]
+    async fn a_pass_ends_although_the_api_server_does_not_answer() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}", silent.local_addr().expect("an address"));
+        let config = kube::Config::new(url.parse().expect("a URL"));
+        let (nodes, _) = reflector::store();
+        let cluster = Cluster::new(
+            Client::try_from(config).expect("a client"),
+            nodes,
+            Arc::default(),
+            Arc::new(Turns::new(1)),
+        );
+        let text = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: { name: zoo }\nspec: {}";
+        let ensemble = zk_crd::strict::read(text).expect("a valid ensemble");
+        let mut memory = Memory::default();
+        let limit = Duration::from_millis(300);
+        let ended = within(limit, cluster.pass(&ensemble, &mut memory)).await;
+        assert!(matches!(ended, Err(Error::Overdue(_))), "{ended:?}");
+        drop(silent);
+    }
+}

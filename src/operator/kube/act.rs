@@ -1,0 +1,189 @@
+//! Carries out the steps of a plan.
+//!
+//! The operator asks members for what they have to do themselves. The objects, which were applied before, make
+//! Kubernetes do the rest. Each step and each refusal is reported as an event, and only once while it stays the same.
+
+use std::time::Instant;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::Api;
+use tracing::{info, warn};
+use zk_plan::template::objects::{Blueprint, Component, Record, grace_seconds, stateful_set_name};
+use zk_plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
+use zk_probe::Act;
+
+use super::context::{Outcome, PassContext};
+use super::events::Happening;
+use super::evict::{Stopped, delete, evict};
+use super::seen::Seen;
+use super::{Error, templates};
+
+/// The reason of the event for a step.
+fn event_reason(step: &Step) -> &'static str {
+    match step {
+        Step::Record { begun: false, .. } => "MembersRecorded",
+        Step::Record { begun: true, .. } => "Bootstrapped",
+        Step::Start { .. } => "MemberStarting",
+        Step::Restart { .. } => "MemberRestarting",
+        Step::Remove { .. } => "MemberRemoved",
+        Step::Resign { .. } => "LeaderResigned",
+        Step::Reconfigure { .. } => "MembersChanged",
+        Step::Fence { .. } => "MemberFenced",
+        Step::Unfence { .. } => "MemberUnfenced",
+        Step::Resync { .. } => "MemberResyncing",
+        Step::Initialize { .. } => "MemberInitialized",
+        Step::Promote { .. } => "MemberPromoted",
+        Step::Replace { .. } => "MemberReplaced",
+        Step::Purge { .. } => "MemberPurged",
+        Step::Expand { .. } => "VolumeGrowing",
+    }
+}
+
+impl PassContext<'_> {
+    /// Carries out one step.
+    ///
+    /// # Errors
+    /// The API server refused. The next pass finds the remaining work.
+    pub(super) async fn step(&mut self, step: &Step, plan: &Plan, seen: &Seen) -> Result<Outcome, Error> {
+        // The planner itself counts how often it asks a leader to resign.
+        let patient = !matches!(step, Step::Resign { .. });
+        // The pass reads the objects anew only for a step that is due. So a step that became due since then has to wait.
+        if let Some(why) = self.retries.waits(step.key(), seen.at).filter(|_| patient) {
+            return Ok(Outcome::Later(why.to_owned()));
+        }
+        let outcome = match step {
+            Step::Record { members, begun, .. } => {
+                let record = Some(Record { members: members.clone(), begun: *begun });
+                self.apply(&Blueprint { record, ..self.blueprint(plan, seen) }.members_manifest(), seen)
+                    .await?;
+                Outcome::Done
+            }
+            Step::Restart { member, uid, successor, reason } => {
+                match self.restart(plan, seen, *member, uid, *successor, reason).await? {
+                    refused @ Outcome::Later(_) => refused,
+                    // `restart` writes its own event.
+                    other => return Ok(other),
+                }
+            }
+            Step::Replace { member, uid, .. } => self.replace(seen, *member, uid).await?,
+            Step::Expand { member, bytes, .. } => self.expand(seen, *member, *bytes).await?,
+            step => match zk_probe::act_for(step) {
+                Some((member, act)) => match self.ask(seen, member, &act).await {
+                    Ok(()) => Outcome::Done,
+                    // The message does not contain the step's reason, which may contain a time. So the same refusal has
+                    // the same text.
+                    Err(refusal) => Outcome::Later(format!("cannot {}: {refusal}", act.name())),
+                },
+                // The StatefulSet creates or removes the pod, because the objects were applied before.
+                None => Outcome::Done,
+            },
+        };
+        self.report(step, &outcome, seen).await;
+        Ok(outcome)
+    }
+
+    async fn report(&mut self, step: &Step, outcome: &Outcome, seen: &Seen) {
+        let (warning, reason, note) = match outcome {
+            Outcome::Done => (false, event_reason(step), step.to_string()),
+            Outcome::Later(why) => (true, "StepRefused", why.clone()),
+            Outcome::Soon => return,
+        };
+        // Members of a new ensemble refuse until they find each other. The status says so, and the user need not act.
+        let usual = warning && matches!(step, Step::Initialize { .. }) && seen.observed.membership.is_none();
+        if self.retries.record(step.key(), &note, warning, Instant::now()) && !usual {
+            let pod = step.member().and_then(|id| seen.pods.get(&id));
+            let happening = Happening { warning, reason, note: &sentence(&note), pod };
+            self.cluster.tell(self.ensemble, happening).await;
+        }
+    }
+
+    /// Stops one instance of a member. The StatefulSet creates its successor.
+    async fn restart(
+        &self,
+        plan: &Plan,
+        seen: &Seen,
+        member: MemberId,
+        uid: &str,
+        successor: Option<MemberId>,
+        reason: &str,
+    ) -> Result<Outcome, Error> {
+        let Some(pod) = seen.pods.get(&member) else { return Ok(Outcome::Done) };
+        if !self.held(plan, Component::of(member)).await? {
+            return Ok(Outcome::Soon);
+        }
+        if let Some(why) = seen.expired() {
+            return Ok(Outcome::Later(why));
+        }
+        if successor.is_some() {
+            self.resign(seen, member, successor).await;
+        }
+        let name = pod.metadata.name.as_deref().unwrap_or_default();
+        // The grace period follows the present resource. The pod may have been created with a shorter one.
+        let grace = u32::try_from(grace_seconds(self.ensemble)).unwrap_or_default();
+        let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        // The disruption budget protects a new member's pod in the voters' StatefulSet, although it has no vote. Only a
+        // restart may repair such a pod, so it is deleted without the budget.
+        let members = self.blueprint(plan, seen).members;
+        let newcomer = members.observers.iter().any(|id| Component::of(*id) == Component::Voter);
+        let stopped = if newcomer {
+            delete(&pods, name, uid, grace).await
+        } else {
+            evict(&pods, name, uid, grace).await
+        };
+        match stopped? {
+            Stopped::Yes => {}
+            // The successor of this instance may exist already.
+            Stopped::Gone => return Ok(Outcome::Soon),
+            Stopped::Later(why) => return Ok(Outcome::Later(format!("member {member} must wait: {why}"))),
+        }
+        let note = format!("Restarting member {member} at revision {}: {reason}", plan.objects.revision);
+        let happening = Happening { warning: false, reason: "MemberRestarting", note: &note, pod: Some(pod) };
+        self.cluster.tell(self.ensemble, happening).await;
+        Ok(Outcome::Done)
+    }
+
+    /// Whether a pod that is deleted now comes back with the new template. The StatefulSet controller must have seen
+    /// that template.
+    async fn held(&self, plan: &Plan, component: Component) -> Result<bool, Error> {
+        let sets: Api<StatefulSet> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        let set = sets.get(&stateful_set_name(self.ensemble.name(), component)).await?;
+        let seen = set.status.as_ref().and_then(|status| status.observed_generation);
+        Ok(templates::held(&set).as_ref() == Some(&plan.objects.revision) && seen >= set.metadata.generation)
+    }
+
+    /// Asks the leader to hand over before it drains. Without that, the drain hands over too, but writers wait longer.
+    /// So a refusal does not stop the restart.
+    async fn resign(&self, seen: &Seen, leader: MemberId, successor: Option<MemberId>) {
+        if let Err(error) = self.ask(seen, leader, &Act::Resign { successor: successor.map(i64::from) }).await
+        {
+            warn!(namespace = self.namespace(), ensemble = self.ensemble.name(), %error, "the leader drains without having resigned");
+        }
+    }
+
+    async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
+        let token = seen.token.as_deref().unwrap_or_default();
+        let host = seen.host(member).unwrap_or_default();
+        let tls = self.member_tls(seen, member).await?;
+        let answer = zk_probe::act(host, POD_ADMIN_PORT, tls.as_ref(), token, act).await;
+        let answer = answer.map_err(|source| Error::Act { member: member.0, source })?;
+        info!(namespace = self.namespace(), ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
+        Ok(())
+    }
+}
+
+/// `text` with a capital first letter, as in events.
+fn sentence(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_begin_with_a_capital_letter() {
+        assert_eq!(sentence("grow it"), "Grow it");
+    }
+}

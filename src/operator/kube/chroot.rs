@@ -1,0 +1,268 @@
+//! One pass over one `ZkNode`.
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use hyper::StatusCode;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{Api, Patch, PatchParams, PostParams};
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::{Resource as _, ResourceExt as _};
+use serde_json::json;
+use tracing::{info, warn};
+use zk_crd::{NodeReclaimPolicy, ZkEnsemble, ZkNode};
+use zk_member_api::{AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Reclaim};
+use zk_plan::chroot::Applied;
+use zk_plan::template::objects::{MANAGER, admin_secret, member_of_pod, token_secret_name};
+use zk_plan::{Layout, POD_ADMIN_PORT, Timestamp, chroot};
+use zk_probe::{AdminPort, ProbeError};
+
+use super::apply::controller;
+use super::seen::address;
+use super::{Cluster, Error, sparse, words};
+
+/// Only a resource with `reclaimPolicy: Delete` has it.
+const FINALIZER: &str = "zkensemble.dev/delete-data";
+/// Requests of one pass for a deletion or a new password. Each changes thousands of znodes.
+const REQUESTS_MAX: usize = 20;
+const TOO_OLD: &str = "the servers are too old for the request: update their image";
+
+impl Cluster {
+    /// Brings `node` to its wanted state, and publishes the result. `all` are all resources. Returns whether it is done.
+    ///
+    /// # Errors
+    /// The API server refused a change of the resource.
+    pub async fn pass_node(&self, node: &ZkNode, all: &[&ZkNode]) -> Result<bool, Error> {
+        let api: Api<ZkNode> = self.beside(node);
+        let deletes = node.spec.reclaim_policy == NodeReclaimPolicy::Delete;
+        let result = if node.metadata.deletion_timestamp.is_none() {
+            set_finalizer(&api, node, deletes).await?;
+            self.provide(node, all).await
+        } else if deletes
+            && node.owns_path()
+            && let Err(error) = self.delete_data(node, all).await
+        {
+            Err(error.context("the data is not deleted yet (to keep it, set reclaimPolicy to Retain)"))
+        } else {
+            return set_finalizer(&api, node, false).await.map(|()| true);
+        };
+        let result = result.map_err(|error| error.downcast_ref().map_or_else(|| format!("{error:#}"), words));
+        let status = chroot::status(node, &result, Timestamp::now());
+        if node.status.as_ref() != Some(&status) {
+            let mut patch = json!({ "status": status });
+            // A merge patch removes a field only if it is null.
+            patch["status"]["previousPasswordValidUntil"] = json!(status.previous_password_valid_until);
+            api.patch_status(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
+        }
+        Ok(result.is_ok())
+    }
+
+    fn beside<K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>>(
+        &self,
+        node: &ZkNode,
+    ) -> Api<K> {
+        Api::namespaced(self.client.clone(), &node.namespace().unwrap_or_default())
+    }
+
+    async fn provide(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<Applied> {
+        chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
+        let (spec, name) = (&node.spec, node.config_map_name());
+        let ensemble: Option<ZkEnsemble> = self.beside(node).get_opt(&spec.ensemble).await?;
+        let ensemble = ensemble.with_context(|| {
+            format!("spec.ensemble: this namespace has no ZkEnsemble {}: create it", spec.ensemble)
+        })?;
+        let maps: Api<ConfigMap> = self.beside(node);
+        let present = maps.get_opt(&name).await?;
+        let is_ours =
+            |map: &ConfigMap| controller(&map.metadata).map(|owner| &owner.uid) == node.metadata.uid.as_ref();
+        ensure!(
+            present.as_ref().is_none_or(is_ours),
+            "metadata.name: another ConfigMap is called {name}: delete it, or rename the ZkNode"
+        );
+        let leader = self.leader(&ensemble).await?;
+        let (owner, secret_version) = self.credentials(node).await?;
+        let fingerprint = chroot::fingerprint(node, &leader.token, &owner);
+        let state = self.ensure(&leader, node, &owner).await?;
+        if state.is_none() {
+            chroot::check_secret_for_old_server(node, secret_version.as_deref(), &fingerprint)
+                .map_err(|why| anyhow!(why))?;
+            send(&leader, node, &ChrootRequest::Ensure(wanted(node, &owner)?)).await?.context(TOO_OLD)?;
+        }
+        let data = chroot::connection(node, &ensemble);
+        if present.and_then(|map| map.data).as_ref() != Some(&data) {
+            let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
+            let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
+            maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;
+        }
+        let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
+        Ok(Applied { connection, secret_version, fingerprint, state })
+    }
+
+    /// Returns `None`, and changes nothing, if the server keeps no records of chroots.
+    async fn ensure(
+        &self,
+        leader: &AdminPort,
+        node: &ZkNode,
+        owner: &str,
+    ) -> anyhow::Result<Option<ChrootState>> {
+        let request = ChrootRequest::Ensure(Chroot {
+            claimant: Some(chroot::claimant(node)),
+            previous_password_seconds: node
+                .spec
+                .previous_password_seconds
+                .map(|seconds| seconds.max(0).unsigned_abs()),
+            ..wanted(node, owner)?
+        });
+        for _ in 0..REQUESTS_MAX {
+            match send(leader, node, &request).await?.and_then(|answer| answer.state) {
+                Some(state) if state.unfinished => {}
+                Some(state) => {
+                    if let Some((reason, note)) = chroot::warning(node, &state) {
+                        self.warn(node, reason, note).await;
+                    }
+                    return Ok(Some(state));
+                }
+                None => return Ok(None),
+            }
+        }
+        bail!("spec.secretName: the operator is still changing the ACLs of the znodes for the new password")
+    }
+
+    /// Writes an event. If that fails, the operator continues without it.
+    async fn warn(&self, node: &ZkNode, reason: &str, note: String) {
+        let (action, note) = (reason.to_owned(), Some(note));
+        let event =
+            Event { type_: EventType::Warning, reason: action.clone(), note, action, secondary: None };
+        let recorder = Recorder::new(self.client.clone(), Reporter::from(MANAGER));
+        if let Err(error) = recorder.publish(&event, &node.object_ref(&())).await {
+            warn!(zknode = node.name_any(), reason, %error, "cannot write an event");
+        }
+    }
+
+    /// `USER:PASSWORD`, and the version of the Secret. The Secret has no owner, because the data may stay.
+    async fn credentials(&self, node: &ZkNode) -> anyhow::Result<(String, Option<String>)> {
+        let (secrets, name): (Api<Secret>, _) =
+            (self.beside(node), node.secret_name().map_err(|why| anyhow!(why))?);
+        let secret = match secrets.get_opt(&name).await? {
+            Some(secret) => secret,
+            // A new password would lock out the running application.
+            None if node.owns_path() => bail!(
+                "spec.secretName: there is no Secret {name} any more: create it with username and password"
+            ),
+            None => {
+                let values = json!({ "username": node.name_any(), "password": zk_probe::token()? });
+                let new = json!({ "metadata": { "name": name }, "type": "kubernetes.io/basic-auth", "stringData": values });
+                secrets.create(&PostParams::default(), &serde_json::from_value(new)?).await?
+            }
+        };
+        let value = |key: &str| {
+            let text = secret.data.as_ref().and_then(|data| std::str::from_utf8(&data.get(key)?.0).ok());
+            let text = text.filter(|text| !text.is_empty() && !text.contains(['\r', '\n']));
+            text.with_context(|| {
+                format!("spec.secretName: Secret {name} needs a {key} without a line break: correct it")
+            })
+        };
+        Ok((format!("{}:{}", value("username")?, value("password")?), secret.resource_version()))
+    }
+
+    async fn delete_data(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
+        let ensemble: Option<ZkEnsemble> = self.beside(node).get_opt(&node.spec.ensemble).await?;
+        let Some(ensemble) = ensemble.filter(|ensemble| ensemble.metadata.deletion_timestamp.is_none())
+        else {
+            return Ok(());
+        };
+        chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
+        let leader = self.leader(&ensemble).await?;
+        let (path, delete_adopted) = (&node.spec.path, node.spec.delete_adopted);
+        let mut request = ChrootRequest::Reclaim(Reclaim {
+            path: path.clone(),
+            claimant: chroot::claimant(node),
+            delete_adopted,
+        });
+        for _ in 0..REQUESTS_MAX {
+            match send(&leader, node, &request).await? {
+                Some(ChrootAnswer { state: Some(ChrootState { adopted: true, .. }), .. }) => {
+                    let note =
+                        format!("the znodes of {path} stay, because this ZkNode did not create the path");
+                    self.warn(node, "DataRetained", note).await;
+                    return Ok(());
+                }
+                Some(ChrootAnswer { changes: 0, .. }) => return Ok(()),
+                Some(_) => {}
+                None if delete_adopted => request = ChrootRequest::Delete(path.clone()),
+                None => bail!(
+                    "{TOO_OLD}, or set spec.deleteAdopted to delete {path} without a proof that this ZkNode created it"
+                ),
+            }
+        }
+        bail!("more znodes are left")
+    }
+
+    async fn leader(&self, ensemble: &ZkEnsemble) -> anyhow::Result<AdminPort> {
+        let (name, namespace) = (ensemble.name(), ensemble.namespace().unwrap_or_default());
+        ensure!(
+            !ensemble.reconciliation_paused(),
+            "ensemble {name} is paused: run `kubectl zk resume {name}`"
+        );
+        let waits = || format!("ensemble {name} has no leader of its own: see `kubectl zk status {name}`");
+        let leader =
+            ensemble.status.as_ref().and_then(|status| status.leader.as_ref()).with_context(waits)?;
+        let pods = self.cache.pods(&(namespace.clone(), name.to_owned()));
+        let pod = pods.iter().find(|pod| pod.metadata.name.as_ref() == Some(leader)).with_context(waits)?;
+        let (host, id) = address(pod).zip(member_of_pod(ensemble.numbering(), leader)).with_context(waits)?;
+        let secret = Api::namespaced(self.client.clone(), &namespace).get(&token_secret_name(name)).await?;
+        let layout = Layout::Cluster { namespace, domain: ensemble.spec.cluster_domain.clone() };
+        let tls = self.member_tls(ensemble, &layout, id, admin_secret(pod)).await?;
+        Ok(AdminPort {
+            host: host.to_owned(),
+            port: POD_ADMIN_PORT,
+            tls,
+            token: sparse::token(&secret).unwrap_or_default(),
+        })
+    }
+}
+
+/// The fields that every server knows.
+fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
+    let entries = node.spec.acl.iter().cloned();
+    let acl =
+        entries.map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions });
+    Ok(Chroot {
+        path: node.spec.path.clone(),
+        owner: owner.to_owned(),
+        acl: acl.collect(),
+        quota: serde_json::from_value(json!(node.spec.quota))?,
+        ..Chroot::default()
+    })
+}
+
+/// Returns `None` if the server does not know the request or one of its fields.
+async fn send(
+    leader: &AdminPort,
+    node: &ZkNode,
+    request: &ChrootRequest,
+) -> anyhow::Result<Option<ChrootAnswer>> {
+    let answer = match leader.chroot(request).await {
+        Ok(answer) => answer,
+        Err(ProbeError::Status { status: StatusCode::UNPROCESSABLE_ENTITY, .. }) => return Ok(None),
+        Err(ProbeError::Status { status: StatusCode::BAD_REQUEST, detail, .. }) => bail!("spec.{detail}"),
+        Err(error) => bail!("{error}"),
+    };
+    if answer.changes > 0 {
+        info!(
+            namespace = node.namespace(),
+            zknode = node.name_any(),
+            changes = answer.changes,
+            "znodes changed"
+        );
+    }
+    Ok(Some(answer))
+}
+
+async fn set_finalizer(api: &Api<ZkNode>, node: &ZkNode, wanted: bool) -> Result<(), Error> {
+    let others = node.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
+    let all: Vec<&str> = others.chain(wanted.then_some(FINALIZER)).collect();
+    if all.len() != node.finalizers().len() {
+        let patch = json!({ "metadata": { "resourceVersion": node.resource_version(), "finalizers": all } });
+        api.patch(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
+    }
+    Ok(())
+}

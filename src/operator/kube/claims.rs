@@ -1,0 +1,99 @@
+//! Reads the members' volume claims.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition};
+use zk_crd::Quantity;
+use zk_plan::template::objects::{DATA_CLAIM, LOG_CLAIM, member_of_pod};
+use zk_plan::{MemberId, Timestamp, Volume};
+
+/// How long the operator assumes that a class still refuses. The class may have been changed after that.
+const REFUSED: Duration = Duration::from_secs(600);
+
+/// Claims whose class did not allow them to grow, and when it refused. At most one entry for each claim of the
+/// ensemble.
+#[derive(Debug, Default)]
+pub(super) struct Rigid(BTreeMap<String, Instant>);
+
+impl Rigid {
+    /// Records that the class of `claim` has refused now.
+    pub(super) fn record(&mut self, claim: &str) {
+        self.0.insert(claim.to_owned(), Instant::now());
+    }
+
+    pub(super) fn refuses(&self, claim: &str) -> bool {
+        self.0.get(claim).is_some_and(|since| since.elapsed() < REFUSED)
+    }
+
+    /// The members' volumes that were created from the claim template `template`.
+    pub(super) fn volumes(
+        &self,
+        ensemble: (&str, u64),
+        template: &str,
+        claims: &[PersistentVolumeClaim],
+    ) -> BTreeMap<MemberId, Volume> {
+        let volume = |claim: &PersistentVolumeClaim| {
+            let name = claim.metadata.name.as_deref()?;
+            let id = member_of_pod(ensemble, name.strip_prefix(template)?.strip_prefix('-')?)?;
+            let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
+            let volume = Volume {
+                requested: bytes(requested(claim)?),
+                capacity: capacity.and_then(|capacity| size(&capacity.0)).map_or(0, bytes),
+                expandable: self.refuses(name).then_some(false),
+                created_at: claim
+                    .metadata
+                    .creation_timestamp
+                    .as_ref()
+                    .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
+                fault: ["ControllerResizeError", "NodeResizeError"]
+                    .into_iter()
+                    .find_map(|kind| holds(claim, kind)?.message.clone()),
+                awaits_pod: holds(claim, "FileSystemResizePending")
+                    .and_then(|condition| Some(condition.last_transition_time.as_ref()?.0)),
+            };
+            Some((id, volume))
+        };
+        claims.iter().filter_map(volume).collect()
+    }
+}
+
+/// The claims that a StatefulSet created for the pod called `pod`.
+pub(super) fn claims_of<'a>(
+    pod: &str,
+    claims: &'a [PersistentVolumeClaim],
+) -> impl Iterator<Item = &'a PersistentVolumeClaim> + use<'a> {
+    let names = [DATA_CLAIM, LOG_CLAIM].map(|template| format!("{template}-{pod}"));
+    claims.iter().filter(move |claim| claim.metadata.name.as_ref().is_some_and(|name| names.contains(name)))
+}
+
+/// The member of `ensemble` that uses the claim. None if it belongs to no member.
+pub(super) fn member_of_claim(ensemble: (&str, u64), claim: &str) -> Option<MemberId> {
+    let (_, pod) =
+        claim.split_once('-').filter(|(template, _)| [DATA_CLAIM, LOG_CLAIM].contains(template))?;
+    member_of_pod(ensemble, pod)
+}
+
+/// The template from which a claim was created. For a claim template, its own name.
+pub(super) fn template_of(claim: &str) -> &str {
+    claim.split('-').next().unwrap_or_default()
+}
+
+pub(super) fn size(text: &str) -> Option<Quantity> {
+    text.parse().ok()
+}
+
+/// The condition `kind` of a claim, if it is true.
+fn holds<'a>(claim: &'a PersistentVolumeClaim, kind: &str) -> Option<&'a PersistentVolumeClaimCondition> {
+    let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|condition| condition.type_ == kind && condition.status == "True")
+}
+
+/// The size that a claim asks for.
+pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<Quantity> {
+    size(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
+pub(super) fn bytes(size: Quantity) -> u64 {
+    u64::try_from(size.bytes()).unwrap_or(u64::MAX)
+}

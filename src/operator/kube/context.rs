@@ -1,0 +1,28 @@
+//! What the steps of one pass work with, and how a step ends.
+
+use zk_crd::ZkEnsemble;
+
+use super::Cluster;
+use super::apply::Applied;
+use super::claims::Rigid;
+use crate::retries::Retries;
+
+/// The context in which one pass applies objects and carries out steps.
+pub(super) struct PassContext<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) ensemble: &'a ZkEnsemble,
+    pub(super) applied: &'a mut Applied,
+    pub(super) rigid: &'a mut Rigid,
+    pub(super) retries: &'a mut Retries,
+    pub(super) unsure: &'a mut bool,
+}
+
+/// The result of a step.
+pub(super) enum Outcome {
+    /// The step was carried out.
+    Done,
+    /// The step is not possible yet. The next pass decides again.
+    Later(String),
+    /// Like `Later`, but only for a moment, so there is no message.
+    Soon,
+}

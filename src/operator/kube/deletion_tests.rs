@@ -1,0 +1,152 @@
+//! Tests that a pass neither deletes an object without a proof nor gives it to the garbage collector.
+
+use serde_json::{Value, json};
+use zk_crd::{PAUSE, ZkEnsemble};
+use zk_plan::template::objects::{AGENT, Blueprint};
+use zk_plan::{Layout, Membership, Revision};
+
+use super::agents::{Agents, Deployed};
+use super::fake::FakeApi;
+use super::pass::Memory;
+
+const RESOURCE: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/zoo";
+const CLAIMS: &str = "persistentvolumeclaims";
+const DELETE: &str = "storage: { reclaimPolicy: Delete }";
+
+fn path(plural: &str, name: &str) -> String {
+    format!("/api/v1/namespaces/n/{plural}/{name}")
+}
+
+/// Stores an object with the labels of the ensemble `zoo`, and without an owner.
+fn labelled(api: &FakeApi, plural: &str, name: &str, mut object: Value) {
+    let metadata = &mut object["metadata"];
+    (metadata["name"], metadata["namespace"], metadata["uid"]) = (name.into(), "n".into(), name.into());
+    metadata["labels"]["app.kubernetes.io/name"] = "zkensemble".into();
+    metadata["labels"]["app.kubernetes.io/instance"] = "zoo".into();
+    api.put(&path(plural, name), object);
+}
+
+/// The ensemble with the default policy. The operator takes no steps for it.
+fn paused(api: &FakeApi) -> ZkEnsemble {
+    let mut zoo = api.ensemble("zoo", "");
+    zoo.metadata.annotations = Some([(PAUSE.to_owned(), "true".to_owned())].into());
+    zoo
+}
+
+async fn pass(api: &FakeApi, zoo: &ZkEnsemble) {
+    api.cluster.pass(zoo, &mut Memory::default()).await.expect("a pass");
+}
+
+fn owners(api: &FakeApi, claim: &str) -> Vec<Value> {
+    let owners = api.get(&path(CLAIMS, claim))["metadata"]["ownerReferences"].take();
+    owners.as_array().into_iter().flatten().map(|owner| owner["uid"].clone()).collect()
+}
+
+/// Fault: the operator deleted every ConfigMap with the labels of an old revision, also a user's copy.
+#[tokio::test]
+async fn objects_of_other_owners_stay_although_they_have_the_labels() {
+    let api = FakeApi::start();
+    let settings = json!({ "metadata": { "labels": { "zkensemble.dev/revision": "old" } } });
+    labelled(&api, "configmaps", "copy", settings);
+    labelled(&api, "services", "extra", json!({}));
+    pass(&api, &api.ensemble("zoo", "")).await;
+    assert!(api.has(&path("configmaps", "copy")) && api.has(&path("services", "extra")));
+}
+
+#[tokio::test]
+async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agent() {
+    let (api, other) = (FakeApi::start(), "/apis/apps/v1/namespaces/n/deployments/other");
+    api.put(other, json!({ "metadata": { "name": "other" } }));
+    let blueprint = Blueprint {
+        ensemble: &api.ensemble("zoo", ""),
+        revision: Revision::default(),
+        layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
+        members: Membership::default(),
+        record: None,
+        secure: false,
+        assigned_ids: false,
+    };
+    let pod = serde_json::from_value(json!({ "metadata": { "labels": { AGENT: "other" } } })).expect("a pod");
+    Agents::new(&api.cluster, &blueprint, &[pod], &mut Deployed::default()).remove_others().await;
+    assert!(api.has(other));
+}
+
+/// Fault: the operator withdrew each large claim that waited for its volume, also one that was to get a snapshot's data.
+#[tokio::test]
+async fn a_pending_claim_that_a_user_made_stays() {
+    let api = FakeApi::start();
+    let cases = [
+        ("backups", "storageClassName", json!("slow")),
+        ("data-zoo-0", "dataSource", json!({ "kind": "VolumeSnapshot", "name": "old" })),
+        ("data-zoo-1", "selector", json!({ "matchLabels": { "disk": "old" } })),
+    ];
+    for (name, field, value) in &cases {
+        let spec = json!({ "resources": { "requests": { "storage": "1Ti" } }, *field: value });
+        labelled(&api, CLAIMS, name, json!({ "spec": spec, "status": { "phase": "Pending" } }));
+    }
+    pass(&api, &api.ensemble("zoo", "")).await;
+    assert_eq!(cases.map(|(name, ..)| api.has(&path(CLAIMS, name))), [true; 3]);
+}
+
+/// Fault: the StatefulSet owned the claims, so its deletion deleted all data.
+#[tokio::test]
+async fn the_claims_follow_the_policy_of_the_resource_even_while_it_is_paused() {
+    let api = FakeApi::start();
+    labelled(&api, CLAIMS, "data-zoo-0", json!({}));
+    pass(&api, &api.ensemble("zoo", DELETE)).await;
+    let set = api.get("/apis/apps/v1/namespaces/n/statefulsets/zoo");
+    let policy = json!({ "whenDeleted": "Retain", "whenScaled": "Retain" });
+    assert_eq!(set["spec"]["persistentVolumeClaimRetentionPolicy"], policy);
+    assert_eq!(owners(&api, "data-zoo-0"), ["uid-of-zoo"]);
+    pass(&api, &paused(&api)).await;
+    assert_eq!(owners(&api, "data-zoo-0"), [""; 0]);
+}
+
+/// After `kubectl delete --cascade=orphan`, an owner that a late pass adds would cost the claim.
+#[tokio::test]
+async fn an_outdated_resource_takes_no_claim() {
+    for (field, value) in [
+        (
+            "/metadata",
+            json!({ "name": "zoo", "uid": "uid-of-zoo", "deletionTimestamp": "2026-01-01T00:00:00Z" }),
+        ),
+        ("/metadata/uid", json!("another")),
+        ("/spec/storage/reclaimPolicy", json!("Retain")),
+    ] {
+        let api = FakeApi::start();
+        labelled(&api, CLAIMS, "data-zoo-0", json!({}));
+        let (outdated, mut present) = (api.ensemble("zoo", DELETE), api.get(RESOURCE));
+        *present.pointer_mut(field).expect(field) = value;
+        api.put(RESOURCE, present);
+        pass(&api, &outdated).await;
+        assert_eq!(owners(&api, "data-zoo-0"), [""; 0], "{field}");
+    }
+}
+
+/// Fault: a volume counted as lost when the node in its claim's annotation was gone, although other nodes could use it.
+#[tokio::test]
+async fn a_volume_is_lost_only_by_the_affinity_of_its_persistent_volume() {
+    let api = FakeApi::start();
+    api.put("/api/v1/nodes/one", json!({ "metadata": { "name": "one", "labels": { "zone": "a" } } }));
+    for (number, zone) in [(0, Some("a")), (1, Some("b")), (2, None)] {
+        let message = "1 node(s) didn't match PersistentVolume's node affinity";
+        let conditions = json!([{ "type": "PodScheduled", "status": "False", "message": message }]);
+        labelled(&api, "pods", &format!("zoo-{number}"), json!({ "status": { "conditions": conditions } }));
+        let metadata = json!({ "annotations": { "volume.kubernetes.io/selected-node": "gone" } });
+        let claim = json!({ "metadata": metadata, "spec": { "volumeName": format!("pv-{number}") } });
+        labelled(&api, CLAIMS, &format!("data-zoo-{number}"), claim);
+        let Some(zone) = zone else { continue };
+        let terms = json!([{ "matchExpressions": [{ "key": "zone", "operator": "In", "values": [zone] }] }]);
+        let volume = json!({ "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } } });
+        api.put(&format!("/api/v1/persistentvolumes/pv-{number}"), volume);
+    }
+    let passed = api.cluster.pass(&paused(&api), &mut Memory::default()).await.expect("a pass");
+    let expected = [
+        "no node takes it",
+        "its volume is lost: no node has zone=b",
+        "the operator cannot tell whether its volume is lost",
+    ];
+    for (member, expected) in passed.status.members.iter().zip(expected) {
+        assert!(member.state.starts_with(expected), "{}", member.state);
+    }
+}

@@ -1,0 +1,81 @@
+//! Events of the resource, which `kubectl describe` shows: what the operator did, to which pod, and why.
+
+use k8s_openapi::api::core::v1::{ObjectReference, Pod};
+use kube::Resource as _;
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use tracing::warn;
+use zk_crd::ZkEnsemble;
+use zk_plan::template::objects::MANAGER;
+
+use super::Cluster;
+
+/// Longest text of an event in bytes. The API server refuses more than 1 KiB.
+const MAX_NOTE: usize = 1000;
+
+/// How many texts are remembered, each of at most 1 KiB. If a text was forgotten, its event is written as a new one
+/// instead of counted.
+const MAX_RECORDERS: usize = 1000;
+
+/// The content of an event.
+pub(super) struct Happening<'a> {
+    /// Whether the user may have to act.
+    pub(super) warning: bool,
+    /// The reason, in PascalCase.
+    pub(super) reason: &'a str,
+    pub(super) note: &'a str,
+    /// The pod that the event is about. Events with the same pod and text are counted and not repeated.
+    pub(super) pod: Option<&'a Pod>,
+}
+
+impl Cluster {
+    /// Reports that the member in `pod` was killed before its drain had ended.
+    pub async fn tell_overrun(&self, ensemble: &ZkEnsemble, pod: &str) {
+        let seconds = ensemble.spec.rollout.drain_seconds;
+        let note = format!(
+            "{pod} was killed before it had drained: the next start reads its log. spec.rollout.drainSeconds is {seconds}"
+        );
+        self.tell(ensemble, Happening { warning: true, reason: "DrainOverran", note: &note, pod: None })
+            .await;
+    }
+
+    /// Writes an event. If that fails, the operator continues without it.
+    pub(super) async fn tell(&self, ensemble: &ZkEnsemble, happening: Happening<'_>) {
+        let event = Event {
+            type_: if happening.warning { EventType::Warning } else { EventType::Normal },
+            reason: happening.reason.to_owned(),
+            note: Some(cut(happening.note).to_owned()),
+            action: happening.reason.to_owned(),
+            secondary: happening.pod.map(reference),
+        };
+        let recorder = self.recorder(&happening);
+        if let Err(error) = recorder.publish(&event, &ensemble.object_ref(&())).await {
+            warn!(namespace = ensemble.metadata.namespace, ensemble = ensemble.name(), reason = happening.reason, %error, "cannot write an event");
+        }
+    }
+}
+
+impl Cluster {
+    /// The recorder for this text. A recorder counts events as equal even if their texts differ, so there is one
+    /// recorder for each text.
+    fn recorder(&self, happening: &Happening<'_>) -> Recorder {
+        let mut recorders = self.recorders.lock();
+        if recorders.len() >= MAX_RECORDERS {
+            recorders.clear();
+        }
+        let fresh = || Recorder::new(self.client.clone(), Reporter::from(MANAGER));
+        recorders.entry(happening.note.to_owned()).or_insert_with(fresh).clone()
+    }
+}
+
+fn reference(pod: &Pod) -> ObjectReference {
+    pod.object_ref(&())
+}
+
+/// The longest start of `text` that fits into an event.
+fn cut(text: &str) -> &str {
+    let mut end = text.len().min(MAX_NOTE);
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    &text[..end]
+}

@@ -1,0 +1,56 @@
+//! The Kubernetes adapter: observes ensembles through the API server and the members, and carries out plans.
+//!
+//! [`Cluster::pass`] is one pass over one ensemble: it observes, plans, applies objects, carries out steps and
+//! publishes the status. [`Memory`] is kept between passes. If it is lost, that costs only one settle time, because
+//! every pass decides from facts.
+//!
+//! `controller` and `admin` import this folder.
+
+mod act;
+mod agents;
+mod apply;
+mod backup;
+mod cache;
+mod chroot;
+mod claims;
+mod cluster;
+mod context;
+#[cfg(test)]
+mod deletion_tests;
+mod error;
+mod events;
+mod evict;
+#[cfg(test)]
+mod fake;
+mod invalid;
+pub mod lease;
+mod member_tls;
+mod name_locks;
+mod names;
+mod nodes;
+mod object_store;
+mod objects;
+mod observe;
+mod old_ensemble;
+mod ownership;
+mod pass;
+mod platform;
+mod pods;
+mod publish;
+mod restore;
+mod seen;
+mod sparse;
+mod storage;
+mod taken;
+mod templates;
+mod turns;
+
+pub use self::cache::{Cache, PAGE_SIZE};
+pub use self::cluster::Cluster;
+pub use self::error::{Error, words};
+pub use self::nodes::watch_nodes;
+pub use self::object_store::ensemble_of;
+pub use self::pass::{Memory, Outlook};
+pub use self::pods::drain_overran;
+pub use self::taken::Taken;
+pub use self::turns::Turns;

@@ -1,0 +1,176 @@
+//! Finds names that an ensemble needs and that another object already has.
+//!
+//! The names of objects contain that of their ensemble. The observers of `one` run in the StatefulSet `one-observer`,
+//! and an ensemble called `one-observer` needs the same name. The ensemble that has a name keeps it, and the status of
+//! the other one reports the conflict.
+
+use k8s_openapi::Resource as _;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kube::api::{Api, ListParams};
+use zk_crd::{ConditionType, Reason, ZkEnsembleStatus};
+use zk_plan::Timestamp;
+use zk_plan::template::objects::{INSTANCE, Kind, MANAGED_BY, MANAGER};
+
+use super::Error;
+use super::apply::{Applier, controller};
+use super::claims::member_of_claim;
+use super::taken::Taken;
+
+impl Applier {
+    /// Checks that no other owner has the object.
+    ///
+    /// # Errors
+    /// Another owner has it, or the API server refused.
+    pub(super) async fn check_free(&self, kind: Kind, name: &str) -> Result<(), Error> {
+        if let Some(found) = self.api(kind).get_metadata_opt(name).await? {
+            return self.check_owner(kind.kind, &found.metadata);
+        }
+        if kind == Kind::of::<StatefulSet>() { self.check_claims(name).await } else { Ok(()) }
+    }
+
+    fn check_owner(&self, kind: &'static str, found: &ObjectMeta) -> Result<(), Error> {
+        let name = found.name.clone().unwrap_or_default();
+        match controller(found) {
+            Some(owner) if owner.uid == self.owner => Ok(()),
+            // A resource of the same name was deleted a moment ago, and its objects are still being deleted.
+            Some(owner) if owner.kind == "ZkEnsemble" && owner.name == self.ensemble => {
+                Err(Error::StillLeaving { kind, name })
+            }
+            owner => {
+                let owner = owner.map(|owner| (owner.kind.clone(), owner.name.clone()));
+                let for_observers = kind == StatefulSet::KIND && name != self.ensemble;
+                Err(self.taken(kind, name, owner, for_observers))
+            }
+        }
+    }
+
+    fn taken(
+        &self,
+        kind: &'static str,
+        name: String,
+        owner: Option<(String, String)>,
+        for_observers: bool,
+    ) -> Error {
+        let (ensemble, begun) = (self.ensemble.clone(), self.begun);
+        Error::NameTaken(Taken { kind, name, owner, ensemble, for_observers, begun })
+    }
+
+    /// Checks that no claims of another ensemble have the names that this StatefulSet uses. It would take them over by
+    /// name, with the data of the other ensemble, even after that was deleted.
+    async fn check_claims(&self, set: &str) -> Result<(), Error> {
+        let rival = match set.strip_suffix("-observer") {
+            Some(rival) if set == self.ensemble => rival,
+            Some(_) => set,
+            None => return Ok(()),
+        };
+        let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
+        let of_rival = ListParams::default().labels(&format!("{INSTANCE}={rival},{MANAGED_BY}={MANAGER}"));
+        let both = |claim: &str| {
+            member_of_claim((rival, 0), claim).is_some()
+                && member_of_claim((&self.ensemble, 0), claim).is_some()
+        };
+        let mut found =
+            claims.list(&of_rival).await?.items.into_iter().filter_map(|claim| claim.metadata.name);
+        match found.find(|claim| both(claim)) {
+            Some(claim) => {
+                let owner = ("ZkEnsemble".to_owned(), rival.to_owned());
+                Err(self.taken(PersistentVolumeClaim::KIND, claim, Some(owner), set != self.ensemble))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+impl Error {
+    /// Whether the ensemble can continue with its present members.
+    pub(super) fn spares_members(&self) -> bool {
+        matches!(self, Self::NameTaken(taken) if taken.begun && taken.for_observers)
+    }
+
+    /// Reports in `status` that a name is taken. Returns false for any other error.
+    pub(super) fn tell_taken(
+        &self,
+        status: &mut ZkEnsembleStatus,
+        before: Option<&ZkEnsembleStatus>,
+    ) -> bool {
+        let Self::NameTaken(taken) = self else { return false };
+        let stopped = if taken.begun { ConditionType::ScaleAllowed } else { ConditionType::Progressing };
+        for kind in [ConditionType::Ready, stopped] {
+            status.deny(kind, Reason::NameTaken, &taken.to_string(), before, Time(Timestamp::now()));
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fake::FakeApi;
+    use super::super::pass::Memory;
+    use super::*;
+
+    /// Fault: ensemble `one-observer` needed names of ensemble `one`, and no message named the cause.
+    #[tokio::test]
+    async fn an_ensemble_is_told_at_once_which_other_one_has_its_name() {
+        let api = FakeApi::start();
+        let (one, second) = (api.ensemble("one", "observers: 1"), api.ensemble("one-observer", ""));
+        api.cluster.pass(&one, &mut Memory::default()).await.expect("it begins");
+        let before = api.owned("one");
+        let error = api.cluster.pass(&second, &mut Memory::default()).await.expect_err("refused");
+        assert_eq!(error.reason(), "NameTaken");
+        let text = "StatefulSet one-observer belongs to ensemble one: delete ensemble one-observer and create it with another name";
+        for kind in ["Ready", "Progressing"] {
+            assert_eq!(api.condition("one-observer", kind), ["False", "NameTaken", text], "{kind}");
+        }
+        assert_eq!(api.owned("one"), before);
+        assert_eq!(api.owned("one-observer"), [""; 0], "nothing is left half done");
+    }
+
+    /// Fault: two ensembles that were created at the same time took a StatefulSet from each other without end.
+    #[tokio::test]
+    async fn of_two_ensembles_that_are_created_at_once_one_gets_the_name() {
+        let api = FakeApi::start();
+        let (first, second) = (api.ensemble("one", ""), api.ensemble("one-headless", ""));
+        let (mut memory, mut other) = (Memory::default(), Memory::default());
+        let passes =
+            futures::join!(api.cluster.pass(&first, &mut memory), api.cluster.pass(&second, &mut other));
+        assert!(passes.0.is_ok() != passes.1.is_ok(), "{passes:?}");
+    }
+
+    #[tokio::test]
+    async fn an_ensemble_that_serves_goes_on_without_the_observers_that_have_no_name() {
+        let api = FakeApi::start();
+        let first = api.ensemble("one-observer", "");
+        api.cluster.pass(&first, &mut Memory::default()).await.expect("it begins");
+        let mut one = api.ensemble("one", "");
+        one.status.get_or_insert_default().configuration = Some(zk_crd::ConfigurationStatus::default());
+        let applier = api.cluster.applier(&one);
+        let error = applier.check_free(Kind::of::<StatefulSet>(), "one-observer").await.expect_err("taken");
+        assert!(error.spares_members());
+        let text = "StatefulSet one-observer belongs to ensemble one-observer, and the observers of ensemble one need this name: set \
+                    spec.observers to 0, or create one of the two with another name";
+        assert_eq!(error.to_string(), text);
+    }
+
+    /// Fault: a new ensemble took over the data of the observers of a deleted ensemble.
+    #[tokio::test]
+    async fn volumes_of_another_ensemble_are_not_taken_over() {
+        let api = FakeApi::start();
+        let claim = |name: &str, ensemble: &str| {
+            let labels = serde_json::json!({ INSTANCE: ensemble, MANAGED_BY: MANAGER });
+            let object = serde_json::json!({ "metadata": { "name": name, "labels": labels }, "spec": {} });
+            api.put(&format!("/api/v1/namespaces/n/persistentvolumeclaims/{name}"), object);
+        };
+        claim("data-one-observer-0", "one");
+        let second = api.ensemble("one-observer", "");
+        let error = api.cluster.pass(&second, &mut Memory::default()).await.expect_err("refused").to_string();
+        assert!(
+            error.starts_with("PersistentVolumeClaim data-one-observer-0 belongs to ensemble one: "),
+            "{error}"
+        );
+        claim("data-two-0", "two");
+        let again = api.ensemble("two", "");
+        api.cluster.pass(&again, &mut Memory::default()).await.expect("its own volumes");
+    }
+}

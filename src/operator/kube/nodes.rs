@@ -1,0 +1,203 @@
+//! The members' nodes: finds nodes that members may soon have to leave, pods that cannot stop because their node is
+//! lost, and volumes that no node can use.
+//!
+//! A working kubelet kills a pod that has not stopped by its deadline, and removes it at once. Without its node, a pod
+//! stays in the state Terminating until the node is back or deleted. So the planner does not wait for such a pod.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use kube::api::ListParams;
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::reflector::{ObjectRef, Store, reflector};
+use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::{Api, Client, ResourceExt as _};
+use tracing::warn;
+use zk_plan::template::objects::INSTANCE;
+use zk_plan::volumes::affinity;
+use zk_plan::{Process, Timestamp};
+
+use super::claims::claims_of;
+use super::pods::{unplaced, waits_for_volume};
+use super::seen::Seen;
+use super::{Cluster, words};
+use crate::watches::Watches;
+
+/// Seconds after its deadline within which a pod should be gone.
+const OVERDUE: i64 = 30;
+/// The same if the operator may not read nodes. No working kubelet takes so long.
+const LONG_OVERDUE: i64 = 300;
+
+/// Watches the cluster's nodes without end. It keeps only the fields that the operator uses.
+pub async fn watch_nodes(client: Client, nodes: Writer<Node>, watches: Arc<Watches>) {
+    watches.expect_if_allowed::<Node>();
+    let changes = watcher(Api::<Node>::all(client), watcher::Config::default()).default_backoff();
+    let small = changes.modify(|node| {
+        (node.metadata.managed_fields, node.metadata.annotations) = (None, None);
+        if let Some(status) = &mut node.status {
+            (status.images, status.addresses, status.capacity, status.allocatable) = (None, None, None, None);
+        }
+    });
+    let mut told = false;
+    reflector(nodes, small)
+        .for_each(|change| {
+            if let Err(error) = change
+                && !std::mem::replace(&mut told, true)
+            {
+                warn!(%error, "nodes cannot be watched, so leaders do not leave them before they are drained");
+            }
+            ready(())
+        })
+        .await;
+}
+
+/// Whether the node has the condition `kind` with this status.
+fn says(node: &Node, kind: &str, status: &str) -> bool {
+    let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
+    conditions.into_iter().flatten().any(|found| found.type_ == kind && found.status == status)
+}
+
+/// Why members may soon have to leave the node. None if they need not.
+fn trouble(node: &Node) -> Option<&'static str> {
+    const SIGNS: [(&str, &str, &str); 4] = [
+        ("MemoryPressure", "True", "is short of memory"),
+        ("DiskPressure", "True", "is short of disk space"),
+        ("PIDPressure", "True", "is short of process ids"),
+        ("Ready", "False", "is not ready"),
+    ];
+    let sign = SIGNS.into_iter().find(|(kind, status, _)| says(node, kind, status)).map(|(.., words)| words);
+    let cordoned = node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true);
+    sign.or(cordoned.then_some("is cordoned"))
+}
+
+/// The name and the trouble of the pod's node.
+pub(super) fn node_of(pod: &Pod, nodes: &Store<Node>) -> Option<zk_plan::Node> {
+    let name = pod.spec.as_ref()?.node_name.clone()?;
+    let trouble = nodes.get(&ObjectRef::new(&name)).and_then(|node| trouble(&node));
+    Some(zk_plan::Node { name, trouble })
+}
+
+/// Seconds since the pod's deadline for stopping. Negative before the deadline. None if the pod is not stopping.
+fn overdue(pod: &Pod, now: Timestamp) -> Option<i64> {
+    let deadline = pod.metadata.deletion_timestamp.as_ref()?;
+    Some(now.duration_since(deadline.0).as_secs())
+}
+
+/// Whether the node reports that it can run pods.
+fn is_ready(node: &Node) -> bool {
+    says(node, "Ready", "True")
+}
+
+impl Cluster {
+    /// Marks the members that cannot stop because their node is lost. It reads a node only if a pod is overdue.
+    pub(super) async fn find_lost_nodes(&self, seen: &mut Seen, now: Timestamp) {
+        for (id, pod) in &seen.pods {
+            let Some(overdue) = overdue(pod, now).filter(|seconds| *seconds >= OVERDUE) else { continue };
+            let Some(name) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) else { continue };
+            let lost = match Api::<Node>::all(self.client.clone()).get_opt(name).await {
+                Ok(node) => !node.as_ref().is_some_and(is_ready),
+                Err(error) => {
+                    warn!(
+                        node = name,
+                        error = words(&error),
+                        "cannot read the node of a pod that does not stop"
+                    );
+                    overdue >= LONG_OVERDUE
+                }
+            };
+            if let Some(member) = seen.observed.members.get_mut(id).filter(|_| lost) {
+                member.process = Process::Lost { node: name.to_owned() };
+            }
+        }
+    }
+
+    /// Marks the members that cannot run, because no node can use their volume.
+    pub(super) async fn find_stranded(&self, seen: &mut Seen) {
+        for (id, pod) in seen.pods.iter().filter(|(_, pod)| unplaced(pod).is_some()) {
+            let lost = self.lost_volume(pod, seen).await;
+            let Some(member) = seen.observed.members.get_mut(id) else { continue };
+            match (lost, &mut member.process) {
+                (Ok(Some(needs)), process) => *process = Process::Stranded { needs },
+                (Err(error), Process::Failed { detail }) if waits_for_volume(pod) => {
+                    let (name, why) =
+                        (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), words(&error));
+                    *detail = format!(
+                        "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk replace {name} {id}`; {detail}"
+                    );
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// What a volume of the pod needs, if no node has it.
+    async fn lost_volume(&self, pod: &Pod, seen: &Seen) -> Result<Option<String>, kube::Error> {
+        for claim in claims_of(&pod.name_any(), &seen.claims) {
+            let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) else {
+                continue;
+            };
+            let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
+            let Some(required) = volume.spec.and_then(|spec| spec.node_affinity?.required) else { continue };
+            let mut nodes: Vec<_> = self.nodes.state().iter().map(|node| node.metadata.clone()).collect();
+            // The watch may lack a node, and a step must not rest on that.
+            if nodes.is_empty() || seen.fresh && affinity::unmet(&required, &nodes).is_some() {
+                let listed =
+                    Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default()).await?;
+                nodes = listed.items.into_iter().map(|node| node.metadata).collect();
+            }
+            if let Some(needs) = affinity::unmet(&required, &nodes) {
+                return Ok(Some(needs));
+            }
+        }
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_says_so_is_ready() {
+        let node = |status: &str| -> Node {
+            let conditions = json!([{ "type": "MemoryPressure", "status": "False" }, { "type": "Ready", "status": status }]);
+            serde_json::from_value(json!({ "metadata": {}, "status": { "conditions": conditions } }))
+                .expect("a node")
+        };
+        assert!(is_ready(&node("True")));
+        assert!(!is_ready(&node("Unknown")), "the kubelet has not been heard of");
+        assert!(!is_ready(&node("False")));
+        assert!(!is_ready(&Node::default()));
+    }
+
+    #[test]
+    fn a_node_that_evicts_or_is_cordoned_is_in_trouble() {
+        let node = |spec, kind: &str, status: &str| -> Node {
+            let conditions = json!([{ "type": kind, "status": status }]);
+            let status = json!({ "conditions": conditions });
+            serde_json::from_value(json!({ "metadata": {}, "spec": spec, "status": status })).expect("a node")
+        };
+        assert_eq!(trouble(&node(json!({}), "Ready", "True")), None);
+        assert_eq!(trouble(&node(json!({}), "MemoryPressure", "True")), Some("is short of memory"));
+        assert_eq!(trouble(&node(json!({ "unschedulable": true }), "Ready", "True")), Some("is cordoned"));
+        // The kubelet does not report, but its pods may still run, and nothing is evicted.
+        assert_eq!(trouble(&node(json!({}), "Ready", "Unknown")), None);
+    }
+
+    #[test]
+    fn a_pod_is_overdue_from_its_deadline_on() {
+        let pod = |metadata| serde_json::from_value::<Pod>(json!({ "metadata": metadata })).expect("a pod");
+        let now = "2026-01-01T00:01:00Z".parse().expect("a time");
+        assert_eq!(overdue(&pod(json!({ "deletionTimestamp": "2026-01-01T00:00:10Z" })), now), Some(50));
+        assert_eq!(
+            overdue(&pod(json!({ "deletionTimestamp": "2026-01-01T00:02:00Z" })), now),
+            Some(-60),
+            "it drains"
+        );
+        assert_eq!(overdue(&pod(json!({})), now), None);
+    }
+}

@@ -1,0 +1,209 @@
+//! Applies the objects of one ensemble, and deletes those that are no longer wanted.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, Service};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use serde_json::Value;
+use tracing::{debug, warn};
+use zk_crd::ZkEnsemble;
+use zk_plan::template::objects::{
+    Blueprint, Component, Kind, Manifest, POD_MONITOR, revision_of_config, stateful_set, stateful_set_name,
+    token_secret,
+};
+use zk_plan::{HeldTemplate, Plan, QuorumTls, Revision};
+
+use super::apply::{Applier, missing};
+use super::context::PassContext;
+use super::events::Happening;
+use super::seen::Seen;
+use super::{Cluster, Error, templates};
+
+/// Kinds of which an ensemble has objects only if the resource asks for them.
+const OPTIONAL: [Kind; 3] =
+    [Kind::of::<PodDisruptionBudget>(), Kind::of::<NetworkPolicy>(), Kind::of::<Service>()];
+
+impl Cluster {
+    /// The [`Applier`] for the objects of `ensemble`.
+    pub(super) fn applier(&self, ensemble: &ZkEnsemble) -> Applier {
+        Applier {
+            client: self.client.clone(),
+            namespace: ensemble.metadata.namespace.clone().unwrap_or_default(),
+            ensemble: ensemble.name().to_owned(),
+            owner: ensemble.metadata.uid.clone().unwrap_or_default(),
+            begun: ensemble.has_begun(),
+            names: self.names.clone(),
+        }
+    }
+}
+
+impl PassContext<'_> {
+    pub(super) async fn apply(&mut self, manifest: &Manifest, seen: &Seen) -> Result<(), Error> {
+        let applier = self.applier();
+        if applier.apply(manifest, &seen.marks, self.applied).await? {
+            debug!(
+                namespace = self.namespace(),
+                ensemble = self.ensemble.name(),
+                kind = manifest.kind.kind,
+                name = manifest.name,
+                "object applied"
+            );
+        }
+        Ok(())
+    }
+
+    fn applier(&self) -> Applier {
+        self.cluster.applier(self.ensemble)
+    }
+
+    /// Applies every object. Returns the refusal of a member's Service, which does not stop the pass: a quota may allow
+    /// no further load balancer, and the members still need the operator.
+    ///
+    /// # Errors
+    /// Another object was refused. The objects after it wait for the next pass, unless the ensemble can continue
+    /// without the object.
+    pub(super) async fn objects(&mut self, plan: &Plan, seen: &Seen) -> Result<Option<Error>, Error> {
+        let blueprint = self.blueprint(plan, seen);
+        if seen.record.is_none() {
+            self.check_names(&blueprint, seen).await?;
+        }
+        if seen.token.is_none() {
+            self.applier().create(&token_secret(&blueprint, &zk_probe::token()?)).await?;
+        }
+        let mut manifests = blueprint.manifests();
+        let mut held = BTreeSet::new();
+        for component in Component::ALL {
+            let set = seen.sets.get(&component);
+            if set.is_none() && component.replicas(&blueprint.members) == 0 {
+                continue;
+            }
+            if let Some(set) = set
+                && self.is_outgrown(set)
+            {
+                // Its pods stay, and the next pass creates another set.
+                match seen.fresh {
+                    true => self.abandon(set).await?,
+                    false => *self.unsure = true,
+                }
+                continue;
+            }
+            let HeldTemplate { revision, pending } =
+                HeldTemplate::of(component, plan, &seen.observed, &seen.pending_restarts(component));
+            // This operator may render another template for the same resource. That template has its own revision.
+            let rendered = Revision::at(self.ensemble, QuorumTls::of(&revision));
+            let template = match set.filter(|_| revision != rendered) {
+                Some(set) => self.old_template(component, set, &revision).await?,
+                None => None,
+            };
+            manifests.push(stateful_set(&blueprint, component, template, &pending));
+            held.insert(revision);
+        }
+        let mut taken = None;
+        for manifest in &manifests {
+            let applied = match manifest.kind == POD_MONITOR {
+                true => self.monitor(manifest, seen).await,
+                false => self.apply(manifest, seen).await,
+            };
+            match applied {
+                Err(error) if error.spares_members() => taken = Some(error),
+                other => other?,
+            }
+        }
+        let mut refused = None;
+        for service in blueprint.member_services() {
+            refused = refused.or(self.apply(&service, seen).await.err());
+            manifests.push(service);
+        }
+        self.remove_unwanted(&manifests, seen).await?;
+        self.prune(plan, seen, held).await?;
+        Ok(taken.or(refused))
+    }
+
+    /// Checks that the ensemble can get every name it needs before it creates the first object. It cannot run with only
+    /// some of them.
+    async fn check_names(&self, blueprint: &Blueprint<'_>, seen: &Seen) -> Result<(), Error> {
+        let applier = self.applier();
+        let sets = Component::ALL.into_iter().filter(|component| component.replicas(&blueprint.members) > 0);
+        let sets = sets
+            .map(|component| (Kind::of::<StatefulSet>(), stateful_set_name(self.ensemble.name(), component)));
+        // The cluster may not have PodMonitors, and members do not need them.
+        let others = blueprint.manifests().into_iter().filter(|manifest| manifest.kind != POD_MONITOR);
+        let others = others.map(|manifest| (manifest.kind, manifest.name));
+        for needed in sets.chain(others).filter(|needed| !seen.marks.contains_key(needed)) {
+            applier.check_free(needed.0, &needed.1).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies the PodMonitor. It needs the Prometheus operator. Without that, the pass continues.
+    async fn monitor(&mut self, manifest: &Manifest, seen: &Seen) -> Result<(), Error> {
+        match self.apply(manifest, seen).await {
+            Err(Error::Kube(error)) if missing(&error) => {
+                if !std::mem::replace(&mut self.applied.no_monitors, true) {
+                    let note = "spec.metrics.podMonitor has no effect: the cluster has no kind PodMonitor";
+                    let happening = Happening { warning: true, reason: "NoPodMonitors", note, pod: None };
+                    self.cluster.tell(self.ensemble, happening).await;
+                }
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    async fn remove_unwanted(&mut self, manifests: &[Manifest], seen: &Seen) -> Result<(), Error> {
+        let there = seen.marks.keys().filter(|(kind, _)| OPTIONAL.contains(kind) || *kind == POD_MONITOR);
+        for (kind, name) in there {
+            if !manifests.iter().any(|manifest| manifest.kind == *kind && manifest.name == *name) {
+                debug!(namespace = self.namespace(), ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");
+                self.applier().remove(*kind, name).await?;
+                self.applied.forget(*kind, name);
+            }
+        }
+        Ok(())
+    }
+
+    /// The template of an earlier revision. If the set's history no longer has it, the template that the set holds.
+    async fn old_template(
+        &self,
+        component: Component,
+        set: &StatefulSet,
+        revision: &Revision,
+    ) -> Result<Option<Value>, Error> {
+        let found = self.cluster.template_of(self.ensemble.name(), component, set, revision).await?;
+        if found.is_none() {
+            warn!(
+                namespace = self.namespace(), ensemble = self.ensemble.name(),
+                %revision,
+                "no template of this revision is left: lost members get the one held now"
+            );
+        }
+        Ok(found.or_else(|| templates::present(set)))
+    }
+
+    /// Deletes the settings of revisions that are no longer needed.
+    async fn prune(&mut self, plan: &Plan, seen: &Seen, mut needed: BTreeSet<Revision>) -> Result<(), Error> {
+        let rollout = &plan.status.rollout;
+        let hints = rollout.last_completed.iter().chain(&rollout.joined_revisions);
+        needed.extend(hints.map(|text| Revision::recorded(text)));
+        needed.extend([plan.objects.revision.clone(), plan.template.clone()]);
+        needed.extend(seen.observed.members.values().map(|member| member.revision.clone()));
+        needed.extend(seen.sets.values().filter_map(templates::held));
+        for config in &seen.configs {
+            let key = (Kind::of::<ConfigMap>(), config.metadata.name.clone().unwrap_or_default());
+            // Any ConfigMap can have the labels, so its owner decides.
+            if !seen.marks.contains_key(&key)
+                || revision_of_config(config).is_none_or(|revision| needed.contains(&revision))
+            {
+                continue;
+            }
+            if !seen.fresh {
+                *self.unsure = true;
+                return Ok(());
+            }
+            self.applier().remove(key.0, &key.1).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,212 @@
+//! Observes an ensemble: reads its objects from the API server, and asks each member for its facts.
+//!
+//! The objects come from the watches, which causes no requests. Before a step is carried out, the operator reads them
+//! from the API server again, because the decision to stop a member must not rest on outdated objects.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use futures::future::join_all;
+use futures::try_join;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::{NamespaceResourceScope, Resource};
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+use serde::de::DeserializeOwned;
+use zk_crd::ZkEnsemble;
+use zk_plan::template::objects::{
+    AGENT, Component, Kind, POD_MONITOR, Record, member_of_pod, recorded, selector_text, stateful_set_name,
+};
+use zk_plan::{History, Layout, MemberId, Observed, Process, Timestamp};
+
+use super::apply::{Applied, Mark, Marks, controller};
+use super::cache::Objects;
+use super::seen::{Seen, address};
+use super::sparse::Sparse;
+use super::{Cluster, Error, nodes, pods};
+
+/// Lists the objects of one ensemble.
+struct Lister<'a> {
+    cluster: &'a Cluster,
+    namespace: &'a str,
+    all: ListParams,
+}
+
+impl Lister<'_> {
+    async fn list<K>(&self) -> Result<Vec<K>, kube::Error>
+    where
+        K: Resource<Scope = NamespaceResourceScope>
+            + kube::Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + std::fmt::Debug
+            + DeserializeOwned,
+    {
+        let api: Api<K> = Api::namespaced(self.cluster.client.clone(), self.namespace);
+        Ok(api.list(&self.all).await?.items)
+    }
+}
+
+impl Cluster {
+    /// The objects of `ensemble`. It reads those that the planner decides from anew, and the others only if the watches
+    /// do not know them yet. For each list, the API server goes through all objects of that kind in the namespace.
+    async fn ask(&self, ensemble: &ZkEnsemble, watched: Option<Objects>) -> Result<Objects, Error> {
+        let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
+        let all = ListParams::default().labels(&selector_text(ensemble.name(), None));
+        let lister = Lister { cluster: self, namespace, all };
+        let (services, accounts, budgets, policies) = match watched {
+            Some(watched) => (watched.services, watched.accounts, watched.budgets, watched.policies),
+            None => try_join!(lister.list(), lister.list(), lister.list(), lister.list())?,
+        };
+        let (pods, sets, configs, claims) =
+            try_join!(lister.list(), lister.list(), lister.list(), lister.list())?;
+        Ok(Objects { pods, sets, configs, claims, services, accounts, budgets, policies })
+    }
+
+    /// Observes everything that belongs to `ensemble`. With `fresh`, it reads the objects from the API server and not
+    /// from the watches.
+    pub(super) async fn observe(
+        &self,
+        ensemble: &ZkEnsemble,
+        history: History,
+        (applied, sparse): (&Applied, &mut Option<Sparse>),
+        fresh: bool,
+        now: Timestamp,
+    ) -> Result<Seen, Error> {
+        let name = ensemble.name();
+        let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
+        let known = self.cache.objects(&(namespace.to_owned(), name.to_owned()));
+        let fresh = fresh || known.is_none();
+        let agents = known.as_ref().map(agents).unwrap_or_default();
+        let Objects { pods, sets, configs, claims, services, accounts, budgets, policies } = match known {
+            Some(known) if !fresh => known,
+            known => self.ask(ensemble, known).await?,
+        };
+        let current = sparse.take().filter(|sparse| !fresh && sparse.is_current(ensemble, applied));
+        let sparse = sparse.insert(match current {
+            Some(current) => current,
+            None => self.ask_sparsely(ensemble, applied).await?,
+        });
+        let owner = ensemble.metadata.uid.as_deref().unwrap_or_default();
+        let mut marks = Marks::new();
+        mark(&mut marks, &sets, owner);
+        mark(&mut marks, &configs, owner);
+        mark(&mut marks, &services, owner);
+        mark(&mut marks, &accounts, owner);
+        mark(&mut marks, &budgets, owner);
+        mark(&mut marks, &policies, owner);
+        marks.extend(sparse.monitor.clone().map(|mark| ((POD_MONITOR, name.to_owned()), mark)));
+        let pods: BTreeMap<MemberId, Pod> = pods
+            .into_iter()
+            .filter_map(|pod| {
+                Some((member_of_pod(ensemble.numbering(), pod.metadata.name.as_deref()?)?, pod))
+            })
+            .collect();
+        let layout =
+            Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
+        let record = record(&configs, owner)?;
+        let members = |begun| {
+            record.as_ref().filter(|record| record.begun == begun).map(|record| record.members.clone())
+        };
+        let mut seen = Seen {
+            observed: Observed {
+                membership: members(true),
+                first_members: members(false),
+                history,
+                missing_secrets: sparse.missing_secrets.clone(),
+                ..Observed::new(layout)
+            },
+            record,
+            pods,
+            agents,
+            sets: own_sets(&sets, name, owner),
+            configs,
+            claims,
+            token: sparse.token.clone(),
+            marks,
+            fresh,
+            assigned_ids: self.assigned_ids().await?,
+            at: Instant::now(),
+        };
+        self.observe_members(ensemble, &mut seen, now).await?;
+        Ok(seen)
+    }
+
+    /// Adds the members, their nodes, and the ensemble that they follow.
+    async fn observe_members(
+        &self,
+        ensemble: &ZkEnsemble,
+        seen: &mut Seen,
+        now: Timestamp,
+    ) -> Result<(), Error> {
+        seen.observed.members = members(seen, now).await;
+        for (id, pod) in &seen.pods {
+            if let Some(member) = seen.observed.members.get_mut(id) {
+                member.node = nodes::node_of(pod, &self.nodes);
+            }
+        }
+        self.find_lost_nodes(seen, now).await;
+        self.find_stranded(seen).await;
+        if seen.observed.migrates(ensemble) {
+            seen.observed.old = self.old_ensemble(ensemble, seen).await?;
+        }
+        Ok(())
+    }
+}
+
+fn agents(known: &Objects) -> Vec<Pod> {
+    known.pods.iter().filter(|pod| pod.labels().contains_key(AGENT)).cloned().collect()
+}
+
+/// The StatefulSets of ensemble `name` that belong to the resource with the UID `owner`.
+fn own_sets(sets: &[StatefulSet], name: &str, owner: &str) -> BTreeMap<Component, StatefulSet> {
+    let ours = |set: &&StatefulSet| controller(&set.metadata).is_some_and(|found| found.uid == owner);
+    let of = |component| {
+        let wanted = stateful_set_name(name, component);
+        let set = sets.iter().filter(ours).find(|set| set.metadata.name.as_deref() == Some(&wanted))?;
+        Some((component, set.clone()))
+    };
+    Component::ALL.into_iter().filter_map(of).collect()
+}
+
+/// Adds the objects that belong to the resource with the UID `owner`.
+fn mark<K>(marks: &mut Marks, objects: &[K], owner: &str)
+where
+    K: Resource + kube::Resource<DynamicType = ()>,
+{
+    for metadata in objects.iter().map(kube::Resource::meta) {
+        if controller(metadata).is_some_and(|found| found.uid == owner) {
+            let key = (Kind::of::<K>(), metadata.name.clone().unwrap_or_default());
+            marks.insert(key, Mark::of(metadata));
+        }
+    }
+}
+
+fn record(configs: &[ConfigMap], owner: &str) -> Result<Option<Record>, Error> {
+    for config in
+        configs.iter().filter(|config| controller(&config.metadata).is_some_and(|found| found.uid == owner))
+    {
+        let name = || config.metadata.name.clone().unwrap_or_default();
+        if let Some(record) = recorded(config).map_err(|source| Error::Record { name: name(), source })? {
+            return Ok(Some(record));
+        }
+    }
+    Ok(None)
+}
+
+/// Asks all running members at the same time, and adds the members that are gone and whose successors do not exist yet.
+async fn members(seen: &Seen, now: Timestamp) -> BTreeMap<MemberId, zk_plan::ObservedMember> {
+    let asked = seen.pods.iter().map(|(id, pod)| async move {
+        let mut member = pods::observed(pod, None, now);
+        if let (Process::Running, Some(host)) = (&member.process, address(pod)) {
+            // If a member does not answer, the planner needs only that fact and not the error.
+            member.facts = zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await.ok();
+        }
+        (*id, member)
+    });
+    let mut members: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
+    for (id, uid) in Component::ALL.into_iter().flat_map(|component| seen.pending_restarts(component).0) {
+        members.entry(id).or_insert_with(|| pods::gone(&uid, now));
+    }
+    members
+}

@@ -1,0 +1,329 @@
+//! One pass over one ensemble.
+
+use std::time::{Duration, Instant};
+
+use tracing::{debug, info};
+use zk_crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
+use zk_plan::upgrade;
+use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan};
+
+use super::agents::{Agents, Deployed};
+use super::apply::Applied;
+use super::claims::Rigid;
+use super::context::{Outcome, PassContext};
+use super::events::Happening;
+use super::publish::Published;
+use super::seen::Seen;
+use super::sparse::Sparse;
+use super::{Cluster, Error};
+use crate::retries::Retries;
+
+/// Until the next pass while writes wait for a promotion.
+const AT_ONCE: Duration = Duration::from_millis(100);
+/// Writes count as waiting for this long after a member last served. Later, the promotion waits for the user.
+const PROMOTION_SECONDS: i64 = 60;
+/// Until the next pass after a step, or while a step waits for something that takes only a moment.
+const SOON: Duration = Duration::from_secs(1);
+/// Until the next pass while the ensemble is not in its wanted state.
+const UNSETTLED: Duration = Duration::from_secs(2);
+/// Until the next pass over an ensemble in its wanted state. Changes that only members know of are seen after this time
+/// at the latest.
+const SETTLED: Duration = Duration::from_secs(10);
+
+/// Longest time until the next pass over an ensemble that cannot begin.
+const LONGEST_PATIENCE: Duration = Duration::from_secs(60);
+
+/// What is kept of one ensemble between passes. It contains no decisions.
+#[derive(Debug, Default)]
+pub struct Memory {
+    history: History,
+    /// The status of the last pass. It may be newer than the one in the API server, because not every status is
+    /// written.
+    status: Option<ZkEnsembleStatus>,
+    published: Option<Published>,
+    applied: Applied,
+    deployed: Deployed,
+    rigid: Rigid,
+    retries: Retries,
+    sparse: Option<Sparse>,
+    /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
+    /// from the API server.
+    unsure: bool,
+}
+
+/// The result of a pass, for metrics, and the time until the next one.
+#[derive(Debug)]
+pub struct Outlook {
+    /// The status, whether or not it was published.
+    pub status: ZkEnsembleStatus,
+    /// The facts that members reported.
+    pub facts: Vec<(MemberId, Option<MemberFacts>)>,
+    /// Kinds of the steps that were carried out.
+    pub steps: Vec<&'static str>,
+    /// Time until the next pass, unless something changes before.
+    pub again: Duration,
+}
+
+impl Cluster {
+    /// Observes `ensemble`, carries out the plan, and publishes the status.
+    ///
+    /// # Errors
+    /// The API server or a member refused. The status is published all the same, if possible.
+    pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<Outlook, Error> {
+        let now = Timestamp::now();
+        let mut ensemble = ensemble.clone();
+        match &memory.status {
+            Some(status) => ensemble.status = Some(status.clone()),
+            None => memory.published = Self::published(&ensemble),
+        }
+        // A promotion has a step in most passes, and a second look would delay it.
+        let unsure = std::mem::take(&mut memory.unsure)
+            || ensemble.status.as_ref().is_some_and(|status| takes_over(&ensemble, status, now));
+        let (mut seen, mut plan) = self.look(&ensemble, memory, unsure, now).await?;
+        if !seen.fresh && memory.retries.may_act(&plan.steps, Instant::now()) {
+            (seen, plan) = self.look(&ensemble, memory, true, now).await?;
+        }
+        let mut steps = Vec::new();
+        let Memory { applied, rigid, retries, unsure, .. } = &mut *memory;
+        let mut context = PassContext { cluster: self, ensemble: &ensemble, applied, rigid, retries, unsure };
+        let owned = context.own_claims(&seen).await;
+        let acted = match ensemble.reconciliation_paused() {
+            true => Ok(None),
+            false => context.carry_out(&plan, &seen, &mut steps).await,
+        };
+        let acted = owned.and(acted);
+        let why = match &acted {
+            Ok(why) => why.clone(),
+            Err(error) => Some(error.to_string()),
+        };
+        let taken = |error: &Error| error.tell_taken(&mut plan.status, ensemble.status.as_ref());
+        if let Some(why) = &why
+            && !acted.as_ref().err().is_some_and(taken)
+        {
+            plan.status.explain(ConditionType::Progressing, why);
+        }
+        self.run_agents(&blueprint(&ensemble, &plan, &seen), &seen, &mut memory.deployed, &mut plan.status)
+            .await;
+        debug!(
+            namespace = ensemble.metadata.namespace,
+            ensemble = ensemble.name(),
+            summary = plan.summary,
+            waits = why,
+            "pass"
+        );
+        self.tell_changes(&ensemble, &plan.status).await;
+        memory.status = Some(plan.status.clone());
+        let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
+        acted?;
+        published?;
+        let again = pause(&ensemble, &plan, why.is_some(), now);
+        let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
+        Ok(Outlook { status: plan.status, facts, steps, again })
+    }
+
+    /// Observes `ensemble`, and computes the plan.
+    async fn look(
+        &self,
+        ensemble: &ZkEnsemble,
+        memory: &mut Memory,
+        fresh: bool,
+        now: Timestamp,
+    ) -> Result<(Seen, Plan), Error> {
+        let known = (&memory.applied, &mut memory.sparse);
+        let mut seen = self.observe(ensemble, memory.history.clone(), known, fresh, now).await?;
+        let volumes = |template| memory.rigid.volumes(ensemble.numbering(), template, &seen.claims);
+        (seen.observed.volumes, seen.observed.log_volumes) = (volumes(DATA_CLAIM), volumes(LOG_CLAIM));
+        let name = (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned());
+        let due = upgrade(ensemble, &seen.observed);
+        seen.observed.hold = self.turns.hold(name, ensemble, due, memory.status.is_some());
+        seen.observed.note(ensemble, now);
+        memory.history = seen.observed.history.clone();
+        let plan = plan(ensemble, &seen.observed, now);
+        Ok((seen, plan))
+    }
+
+    /// Restores into an ensemble whose empty members are recorded, and backs up one that has begun.
+    async fn run_agents(
+        &self,
+        blueprint: &Blueprint<'_>,
+        seen: &Seen,
+        deployed: &mut Deployed,
+        status: &mut ZkEnsembleStatus,
+    ) {
+        let (spec, mut agents) =
+            (&blueprint.ensemble.spec, Agents::new(self, blueprint, &seen.agents, deployed));
+        match (seen.record.as_ref().map(|record| record.begun), &spec.bootstrap, &spec.backup) {
+            (Some(false), Some(bootstrap), _) => {
+                if let Err(why) = agents.restore(bootstrap, status.restore.get_or_insert_default()).await {
+                    status.explain(ConditionType::Progressing, &why);
+                }
+            }
+            (Some(true), _, Some(backup)) => agents.back_up(backup, status).await,
+            _ => {}
+        }
+        agents.remove_others().await;
+    }
+
+    /// Writes an event for each condition that changed, and for each further kill for lack of memory.
+    async fn tell_changes(&self, ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) {
+        const TOLD: [ConditionType; 9] = [
+            ConditionType::Restored,
+            ConditionType::BackupHealthy,
+            ConditionType::Available,
+            ConditionType::Progressing,
+            ConditionType::MembersConsistent,
+            ConditionType::StorageHealthy,
+            ConditionType::MemoryHealthy,
+            ConditionType::EpochFilesHealthy,
+            ConditionType::ScaleAllowed,
+        ];
+        /// Reasons of a rollout that does not continue until the user acts.
+        const BAD: [&str; 2] = ["RolloutStalled", "NameTaken"];
+        let last_kill = |status: &ZkEnsembleStatus| {
+            status.members.iter().filter_map(|row| Some(row.oom_killed_at.as_ref()?.0)).max()
+        };
+        let killed = last_kill(status) > ensemble.status.as_ref().and_then(last_kill);
+        for kind in TOLD {
+            let Some(now) = status.condition(kind).filter(|now| now.status != "Unknown") else { continue };
+            let before = ensemble.status.as_ref().and_then(|status| status.condition(kind));
+            let same =
+                before.is_some_and(|before| before.reason == now.reason && before.status == now.status);
+            let again = killed && kind == ConditionType::MemoryHealthy && now.status == "False";
+            if same && !again {
+                continue;
+            }
+            let good = now.status == "True"
+                || kind == ConditionType::Progressing && !BAD.contains(&now.reason.as_str());
+            if before.is_none() && good {
+                continue;
+            }
+            let name = kind.to_string();
+            let reason = if now.reason == "AsExpected" { &name } else { &now.reason };
+            let note = if now.message.is_empty() { reason } else { &now.message };
+            self.tell(ensemble, Happening { warning: !good, reason, note, pod: None }).await;
+        }
+    }
+}
+
+/// Time until the next pass. `waits` says whether a step or an object has to wait.
+fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Duration {
+    let status = &plan.status;
+    let backup_starts =
+        status.condition(ConditionType::BackupHealthy).is_some_and(|found| found.status == "Unknown");
+    let well =
+        status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded) && !backup_starts;
+    let begins = status.rollout.phase == Phase::Bootstrapping.to_string();
+    match (waits || !plan.steps.is_empty(), well) {
+        _ if takes_over(ensemble, status, now) => AT_ONCE,
+        _ if status.migration.is_some() && ensemble.wants_promotion() => SOON / 2,
+        // No watch shows the progress of a restore or a migration.
+        _ if begins && ensemble.spec.bootstrap.is_some() => UNSETTLED,
+        (false, _) if begins => patience(ensemble, now),
+        (true, _) => SOON,
+        (false, true) => SETTLED,
+        (false, false) => UNSETTLED,
+    }
+}
+
+/// Whether writes wait for the promotion.
+fn takes_over(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
+    let outage = status.condition(ConditionType::Available).filter(|available| available.status == "False");
+    let recent = outage.is_some_and(|outage| {
+        now.duration_since(outage.last_transition_time.0).as_secs() < PROMOTION_SECONDS
+    });
+    recent && status.migration.is_some() && ensemble.wants_promotion()
+}
+
+/// Time until the next pass over an ensemble that has not begun. The longer it has existed, the longer the pause. A
+/// change of its objects starts a pass at once.
+fn patience(ensemble: &ZkEnsemble, now: Timestamp) -> Duration {
+    let created = ensemble.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
+    let age = Duration::try_from(now.duration_since(created)).unwrap_or_default();
+    (age / 10).clamp(SOON, LONGEST_PATIENCE)
+}
+
+impl<'a> PassContext<'a> {
+    pub(super) fn namespace(&self) -> &str {
+        self.ensemble.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// Applies the objects and carries out the steps. Returns why something has to wait, if anything does.
+    async fn carry_out(
+        &mut self,
+        plan: &Plan,
+        seen: &Seen,
+        steps: &mut Vec<&'static str>,
+    ) -> Result<Option<String>, Error> {
+        // A fault of one volume does not stop the rest of the pass, and neither does a step that fails.
+        let mut failed = self.volumes(seen).await.err();
+        match self.objects(plan, seen).await {
+            Ok(refused) => failed = failed.or(refused),
+            Err(error) if error.spares_members() => failed = failed.or(Some(error)),
+            Err(error) => return Err(error),
+        }
+        self.retries.retain(|step| plan.steps.iter().map(Step::key).any(|asked| asked == step));
+        if let Some(why) = seen.expired().filter(|_| !plan.steps.is_empty()) {
+            return failed.map_or(Ok(Some(why)), Err);
+        }
+        let mut waits = None;
+        for step in &plan.steps {
+            match self.step(step, plan, seen).await {
+                Ok(Outcome::Done) => {
+                    info!(
+                        namespace = self.namespace(), ensemble = self.ensemble.name(),
+                        kind = step.kind(),
+                        member = step.member().map(|id| id.0),
+                        %step,
+                        "step done"
+                    );
+                    steps.push(step.kind());
+                }
+                Ok(Outcome::Later(why)) => waits = Some(why),
+                Ok(Outcome::Soon) => {}
+                Err(error) => failed = failed.or(Some(error)),
+            }
+        }
+        failed.map_or(Ok(waits), Err)
+    }
+
+    pub(super) fn blueprint(&self, plan: &Plan, seen: &Seen) -> Blueprint<'a> {
+        blueprint(self.ensemble, plan, seen)
+    }
+}
+
+/// The input for the objects.
+fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprint<'a> {
+    let members = plan.objects.membership();
+    let record =
+        seen.record.as_ref().map(|record| Record { members: plan.membership.clone(), begun: record.begun });
+    let revision = plan.objects.revision.clone();
+    let (layout, secure) = (seen.observed.layout.clone(), seen.secure());
+    let assigned_ids = seen.assigned_ids;
+    Blueprint { ensemble, revision, layout, members, record, secure, assigned_ids }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fake::FakeApi;
+    use super::*;
+
+    /// Fault: after slow requests, a pass carried out its steps on facts that were up to two minutes old.
+    #[tokio::test]
+    async fn no_step_begins_on_old_facts() {
+        let (api, mut memory) = (FakeApi::start(), Memory::default());
+        let zoo = api.ensemble("zoo", "");
+        for (age, expected) in [(11, Some("the API server is slow")), (0, None)] {
+            let (mut seen, mut plan) =
+                api.cluster.look(&zoo, &mut memory, true, Timestamp::now()).await.expect("a plan");
+            plan.steps =
+                vec![Step::Record { members: plan.membership.clone(), begun: false, reason: String::new() }];
+            seen.at -= Duration::from_secs(age);
+            let Memory { applied, rigid, retries, unsure, .. } = &mut memory;
+            let mut context =
+                PassContext { cluster: &api.cluster, ensemble: &zoo, applied, rigid, retries, unsure };
+            let waits = context.carry_out(&plan, &seen, &mut Vec::new()).await.expect("a pass");
+            assert_eq!(waits.as_deref().and_then(|why| why.split(':').next()), expected);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Runs the agents that give a new ensemble its first data.
+
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+use zk_crd::{BootstrapSpec, OldVolumesSpec, RestoreStatus, TreeStatus};
+use zk_plan::agent::{Job, OldVolume};
+use zk_plan::template::objects::AGENT;
+use zk_plan::volumes::old_volumes;
+
+use super::agents::Agents;
+use super::{PAGE_SIZE, words};
+
+impl Agents<'_> {
+    /// # Errors
+    /// What the restore waits for, or why it is refused.
+    pub(super) async fn restore(
+        &mut self,
+        spec: &BootstrapSpec,
+        status: &mut RestoreStatus,
+    ) -> Result<(), String> {
+        let job = if let Some(backup) = &spec.backup {
+            Job::Restore(backup.clone())
+        } else if let Some(volumes) = &spec.volumes {
+            // If an old member runs again, the choice is made again.
+            let chosen = status.claim.take();
+            let volumes = self.old_volumes(volumes).await?;
+            let volume = match volumes.iter().find(|volume| Some(&volume.claim) == chosen.as_ref()) {
+                Some(volume) => volume.clone(),
+                None => self.newest(volumes).await?,
+            };
+            status.claim = Some(volume.claim.clone());
+            Job::Adopt { volume, install: true }
+        } else {
+            return Err(format!("run `kubectl zk restore {} FILE`", self.blueprint.ensemble.name()));
+        };
+        status.tree = Some(self.read(&job).await?.1);
+        Ok(())
+    }
+
+    /// The epoch and the tree that an agent has read.
+    async fn read(&mut self, job: &Job) -> Result<(u32, TreeStatus), String> {
+        let report = self.run(job).await?;
+        report.problem.map_or(Ok(()), Err)?;
+        Ok((report.epoch, report.tree.ok_or("an agent reads the data")?))
+    }
+
+    /// Lets an agent read each volume, and returns the one that the planner chooses.
+    async fn newest(&mut self, volumes: Vec<OldVolume>) -> Result<OldVolume, String> {
+        let mut all = Vec::new();
+        for volume in volumes {
+            let read = self.read(&Job::Adopt { volume: volume.clone(), install: false }).await;
+            all.push((volume, read.and_then(|(epoch, tree)| Ok((epoch, tree.zxid.parse()?)))));
+        }
+        old_volumes::newest(all)
+    }
+
+    /// The old volumes, if no pod uses them.
+    async fn old_volumes(&self, spec: &OldVolumesSpec) -> Result<Vec<OldVolume>, String> {
+        let (client, namespace) =
+            (&self.cluster.client, self.blueprint.ensemble.namespace().unwrap_or_default());
+        let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace)
+            .list_metadata(&ListParams::default())
+            .await;
+        let volumes = old_volumes::find(
+            spec,
+            &claims.map_err(|error| words(&error))?.iter().map(|claim| claim.name_any()).collect(),
+        )?;
+        let mut page = ListParams::default()
+            .labels(&format!("!{AGENT}"))
+            .fields("status.phase!=Succeeded,status.phase!=Failed")
+            .limit(PAGE_SIZE);
+        loop {
+            let pods = Api::<Pod>::namespaced(client.clone(), &namespace)
+                .list(&page)
+                .await
+                .map_err(|error| words(&error))?;
+            pods.iter().try_for_each(|pod| old_volumes::check_unused(&volumes, pod))?;
+            match pods.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) => page = page.continue_token(&token),
+                None => return Ok(volumes),
+            }
+        }
+    }
+}

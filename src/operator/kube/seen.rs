@@ -1,0 +1,77 @@
+//! What one pass has observed of an ensemble.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use zk_plan::template::objects::{Component, PENDING_RESTARTS, Record, has_secure_port};
+use zk_plan::{MemberId, Observed, PendingRestarts};
+
+use super::apply::Marks;
+
+/// How long the facts of the members may be the basis of a step.
+const VALID: Duration = Duration::from_secs(10);
+
+/// Everything that one pass has observed.
+pub(super) struct Seen {
+    /// The input for the planner.
+    pub(super) observed: Observed,
+    /// The pods, by member.
+    pub(super) pods: BTreeMap<MemberId, Pod>,
+    /// The pods of the agents, as the watches know them.
+    pub(super) agents: Vec<Pod>,
+    /// The StatefulSets that exist.
+    pub(super) sets: BTreeMap<Component, StatefulSet>,
+    /// Every ConfigMap of the ensemble.
+    pub(super) configs: Vec<ConfigMap>,
+    /// The members' volumes.
+    pub(super) claims: Vec<PersistentVolumeClaim>,
+    /// The recorded membership. None before it was recorded.
+    pub(super) record: Option<Record>,
+    /// The token for requests that change a member. None before it was created.
+    pub(super) token: Option<String>,
+    /// The existing objects that belong to this resource.
+    pub(super) marks: Marks,
+    /// Whether the objects were read from the API server in this pass, and not taken from the watches.
+    pub(super) fresh: bool,
+    /// Whether the cluster assigns the user ids of pods.
+    pub(super) assigned_ids: bool,
+    /// When the members were asked.
+    pub(super) at: Instant,
+}
+
+impl Seen {
+    /// Why no step may begin any more. None if the facts are recent.
+    pub(super) fn expired(&self) -> Option<String> {
+        let why = || {
+            format!("the API server is slow: steps wait for facts that are at most {} s old", VALID.as_secs())
+        };
+        (self.at.elapsed() > VALID).then(why)
+    }
+
+    /// The address of the member's admin server. None until its pod has one.
+    pub(super) fn host(&self, id: MemberId) -> Option<&str> {
+        address(self.pods.get(&id)?)
+    }
+
+    /// Whether an existing pod, or one that a set may create, has a port for TLS with clients.
+    pub(super) fn secure(&self) -> bool {
+        let pods = self.pods.values().filter_map(|pod| pod.spec.as_ref());
+        let held = self.sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+        pods.chain(held).any(has_secure_port)
+    }
+
+    /// The restarts for which the set holds its template.
+    pub(super) fn pending_restarts(&self, component: Component) -> PendingRestarts {
+        let annotations = self.sets.get(&component).and_then(|set| set.metadata.annotations.as_ref());
+        annotations
+            .and_then(|all| all.get(PENDING_RESTARTS))
+            .map(|text| PendingRestarts::parse(text))
+            .unwrap_or_default()
+    }
+}
+
+pub(super) fn address(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.pod_ip.as_deref()
+}

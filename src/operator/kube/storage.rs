@@ -1,0 +1,333 @@
+//! The members' volumes: grows them when the plan asks for more space, and labels them with their resource.
+//!
+//! The claim templates of a StatefulSet cannot be changed. So the operator grows the claims one by one, and deletes the
+//! set without its pods. The next pass creates a new set, which takes over the pods. Members do not restart.
+//!
+//! The API server's answer shows whether a storage class allows its volumes to grow. Reading the class would need a
+//! permission for the whole cluster, which an operator of one namespace does not have.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use serde_json::{Value, json};
+use tracing::info;
+use zk_crd::in_words;
+use zk_plan::template::objects::{DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID};
+use zk_plan::{Disk, MemberId, Timestamp};
+
+use super::Error;
+use super::apply::delete_only;
+use super::claims::{bytes, claims_of, member_of_claim, requested, size, template_of};
+use super::context::{Outcome, PassContext};
+use super::events::Happening;
+use super::seen::Seen;
+
+/// Why such a volume does not grow.
+const RIGID: &str = "its storage class does not allow it";
+
+impl PassContext<'_> {
+    /// Does the work on volumes that belongs to no step: labels the claims, and grows the volumes for logs. It
+    /// passes no gate, because a full disk may be what keeps a gate closed.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn volumes(&mut self, seen: &Seen) -> Result<(), Error> {
+        for claim in &seen.claims {
+            let name = claim.metadata.name.as_deref().unwrap_or_default();
+            let owner = self.ensemble.metadata.uid.as_deref().unwrap_or_default();
+            if let Some(change) = adoption(claim, owner) {
+                self.patch(name, &change).await?;
+            }
+            if self.is_in_vain(claim, seen) {
+                self.withdraw(claim, seen).await?;
+            } else if template_of(name) == LOG_CLAIM && !self.rigid.refuses(name) {
+                self.log_volume(name, seen).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Grows a volume for logs, or withdraws a request that was not fulfilled.
+    async fn log_volume(&mut self, claim: &str, seen: &Seen) -> Result<(), Error> {
+        let found = member_of_claim(self.ensemble.numbering(), claim)
+            .and_then(|id| Some((id, seen.observed.log_volumes.get(&id)?)));
+        let Some(((id, volume), size)) = found.zip(self.wanted_size(claim).and_then(size)) else {
+            return Ok(());
+        };
+        let seconds = seen.observed.history.growing_seconds(id, Disk::Log, Timestamp::now());
+        let wanted = volume.request(bytes(size), bytes(size), seconds);
+        if wanted == volume.requested {
+            return Ok(());
+        }
+        let grows = self.grow(claim, wanted).await?;
+        let (reason, note) = match grows {
+            true => ("VolumeGrowing", format!("Growing volume {claim} to {}", in_words(wanted))),
+            false => ("VolumeNotGrown", format!("Volume {claim} should grow, and {RIGID}")),
+        };
+        self.cluster.tell(self.ensemble, Happening { warning: !grows, reason, note: &note, pod: None }).await;
+        Ok(())
+    }
+
+    /// Whether a member's claim asks for more than the resource does and never got a volume. Kubernetes does not allow
+    /// such a claim to be changed. A claim that names a source or selects a volume is a user's way to existing data.
+    fn is_in_vain(&self, claim: &PersistentVolumeClaim, seen: &Seen) -> bool {
+        let pending = claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Pending");
+        let blank = claim.spec.as_ref().is_some_and(|spec| {
+            spec.volume_name.is_none()
+                && spec.selector.is_none()
+                && spec.data_source.is_none()
+                && spec.data_source_ref.is_none()
+        });
+        let name = claim
+            .metadata
+            .name
+            .as_deref()
+            .filter(|name| member_of_claim(self.ensemble.numbering(), name).is_some());
+        let wanted = name.and_then(|name| size(self.wanted_size(name)?));
+        // Before there is a set for the new size, a new claim would have the old size again.
+        let more = requested(claim).zip(wanted).is_some_and(|(requested, wanted)| requested > wanted);
+        pending && blank && more && !seen.sets.values().any(|set| self.is_outgrown(set))
+    }
+
+    /// Deletes a claim that never got a volume, and its pod. The StatefulSet creates both again.
+    async fn withdraw(&mut self, claim: &PersistentVolumeClaim, seen: &Seen) -> Result<(), Error> {
+        if !seen.fresh {
+            *self.unsure = true;
+            return Ok(());
+        }
+        let name = claim.metadata.name.clone().unwrap_or_default();
+        let claims: Api<PersistentVolumeClaim> =
+            Api::namespaced(self.cluster.client.clone(), self.namespace());
+        // If the claim got a volume in the meantime, its version has changed, and it is not deleted.
+        let only = Preconditions {
+            uid: claim.metadata.uid.clone(),
+            resource_version: claim.metadata.resource_version.clone(),
+        };
+        match claims.delete(&name, &DeleteParams::default().preconditions(only)).await {
+            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => return Ok(()),
+            other => drop(other.map_err(|source| Error::Volume { name: name.clone(), source })?),
+        }
+        let pod = member_of_claim(self.ensemble.numbering(), &name).and_then(|id| seen.pods.get(&id));
+        if let Some(pod) = pod {
+            let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+            let (name, uid) = (pod.metadata.name.as_deref().unwrap_or_default(), pod.metadata.uid.as_deref());
+            delete_only(&pods, name, uid, DeleteParams::default()).await?;
+        }
+        let note = format!("Creating volume {name} again: it never got the size that it asked for");
+        let happening = Happening { warning: false, reason: "VolumeWithdrawn", note: &note, pod };
+        self.cluster.tell(self.ensemble, happening).await;
+        Ok(())
+    }
+
+    /// Grows a member's data volume.
+    ///
+    /// # Errors
+    /// The API server refused for a reason other than the storage class.
+    pub(super) async fn expand(
+        &mut self,
+        seen: &Seen,
+        member: MemberId,
+        bytes: u64,
+    ) -> Result<Outcome, Error> {
+        let pod = seen.observed.layout.address(self.ensemble.name(), member).name;
+        let claim = format!("{DATA_CLAIM}-{pod}");
+        match self.grow(&claim, bytes).await {
+            Ok(true) => Ok(Outcome::Done),
+            Ok(false) => Ok(Outcome::Later(format!("volume {claim} should grow, and {RIGID}"))),
+            // Kubernetes before version 1.32 does not accept a lower request.
+            Err(Error::Volume { source: kube::Error::Api(status), .. }) if status.is_invalid() => {
+                Ok(Outcome::Later(format!(
+                    "volume {claim} cannot ask for {}: {}",
+                    in_words(bytes),
+                    status.message
+                )))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes the volumes and the pod of a member that does not run. The StatefulSet creates them again.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn replace(
+        &mut self,
+        seen: &Seen,
+        member: MemberId,
+        uid: &str,
+    ) -> Result<Outcome, Error> {
+        let Some(pod) = seen.pods.get(&member).and_then(|pod| pod.metadata.name.as_deref()) else {
+            return Ok(Outcome::Soon);
+        };
+        let claims: Api<PersistentVolumeClaim> =
+            Api::namespaced(self.cluster.client.clone(), self.namespace());
+        // Kubernetes deletes the claims after the pod, because it keeps claims that are in use.
+        for claim in claims_of(pod, &seen.claims) {
+            let name = claim.metadata.name.clone().unwrap_or_default();
+            let deleted = delete_only(&claims, &name, claim.metadata.uid.as_deref(), DeleteParams::default());
+            deleted.await.map_err(|source| Error::Volume { name, source })?;
+        }
+        let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        let deleted = delete_only(&pods, pod, Some(uid), DeleteParams::default()).await?;
+        Ok(if deleted { Outcome::Done } else { Outcome::Soon })
+    }
+
+    /// Requests a larger volume. Returns whether the storage class allows it.
+    async fn grow(&mut self, claim: &str, bytes: u64) -> Result<bool, Error> {
+        let change = json!({ "spec": { "resources": { "requests": { "storage": in_words(bytes) } } } });
+        match self.patch(claim, &change).await {
+            Err(Error::Volume { source: kube::Error::Api(status), .. }) if rigid(&status) => {
+                self.rigid.record(claim);
+                Ok(false)
+            }
+            other => other.map(|()| true),
+        }
+    }
+
+    pub(super) async fn patch(&self, claim: &str, change: &Value) -> Result<(), Error> {
+        let api: Api<PersistentVolumeClaim> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        let patched = api.patch(claim, &params, &Patch::Merge(change)).await;
+        patched.map(drop).map_err(|source| Error::Volume { name: claim.to_owned(), source })
+    }
+
+    /// The size that a claim should have. The claim's name begins with that of its template.
+    fn wanted_size(&self, claim: &str) -> Option<&str> {
+        let storage = &self.ensemble.spec.storage;
+        if template_of(claim) == LOG_CLAIM {
+            storage.log.as_ref().map(|log| log.size.as_str())
+        } else {
+            Some(&storage.size)
+        }
+    }
+
+    /// Whether `set` creates volumes with another size than the resource asks for now.
+    pub(super) fn is_outgrown(&self, set: &StatefulSet) -> bool {
+        let claims = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+        let wanted = |claim: &PersistentVolumeClaim| size(self.wanted_size(claim.metadata.name.as_deref()?)?);
+        claims.into_iter().any(|claim| requested(claim) != wanted(claim))
+    }
+
+    /// Deletes `set` without its pods.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn abandon(&self, set: &StatefulSet) -> Result<(), Error> {
+        let name = set.metadata.name.as_deref().unwrap_or_default();
+        info!(
+            namespace = self.namespace(), ensemble = self.ensemble.name(),
+            %name,
+            "creating the StatefulSet again for larger volumes; its pods stay"
+        );
+        let sets: Api<StatefulSet> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        delete_only(&sets, name, set.metadata.uid.as_deref(), DeleteParams::orphan()).await?;
+        Ok(())
+    }
+}
+
+/// Whether the admission plugin `PersistentVolumeClaimResize` refused, and not a missing permission.
+fn rigid(status: &kube::core::Status) -> bool {
+    status.is_forbidden() && status.message.contains("must support resize")
+}
+
+/// Annotations that keep Argo CD from deleting the claims. Argo CD treats objects with the label
+/// `app.kubernetes.io/instance` as part of the application of that name, and deletes those that are not in Git. The
+/// claims of a StatefulSet always have that label.
+const KEPT_BY_ARGO: [(&str, &str); 2] = [
+    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+];
+
+/// The patch for a claim that belonged to an earlier resource of this name, or that Argo CD might delete. Annotations
+/// for Argo CD that a user has set stay.
+fn adoption(claim: &PersistentVolumeClaim, owner: &str) -> Option<Value> {
+    let label = claim.metadata.labels.as_ref().and_then(|labels| labels.get(OWNER_UID));
+    let known = |key| claim.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(key));
+    let lacking: BTreeMap<&str, &str> = KEPT_BY_ARGO.into_iter().filter(|(key, _)| !known(*key)).collect();
+    let ours = label.map(String::as_str) == Some(owner);
+    (!ours || !lacking.is_empty())
+        .then(|| json!({ "metadata": { "labels": { OWNER_UID: owner }, "annotations": lacking } }))
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_plan::Volume;
+
+    use super::super::claims::Rigid;
+    use super::super::fake::FakeApi;
+    use super::super::pass::Memory;
+    use super::*;
+
+    fn claim(name: &str, size: &str, capacity: &str, owner: &str) -> PersistentVolumeClaim {
+        let text = json!({
+            "metadata": { "name": name, "labels": { OWNER_UID: owner }, "annotations": BTreeMap::from(KEPT_BY_ARGO) },
+            "spec": { "resources": { "requests": { "storage": size } } },
+            "status": { "capacity": { "storage": capacity } },
+        });
+        serde_json::from_value(text).expect("a claim")
+    }
+
+    #[test]
+    fn a_claim_is_labelled_anew_only_for_another_resource() {
+        assert_eq!(adoption(&claim("data-zoo-0", "1Gi", "1Gi", "u"), "u"), None);
+        let adopted = adoption(&claim("data-zoo-0", "1Gi", "1Gi", "old"), "u").expect("a patch");
+        assert_eq!(adopted, json!({ "metadata": { "labels": { OWNER_UID: "u" }, "annotations": {} } }));
+    }
+
+    /// Fault: an Argo CD application with the name of the ensemble deleted the volumes, because they are not in Git.
+    #[test]
+    fn argo_cd_is_told_once_to_keep_a_claim() {
+        let (compare, sync) = (KEPT_BY_ARGO[0].0, KEPT_BY_ARGO[1].0);
+        let mut claim = claim("data-zoo-0", "1Gi", "1Gi", "u");
+        claim.metadata.annotations = Some([(sync.to_owned(), "Prune=confirm".to_owned())].into());
+        let patch = adoption(&claim, "u").expect("a patch");
+        assert_eq!(
+            patch["metadata"]["annotations"],
+            json!({ compare: "IgnoreExtraneous" }),
+            "the user's annotation stays"
+        );
+    }
+
+    /// Kubernetes writes quantities in its own form. That must not look like a change.
+    #[test]
+    fn volumes_are_told_by_member_and_a_class_that_refused_is_remembered() {
+        let claims = [
+            claim("data-zoo-0", "1Gi", "1024Mi", "u"),
+            claim("data-zoo-observer-1", "2Gi", "1Gi", "u"),
+            claim("log-zoo-0", "1Gi", "1Gi", "u"),
+            claim("data-zoo-two-0", "1Gi", "1Gi", "u"),
+        ];
+        let mut rigid = Rigid::default();
+        rigid.record("data-zoo-0");
+        let gib = 1 << 30;
+        let first = Volume { requested: gib, capacity: gib, expandable: Some(false), ..Volume::default() };
+        let second = Volume { requested: 2 * gib, capacity: gib, ..Volume::default() };
+        let expected = [(MemberId(1), first), (MemberId(102), second)];
+        assert_eq!(rigid.volumes(("zoo", 0), DATA_CLAIM, &claims), expected.into());
+        let log = Volume { requested: gib, capacity: gib, ..Volume::default() };
+        assert_eq!(rigid.volumes(("zoo", 0), LOG_CLAIM, &claims), [(MemberId(1), log)].into());
+    }
+
+    /// Fault: a claim without a volume cannot be changed, so an ensemble with a typing error in its size never started.
+    #[tokio::test]
+    async fn a_claim_that_never_got_a_volume_is_withdrawn_when_it_asks_for_too_much() {
+        let api = FakeApi::start();
+        let path = |name: &str| format!("/api/v1/namespaces/n/persistentvolumeclaims/{name}");
+        let claim = |name: &str, size: &str, status: Value| {
+            let labels =
+                json!({ "app.kubernetes.io/name": "zkensemble", "app.kubernetes.io/instance": "zoo" });
+            let spec = json!({ "resources": { "requests": { "storage": size } } });
+            let metadata = json!({ "name": name, "namespace": "n", "uid": name, "labels": labels });
+            api.put(&path(name), json!({ "metadata": metadata, "spec": spec, "status": status }));
+        };
+        claim("data-zoo-0", "100000Ti", json!({ "phase": "Pending" }));
+        claim("data-zoo-1", "1Gi", json!({ "phase": "Pending" }));
+        claim("data-zoo-2", "100000Ti", json!({ "phase": "Bound", "capacity": { "storage": "1Gi" } }));
+        let zoo = api.ensemble("zoo", "storage: { size: 1Gi }");
+        api.cluster.pass(&zoo, &mut Memory::default()).await.expect("a pass");
+        let there = ["data-zoo-0", "data-zoo-1", "data-zoo-2"].map(|name| api.has(&path(name)));
+        assert_eq!(there, [false, true, true]);
+    }
+}

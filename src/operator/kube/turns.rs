@@ -1,0 +1,132 @@
+//! Decides which ensembles may get the template of a new operator now. A few ensembles get it at a time. The next one
+//! waits until one of those is ready again.
+
+use std::collections::BTreeSet;
+
+use parking_lot::Mutex;
+use zk_crd::{ConditionType, ZkEnsemble};
+use zk_plan::{Hold, Upgrade};
+
+/// Namespace and name.
+type Name = (String, String);
+
+/// The ensembles that are getting the new template now.
+#[derive(Debug)]
+pub struct Turns {
+    max: usize,
+    /// At most `max` entries, and those that an earlier process began with.
+    going: Mutex<BTreeSet<Name>>,
+}
+
+impl Turns {
+    /// Allows `max` ensembles at a time.
+    #[must_use]
+    pub fn new(max: u16) -> Self {
+        Self { max: max.into(), going: Mutex::default() }
+    }
+
+    /// Adds ensembles that an earlier process began to change.
+    pub fn learn(&self, begun: impl IntoIterator<Item = Name>) {
+        self.going.lock().extend(begun);
+    }
+
+    /// Why the ensemble `name` has to keep the template of an earlier operator. None if it does not. `looked` says
+    /// whether this process has observed the ensemble before.
+    pub(super) fn hold(
+        &self,
+        name: Name,
+        ensemble: &ZkEnsemble,
+        upgrade: Upgrade,
+        looked: bool,
+    ) -> Option<Hold> {
+        let is = |kind| ensemble.status.as_ref().is_some_and(|status| status.is_true(kind));
+        let healthy = looked && is(ConditionType::Ready) && !is(ConditionType::Degraded);
+        let mut going = self.going.lock();
+        match upgrade {
+            Upgrade::None => {
+                if healthy {
+                    going.remove(&name);
+                }
+                None
+            }
+            Upgrade::Begun => {
+                going.insert(name);
+                None
+            }
+            Upgrade::Due if ensemble.spec.is_pinned() => Some(Hold::Pinned),
+            Upgrade::Due if going.contains(&name) => None,
+            Upgrade::Due if !looked => Some(Hold::Starting),
+            Upgrade::Due if !healthy => Some(Hold::Unhealthy),
+            Upgrade::Due => match going.first().filter(|_| going.len() >= self.max) {
+                Some(other) => Some(Hold::After { other: other.clone() }),
+                None => {
+                    going.insert(name);
+                    None
+                }
+            },
+        }
+    }
+
+    /// Forgets an ensemble that was deleted.
+    pub fn forget(&self, name: &Name) {
+        self.going.lock().remove(name);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_crd::{ZkEnsembleStatus, strict};
+
+    use super::*;
+
+    fn ensemble(ready: bool, spec: &str) -> ZkEnsemble {
+        let text = format!(
+            "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {spec}"
+        );
+        let mut ensemble = strict::read(&text).expect("an ensemble");
+        let ready = serde_json::json!({ "conditions": [{
+            "type": "Ready", "status": if ready { "True" } else { "False" }, "reason": "R", "message": "",
+            "lastTransitionTime": "2026-01-01T00:00:00Z",
+        }]});
+        ensemble.status = Some(serde_json::from_value::<ZkEnsembleStatus>(ready).expect("a status"));
+        ensemble
+    }
+
+    fn name(name: &str) -> Name {
+        ("default".to_owned(), name.to_owned())
+    }
+
+    #[test]
+    fn one_ensemble_is_changed_at_a_time_and_the_next_when_it_is_ready() {
+        let (turns, ready, broken) = (Turns::new(1), ensemble(true, "{}"), ensemble(false, "{}"));
+        let ask = |of: &str, ensemble, upgrade| turns.hold(name(of), ensemble, upgrade, true);
+        assert_eq!(ask("a", &broken, Upgrade::Due), Some(Hold::Unhealthy));
+        assert_eq!(ask("a", &ready, Upgrade::Due), None);
+        let after_a = Some(Hold::After { other: name("a") });
+        assert_eq!(ask("b", &ready, Upgrade::Due), after_a);
+        assert_eq!(ask("a", &broken, Upgrade::Begun), None);
+        assert_eq!(ask("a", &broken, Upgrade::None), None);
+        assert_eq!(ask("b", &ready, Upgrade::Due), after_a, "the first one got worse");
+        assert_eq!(ask("a", &ready, Upgrade::None), None);
+        assert_eq!(ask("b", &ready, Upgrade::Due), None);
+        turns.forget(&name("b"));
+        assert_eq!(ask("c", &ready, Upgrade::Due), None, "the other one was deleted");
+    }
+
+    #[test]
+    fn a_new_process_looks_at_an_ensemble_first_and_learns_what_the_last_one_began() {
+        let (turns, ready) = (Turns::new(1), ensemble(true, "{}"));
+        turns.learn([name("z")]);
+        let ask = |of: &str, looked| turns.hold(name(of), &ready, Upgrade::Due, looked);
+        assert_eq!(ask("a", false), Some(Hold::Starting));
+        assert_eq!(ask("a", true), Some(Hold::After { other: name("z") }));
+        assert_eq!(ask("z", true), None);
+    }
+
+    #[test]
+    fn an_ensemble_that_names_its_version_is_left_alone() {
+        let (turns, pinned) = (Turns::new(1), ensemble(true, "{ version: 0.1.0 }"));
+        assert_eq!(turns.hold(name("a"), &pinned, Upgrade::Due, true), Some(Hold::Pinned));
+        assert_eq!(turns.hold(name("b"), &ensemble(true, "{}"), Upgrade::Due, true), None);
+    }
+}

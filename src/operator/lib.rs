@@ -1,0 +1,16 @@
+//! The operator of ZkEnsemble. It runs ensembles of `zk-server` and never risks their quorum.
+//!
+//! The crate `zk-plan` decides. `kube` carries out its plans on a cluster, and `local` does so with child processes on this
+//! machine. `controller` starts the passes of `kube`.
+
+pub mod admin;
+pub mod args;
+pub mod cli;
+pub mod controller;
+mod exit_codes;
+pub mod kube;
+pub mod local;
+pub mod metrics;
+pub mod page;
+mod retries;
+pub mod watches;

@@ -1,0 +1,269 @@
+//! One pass of local mode: observes the members, plans, carries out the steps, and reports. `steps` contains the code
+//! for the steps.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use zk_crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::{
+    History, Layout, MemberFacts, MemberId, Membership, Observed, ObservedMember, Plan, Revision, Step,
+    Timestamp, plan, secrets_of,
+};
+
+use super::banner;
+use super::binary::Binary;
+use super::directory::Root;
+use super::keeper::{Event, Keeper};
+use super::printer::Printer;
+use super::source::{Edit, Source};
+use crate::metrics::{Finding, Metrics};
+use crate::retries::Retries;
+
+/// Time between two passes.
+pub(super) const PASS: Duration = Duration::from_millis(250);
+/// Longest wait for the members to drain when local mode ends.
+pub(super) const LAST_PATIENCE: Duration = Duration::from_secs(20);
+
+/// The ensemble on this machine.
+pub(super) struct Machine {
+    pub(super) source: Source,
+    pub(super) layout: Layout,
+    pub(super) binary: Binary,
+    pub(super) membership: Option<Membership>,
+    pub(super) keepers: BTreeMap<MemberId, Keeper>,
+    pub(super) retries: Retries,
+    history: History,
+    pub(super) printer: Printer,
+    metrics: Arc<Metrics>,
+    pub(super) incarnations: u64,
+    published: String,
+    /// The number of members in the last banner with addresses.
+    welcomed: usize,
+    /// The token for requests that change a member. It proves that this process sent them.
+    pub(super) token: String,
+    // This field is the last one, so that members end before their directory is removed.
+    pub(super) root: Root,
+}
+
+impl Machine {
+    /// The ensemble of `source`. No member runs yet.
+    pub(super) fn new(
+        source: Source,
+        root: Root,
+        layout: Layout,
+        binary: Binary,
+        metrics: Arc<Metrics>,
+    ) -> anyhow::Result<Self> {
+        let membership = root.membership(source.ensemble().name())?;
+        let token = match layout.token_file() {
+            Some(file) => root.hand_out_token(file.as_ref())?,
+            None => String::new(),
+        };
+        let mut printer = Printer::new();
+        printer.say(&format!("{}: data in {}", source.ensemble().name(), root.path().display()));
+        Ok(Self {
+            source,
+            layout,
+            binary,
+            membership,
+            keepers: BTreeMap::new(),
+            retries: Retries::default(),
+            history: History::default(),
+            printer,
+            metrics,
+            incarnations: 0,
+            published: String::new(),
+            welcomed: 0,
+            token,
+            root,
+        })
+    }
+
+    /// Runs one pass.
+    pub(super) async fn pass(&mut self) {
+        self.look_at_file();
+        self.look_at_children();
+        let mut observed = self.observe().await;
+        if self.membership.is_none() {
+            match self.root.histories(self.source.ensemble().name()) {
+                Ok(found) => observed.stored = Some(found),
+                Err(error) => return self.printer.once("error", &format!("{error:#}")),
+            }
+        }
+        let now = Timestamp::now();
+        observed.note(self.source.ensemble(), now);
+        self.history = observed.history.clone();
+        let plan = plan(self.source.ensemble(), &observed, now);
+        self.remember(&plan.membership);
+        self.act(&plan, now).await;
+        self.show(&plan, observed);
+        self.tell(plan);
+    }
+
+    /// Updates the data for the status page and `/metrics`.
+    fn show(&self, plan: &Plan, observed: Observed) {
+        let ensemble = ZkEnsemble { status: Some(plan.status.clone()), ..self.source.ensemble().clone() };
+        let facts = observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
+        let steps = plan.steps.iter().map(Step::kind).collect();
+        self.metrics.found(Finding { ensemble, facts, steps, again: PASS });
+    }
+
+    fn look_at_file(&mut self) {
+        match self.source.poll() {
+            None => {}
+            Some(Edit::Refused(why)) => {
+                self.printer.lines(&format!("edit refused, the ensemble stays as it is:\n  {why}"));
+            }
+            Some(Edit::Accepted) => {
+                let revision = Revision::of(self.source.ensemble());
+                // The edit may have removed the cause of earlier refusals.
+                self.retries = Retries::default();
+                self.printer.say(&format!("edit accepted: the template is revision {revision}"));
+            }
+        }
+    }
+
+    fn look_at_children(&mut self) {
+        let name = self.source.ensemble().name();
+        for (id, keeper) in &mut self.keepers {
+            if let Some(event) = keeper.tick() {
+                self.printer.event(*id, &event);
+            }
+            if let Err(error) = self.root.trim_log(&self.layout.address(name, *id).name) {
+                self.printer.once("error", &format!("member {id}'s log cannot be trimmed: {error}"));
+            }
+        }
+    }
+
+    async fn observe(&self) -> Observed {
+        let name = self.source.ensemble().name();
+        let asked = self.keepers.iter().filter(|(_, keeper)| keeper.running()).map(|(id, _)| async {
+            let at = self.layout.address(name, *id);
+            // The planner needs only the fact that a member does not answer. The reason is in the member's log.
+            Some((*id, zk_probe::member(&at.host, at.admin_port).await.ok()?))
+        });
+        let mut answers: BTreeMap<MemberId, MemberFacts> =
+            join_all(asked).await.into_iter().flatten().collect();
+        let members =
+            self.keepers.iter().map(|(id, keeper)| (*id, observed(keeper, answers.remove(id)))).collect();
+        Observed {
+            membership: self.membership.clone(),
+            members,
+            history: self.history.clone(),
+            missing_secrets: self.missing_secrets(),
+            ..Observed::new(self.layout.clone())
+        }
+    }
+
+    /// In local mode, a Secret is a directory.
+    fn missing_secrets(&self) -> Vec<String> {
+        let Layout::Machine { secrets, .. } = &self.layout else { return Vec::new() };
+        let missing = |name: &&str| !Path::new(secrets).join(name).is_dir();
+        secrets_of(self.source.ensemble()).into_iter().filter(missing).map(str::to_owned).collect()
+    }
+
+    /// Records the membership when it has changed, because no member may answer at the next start.
+    fn remember(&mut self, members: &Membership) {
+        if self.membership.as_ref().is_none_or(|known| known == members) {
+            return;
+        }
+        match self.root.record(self.source.ensemble().name(), members) {
+            Ok(()) => self.membership = Some(members.clone()),
+            Err(error) => self.printer.once("error", &format!("{error:#}")),
+        }
+    }
+
+    fn tell(&mut self, plan: Plan) {
+        self.printer.table(&plan.status);
+        if plan.steps.is_empty() {
+            self.printer.once(&plan.status.rollout.phase.to_lowercase(), &plan.summary);
+        }
+        self.publish(&plan.status);
+        let ready = plan.status.is_true(ConditionType::Ready) && plan.status.rollout.phase == "Complete";
+        self.source.ensemble_mut().status = Some(plan.status);
+        let members = plan.objects.members.len();
+        if ready && self.welcomed != members {
+            self.welcomed = members;
+            let text = banner::text(self.source.ensemble(), self.source.path(), &self.layout, &plan.objects);
+            self.printer.lines(&text);
+        }
+    }
+
+    fn publish(&mut self, status: &ZkEnsembleStatus) {
+        let result = serde_yaml::to_string(status).map_err(Into::into).and_then(|text| {
+            if text == self.published {
+                return Ok(());
+            }
+            self.root.publish(self.source.ensemble().name(), &text)?;
+            self.published = text;
+            Ok(())
+        });
+        if let Err(error) = result {
+            let error: anyhow::Error = error;
+            self.printer.once("error", &format!("{error:#}"));
+        }
+    }
+
+    /// Asks every member to drain and end.
+    pub(super) fn drain(&mut self) {
+        let drain =
+            Duration::from_secs(self.source.ensemble().spec.rollout.drain_seconds.unsigned_abs().into());
+        for keeper in self.keepers.values_mut() {
+            keeper.stop(drain.min(LAST_PATIENCE));
+        }
+        // The message comes last, because printing may block if the terminal is not read.
+        self.printer.say(&format!("stopping: {} members drain", self.keepers.len()));
+    }
+
+    /// Kills all members at once.
+    pub(super) fn kill(&mut self) {
+        for keeper in self.keepers.values_mut() {
+            keeper.stop(Duration::ZERO);
+        }
+        self.printer.say("asked again: what still drains is killed");
+    }
+
+    /// Whether all members have ended. The caller repeats the call until they have.
+    pub(super) fn stopped(&mut self) -> bool {
+        self.look_at_children();
+        let stopped = self.keepers.values().all(Keeper::stopped);
+        if stopped {
+            self.printer.say("stopped: no member is left running");
+        }
+        stopped
+    }
+}
+
+fn observed(keeper: &Keeper, facts: Option<MemberFacts>) -> ObservedMember {
+    ObservedMember {
+        uid: keeper.uid().to_owned(),
+        revision: keeper.revision().clone(),
+        process: keeper.process(),
+        created_at: keeper.created_at(),
+        restarts: keeper.restarts(),
+        oom_killed_at: None,
+        // On one machine, no network can fail between this process and the member. So if there is no answer, the member
+        // does not serve clients either.
+        unready: facts.is_none().then(|| "it does not answer".to_owned()),
+        facts,
+        node: None,
+    }
+}
+
+impl Printer {
+    /// Prints a change of a member's process.
+    pub(super) fn event(&mut self, id: MemberId, event: &Event) {
+        match event {
+            Event::Started { pid } => self.say(&format!("member {id} started, pid {pid}")),
+            Event::Ended { detail } => self.say(&format!("member {id} {detail}")),
+            Event::Stopped { fault: None } => self.say(&format!("member {id} stopped")),
+            Event::Stopped { fault: Some(fault) } => {
+                self.say(&format!("member {id} stopped, not in good order: {fault}"));
+            }
+            Event::Overrun => self.say(&format!("member {id} did not drain in time and was killed")),
+        }
+    }
+}

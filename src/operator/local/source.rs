@@ -1,0 +1,106 @@
+//! The file that describes the ensemble, and the user's edits.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use zk_crd::validate::validate_update;
+use zk_crd::{ZkEnsemble, strict};
+
+/// The file, its last text, and the last valid ensemble.
+pub(super) struct Source {
+    path: PathBuf,
+    /// The text from which `ensemble` was read, or the last text that was refused.
+    settled: Look,
+    /// A new text that was seen once. An editor may be writing the file, an incomplete file can be valid, and during a
+    /// rename the file may be missing. So a change counts only if two reads in a row return the same.
+    fresh: Option<Look>,
+    ensemble: ZkEnsemble,
+}
+
+/// The text of the file, or the reason why it cannot be read.
+type Look = Result<String, String>;
+
+fn look(path: &Path) -> Look {
+    zk_text::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
+}
+
+fn read(text: &str) -> anyhow::Result<ZkEnsemble> {
+    let ensemble = strict::read(text)?;
+    for (field, set) in
+        [("backup", ensemble.spec.backup.is_some()), ("bootstrap", ensemble.spec.bootstrap.is_some())]
+    {
+        anyhow::ensure!(!set, "spec.{field}: works only on Kubernetes: remove it for local mode");
+    }
+    Ok(ensemble)
+}
+
+/// The result of an edit.
+pub(super) enum Edit {
+    Accepted,
+    Refused(String),
+}
+
+impl Source {
+    /// Reads the file for the first time.
+    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+        let text = zk_text::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let mut ensemble =
+            read(&text).with_context(|| format!("{} is not a valid ensemble", path.display()))?;
+        ensemble.metadata.generation = Some(1);
+        Ok(Self { path: path.to_owned(), settled: Ok(text), fresh: None, ensemble })
+    }
+
+    /// The last accepted ensemble.
+    pub(super) fn ensemble(&self) -> &ZkEnsemble {
+        &self.ensemble
+    }
+
+    /// The same, so that the status can be changed.
+    pub(super) fn ensemble_mut(&mut self) -> &mut ZkEnsemble {
+        &mut self.ensemble
+    }
+
+    /// The file's path.
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Reads the file again. It reports each edit once, whether or not it was accepted. It also reports once if the
+    /// file cannot be read. The ensemble does not change then.
+    pub(super) fn poll(&mut self) -> Option<Edit> {
+        let found = look(&self.path);
+        if found == self.settled {
+            self.fresh = None;
+            return None;
+        }
+        if self.fresh.as_ref() != Some(&found) {
+            self.fresh = Some(found);
+            return None;
+        }
+        self.fresh = None;
+        let edit = match &found {
+            Ok(text) => self.take(text),
+            Err(why) => Edit::Refused(why.clone()),
+        };
+        self.settled = found;
+        Some(edit)
+    }
+
+    fn take(&mut self, text: &str) -> Edit {
+        let mut new = match read(text) {
+            Ok(new) => new,
+            Err(error) => return Edit::Refused(error.to_string()),
+        };
+        let violations = validate_update(&new, &self.ensemble);
+        if !violations.is_empty() {
+            let list: Vec<String> = violations.iter().map(ToString::to_string).collect();
+            return Edit::Refused(list.join("\n  "));
+        }
+        // As in the API server, the generation counts changes of the spec.
+        let generation = self.ensemble.metadata.generation.unwrap_or_default();
+        new.metadata.generation = Some(generation + i64::from(new.spec != self.ensemble.spec));
+        new.status = self.ensemble.status.take();
+        self.ensemble = new;
+        Edit::Accepted
+    }
+}

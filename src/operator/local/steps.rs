@@ -1,0 +1,128 @@
+//! Carries out the steps of a plan. It starts and stops processes, and asks the members for everything else.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail};
+use zk_plan::{MemberId, Membership, Objects, Plan, Step, StepKey, Timestamp};
+
+use super::keeper::{Keeper, Launch};
+use super::machine::Machine;
+
+/// The key for the restart of a member that was stopped.
+const START_AGAIN: &str = "start again";
+
+impl Machine {
+    /// Carries out the plan. If a step fails for one member, the others continue. The same failure is reported only
+    /// once.
+    pub(super) async fn act(&mut self, plan: &Plan, now: Timestamp) {
+        self.retries
+            .retain(|key| key.0 == START_AGAIN || plan.steps.iter().map(Step::key).any(|asked| asked == key));
+        self.bring_back(plan, now);
+        for step in &plan.steps {
+            // The planner itself counts how often it asks a leader to resign.
+            let patient = !matches!(step, Step::Resign { .. });
+            if patient && self.retries.waits(step.key(), Instant::now()).is_some() {
+                continue;
+            }
+            if !self.retries.refused(step.key()) {
+                self.printer.step(&in_words(step));
+            }
+            let result = self.carry_out(step, plan, now).await;
+            self.ended(step.key(), result);
+        }
+    }
+
+    /// Starts the members that were stopped for a restart, with the present template and not that of the time when the
+    /// step was decided. Members that were removed do not start again.
+    fn bring_back(&mut self, plan: &Plan, now: Timestamp) {
+        let gone: Vec<MemberId> =
+            self.keepers.iter().filter(|(_, keeper)| keeper.stopped()).map(|(id, _)| *id).collect();
+        for id in gone {
+            let key = (START_AGAIN, Some(id));
+            if plan.objects.member(id).is_none() {
+                self.keepers.remove(&id);
+            } else if self.retries.waits(key, Instant::now()).is_none() {
+                let result = self.launch(id, &plan.objects, now);
+                self.ended(key, result);
+            }
+        }
+    }
+
+    fn ended(&mut self, key: StepKey, result: anyhow::Result<()>) {
+        let Err(error) = result else { return self.retries.retain(|other| other != key) };
+        let about = key.1.map(|id| format!("member {id}: ")).unwrap_or_default();
+        let why = format!("{error:#}");
+        if self.retries.record(key, &why, true, Instant::now()) {
+            self.printer.say(&format!("error: {about}{why}; it is tried again"));
+        }
+    }
+
+    async fn carry_out(&mut self, step: &Step, plan: &Plan, now: Timestamp) -> anyhow::Result<()> {
+        match step {
+            Step::Record { members, begun, .. } => {
+                self.root.bootstrap(self.source.ensemble().name(), &plan.objects, *begun)?;
+                self.membership = Some(members.clone());
+                Ok(())
+            }
+            Step::Start { member, .. } => self.launch(*member, &plan.objects, now),
+            Step::Restart { member, uid, .. } | Step::Remove { member, uid, .. } => {
+                self.stop(*member, uid);
+                Ok(())
+            }
+            step => {
+                let (member, act) =
+                    zk_probe::act_for(step).context("members of one machine have no volumes")?;
+                let at = self.layout.address(self.source.ensemble().name(), member);
+                zk_probe::act(&at.host, at.admin_port, None, &self.token, &act).await?;
+                Ok(())
+            }
+        }
+    }
+
+    /// Starts a member with its part of `objects`.
+    ///
+    /// This writes the member's configuration again. The new one must not be older than the one that the member has.
+    /// With an older one, it could win an election among members that were removed long ago.
+    fn launch(&mut self, id: MemberId, objects: &Objects, now: Timestamp) -> anyhow::Result<()> {
+        let Some(desired) = objects.member(id) else { return Ok(()) };
+        let newest = self.root.membership(self.source.ensemble().name())?;
+        let version = |known: &Option<Membership>| known.as_ref().map(|known| known.version);
+        if version(&newest) > version(&self.membership) {
+            self.membership = newest;
+            bail!("the members changed a moment ago");
+        }
+        self.root.prepare(desired)?;
+        self.root.trim_log(&desired.address.name)?;
+        self.incarnations += 1;
+        let launch = Launch {
+            id,
+            uid: format!("{id}-{}", self.incarnations),
+            revision: objects.revision.clone(),
+            binary: self.binary.of(self.source.ensemble())?,
+            zoo_cfg: self.root.zoo_cfg(desired),
+            log: self.root.log(&desired.address.name)?,
+        };
+        let (keeper, event) = Keeper::start(launch, now);
+        self.printer.event(id, &event);
+        self.keepers.insert(id, keeper);
+        Ok(())
+    }
+
+    /// Asks one instance to drain. It closes its sessions, resigns if it leads, and flushes its data. A later pass
+    /// finds that it has ended.
+    fn stop(&mut self, id: MemberId, uid: &str) {
+        let patience =
+            Duration::from_secs(self.source.ensemble().spec.rollout.drain_seconds.unsigned_abs().into());
+        if let Some(keeper) = self.keepers.get_mut(&id).filter(|keeper| keeper.uid() == uid) {
+            keeper.stop(patience);
+        }
+    }
+}
+
+/// The text for a step. In local mode, a drain cannot name the successor, so the text does not promise one.
+fn in_words(step: &Step) -> String {
+    match step {
+        Step::Restart { successor: Some(_), .. } => format!("{step}; the vote decides who leads next"),
+        _ => step.to_string(),
+    }
+}

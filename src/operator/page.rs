@@ -1,0 +1,213 @@
+//! The status page: all ensembles with their members, from the results of the last pass.
+//!
+//! The page loads nothing from other hosts, and works as plain tables without scripts. It shows the status of the
+//! resources, so it always agrees with `kubectl`.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use zk_crd::{MemberStatus, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::status::summary;
+use zk_plan::status::summary::Mood;
+
+const STYLE: &str = include_str!("page/style.css");
+const SCRIPT: &str = include_str!("page/live.js");
+/// The page may load nothing, and may connect only to the operator itself.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:";
+/// The used share of a disk, in percent, from which the page highlights it.
+const DISK_HIGH: u8 = 80;
+
+fn class(mood: Mood) -> &'static str {
+    match mood {
+        Mood::Good => "good",
+        Mood::Busy => "busy",
+        Mood::Bad => "bad",
+    }
+}
+
+/// The page as HTML.
+#[must_use]
+pub fn render(ensembles: &[ZkEnsemble]) -> String {
+    let troubled = ensembles.iter().filter(|ensemble| summary::of(ensemble).0 == Mood::Bad).count();
+    let title = if troubled == 0 { "ZkEnsemble".to_owned() } else { format!("({troubled}) ZkEnsemble") };
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                title { (title) }
+                link rel="icon" href="data:,";
+                style { (PreEscaped(STYLE)) }
+                noscript { meta http-equiv="refresh" content="5"; }
+            }
+            body {
+                header { h1 { "ZkEnsemble" } span #note { "as of the last pass" } }
+                main {
+                    @if ensembles.is_empty() { section { "There is no ensemble yet." } }
+                    @for ensemble in ensembles { (section(ensemble)) }
+                }
+                script { (PreEscaped(SCRIPT)) }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn section(ensemble: &ZkEnsemble) -> Markup {
+    let (mood, word) = summary::of(ensemble);
+    let status = ensemble.status.clone().unwrap_or_default();
+    html! {
+        section {
+            h2 {
+                (ensemble.name())
+                @if let Some(namespace) = &ensemble.metadata.namespace { small { (namespace) } }
+                span .pill .(class(mood)) { (word) }
+            }
+            (figures(ensemble, &status))
+            (concerns(&status))
+            @if !status.members.is_empty() { .scroll { (members(&status)) } }
+        }
+    }
+}
+
+fn figures(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
+    let rollout = &status.rollout;
+    let figures = [
+        ("Synced voters", summary::synced(ensemble)),
+        ("Leader", status.leader.clone()),
+        ("Epoch", status.epoch.map(|epoch| epoch.to_string())),
+        ("Zxid", status.zxid.clone()),
+        ("Version", status.version.clone()),
+        ("Fullest disk", status.disk.clone()),
+        ("Memory for data", status.memory.clone()),
+        ("Divergent", Some(status.divergent.to_string())),
+        ("Rollout", Some(format!("{} {}", rollout.phase, rollout.updated))),
+        ("Last step", rollout.last_step.clone()),
+    ];
+    html! {
+        dl {
+            @for (name, value) in figures {
+                @if let Some(value) = value { div { dt { (name) } dd { (value) } } }
+            }
+            @for (name, value) in summary::data(status) { div { dt { (name) } dd { (value) } } }
+        }
+    }
+}
+
+fn concerns(status: &ZkEnsembleStatus) -> Markup {
+    let found = summary::concerns(status);
+    html! { @if !found.is_empty() { ul { @for (mood, text) in found { li .(class(mood)) { (text) } } } } }
+}
+
+fn members(status: &ZkEnsembleStatus) -> Markup {
+    html! {
+        table {
+            thead {
+                tr {
+                    @for name in ["Member", "Id", "Role", "State", "Epoch", "Zxid", "Lag", "Disk", "Revision", "Restarts"] {
+                        th scope="col" { (name) }
+                    }
+                }
+            }
+            tbody { @for member in &status.members { (row(member, &status.rollout.revision)) } }
+        }
+    }
+}
+
+fn row(member: &MemberStatus, target: &str) -> Markup {
+    let mood = summary::of_member(member);
+    let role = if member.role.is_empty() { "–" } else { &member.role };
+    html! {
+        tr {
+            th scope="row" { (member.name) }
+            td { (member.id) }
+            td { @if role == "leader" { b { "leader" } } @else { (role) } }
+            td .state .(class(mood)) { (member.state) }
+            td { (shown(member.epoch)) }
+            td { (shown(member.zxid.as_ref())) }
+            td { (shown(member.lag)) }
+            td { (disk(member.disk.as_deref())) }
+            td { (member.revision) @if member.revision != target { " (old)" } }
+            td { (member.restarts) }
+        }
+    }
+}
+
+fn shown<T: ToString>(value: Option<T>) -> String {
+    value.map_or_else(|| "–".to_owned(), |value| value.to_string())
+}
+
+fn disk(used: Option<&str>) -> Markup {
+    let share = used.and_then(|used| used.strip_suffix('%')?.parse::<u8>().ok());
+    html! {
+        @if let Some(share) = share { meter max="100" high=(DISK_HIGH) optimum="0" value=(share) {} }
+        (shown(used))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ensemble(status: &str) -> ZkEnsemble {
+        let text = format!(
+            "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo, namespace: prod }}, spec: {{}}, status: {status} }}"
+        );
+        serde_yaml::from_str(&text).expect("an ensemble")
+    }
+
+    fn condition(kind: &str, status: &str, message: &str) -> String {
+        format!(
+            "{{ type: {kind}, status: '{status}', reason: R, message: '{message}', lastTransitionTime: 2026-01-01T00:00:00Z }}"
+        )
+    }
+
+    #[test]
+    fn an_ensemble_is_shown_with_its_members_and_what_is_wrong() {
+        let conditions = [
+            condition("Available", "True", ""),
+            condition("Degraded", "True", ""),
+            condition("MembersConsistent", "False", "members [2] differ from the majority"),
+        ];
+        let page = render(&[ensemble(&format!(
+            "{{ synced: 2, leader: zoo-0, memory: 7%, conditions: [{}], rollout: {{ revision: new }}, members: [
+                {{ id: 1, name: zoo-0, role: leader, joined: true, state: in sync, revision: new, disk: 41% }},
+                {{ id: 2, name: zoo-1, role: follower, state: divergent, revision: old }} ] }}",
+            conditions.join(", ")
+        ))]);
+        for part in [
+            "serving, degraded",
+            "2 of 3",
+            "<dt>Memory for data</dt><dd>7%</dd>",
+            "MembersConsistent is false: members [2] differ from the majority",
+            "<td class=\"state good\">in sync</td>",
+            "<td class=\"state bad\">divergent</td>",
+            "value=\"41\"",
+            "old (old)",
+        ] {
+            assert!(page.contains(part), "{part} is not in\n{page}");
+        }
+    }
+
+    #[test]
+    fn the_title_counts_what_does_not_serve() {
+        let down = format!("{{ conditions: [{}] }}", condition("Available", "False", "no leader"));
+        assert!(render(&[ensemble(&down)]).contains("<title>(1) ZkEnsemble</title>"));
+        assert!(render(&[ensemble("{ rollout: { phase: Bootstrapping } }")]).contains("starting"));
+    }
+
+    /// Every user who may write a pod's status may choose some of this text.
+    #[test]
+    fn words_from_the_cluster_are_text_and_never_markup() {
+        let page = render(&[ensemble(
+            "{ members: [{ id: 1, name: '<script>x</script>', state: '\"><img src=x>' }] }",
+        )]);
+        assert!(!page.contains("<script>x") && !page.contains("<img"), "{page}");
+    }
+
+    #[test]
+    fn nothing_is_loaded_from_outside() {
+        let page = render(&[]);
+        assert!(!page.contains("http:") && !page.contains("https:") && !page.contains("src=\""), "{page}");
+    }
+}

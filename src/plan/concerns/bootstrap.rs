@@ -1,0 +1,213 @@
+//! Decides how an ensemble begins, which happens once in its life: without data, on data that it finds, or on restored
+//! data.
+//!
+//! A member without a history has no vote. If members without data got one while another member has a history, they
+//! could elect each other and replace that history. So the planner lets members begin empty only when it knows that
+//! none has any. It records the members first, so that a later edit of the resource has no effect. It records that the
+//! ensemble has begun when a quorum has a history.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::ZkEnsemble;
+use zk_member_api::{Past, Zxid};
+
+use super::requests::survivor;
+use crate::layout::Layout;
+use crate::membership::{MemberId, Membership};
+use crate::observation::facts::MemberFacts;
+use crate::observation::observed::Observed;
+use crate::observation::view::{Seat, View};
+use crate::step::Step;
+use crate::template::objects::{DATA_CLAIM, LOG_CLAIM};
+
+/// The steps, or what the ensemble waits for.
+pub(crate) type Next = Result<Vec<Step>, String>;
+
+const EMPTY: &str = "the ensemble is new, and no member has data";
+
+/// An ensemble that has not begun.
+pub(crate) struct Bootstrap<'a> {
+    pub(crate) ensemble: &'a ZkEnsemble,
+    pub(crate) view: &'a View<'a>,
+    pub(crate) observed: &'a Observed,
+    pub(crate) now: Timestamp,
+}
+
+/// Whether the member has a history. None if it does not answer.
+fn past(seat: &Seat<'_>) -> Option<Past> {
+    seat.facts().map(MemberFacts::past)
+}
+
+/// Whether the member has more than an epoch, which it may have from an election that failed.
+fn has_data(seat: &Seat<'_>) -> bool {
+    seat.unusable()
+        || past(seat) == Some(Past::History) && seat.facts().is_some_and(|facts| facts.zxid_logged > Zxid(0))
+}
+
+impl Bootstrap<'_> {
+    pub(crate) fn next(&self) -> Next {
+        if let Some(directories) = &self.observed.stored {
+            return self.before_any_start(directories);
+        }
+        if let Some(step) = self.begun().or_else(|| self.left_behind()) {
+            return Ok(vec![step]);
+        }
+        if let Some(seat) =
+            self.view.seats.iter().find(|seat| self.may_have_data(seat) && past(seat).is_none())
+        {
+            return Err(format!("member {} has yet to answer", seat.id));
+        }
+        if self.observed.first_members.is_some() {
+            return self.initialize();
+        }
+        if self.view.seats.iter().any(|seat| self.may_have_data(seat) && past(seat) == Some(Past::Open)) {
+            return Err("members read their data".to_owned());
+        }
+        // The members of a migration have the old ensemble's history, or must wait for it.
+        if self.observed.migrates(self.ensemble)
+            || self.view.all().any(|seat| past(seat) == Some(Past::History))
+        {
+            return Err(self.minority());
+        }
+        Ok(vec![Step::Record {
+            members: self.view.membership.clone(),
+            begun: false,
+            reason: EMPTY.to_owned(),
+        }])
+    }
+
+    /// The decision from the names of the directories with a history, those of former members included.
+    fn before_any_start(&self, directories: &BTreeSet<String>) -> Next {
+        let (members, layout) = (self.view.membership.clone(), &self.observed.layout);
+        if directories.is_empty() {
+            return Ok(vec![Step::Record { members, begun: false, reason: EMPTY.to_owned() }]);
+        }
+        let found = directories.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let holds = |id: &&MemberId| directories.contains(&layout.address(self.ensemble.name(), **id).name);
+        if members.voters.iter().filter(holds).count() >= members.quorum() {
+            let reason = format!("found data in {found}, so members that have none copy it");
+            return Ok(vec![Step::Record { members, begun: true, reason }]);
+        }
+        let below =
+            if let Layout::Machine { root, .. } = layout { format!(" below {root}") } else { String::new() };
+        Err(format!(
+            "there is data in {found}, and {} of {} voters must have it before one can lead: copy data/version-2 as a whole to the \
+             directories of others{below}, or move it away to start from nothing",
+            members.quorum(),
+            members.voters.len(),
+        ))
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Seat<'_>> {
+        self.view.seats.iter().filter(|seat| seat.voter)
+    }
+
+    /// The ensemble waits for an observer only if its volume is from an earlier ensemble.
+    fn may_have_data(&self, seat: &Seat<'_>) -> bool {
+        let created = self.ensemble.metadata.creation_timestamp.as_ref();
+        let volume = self.observed.volumes.get(&seat.id).filter(|_| self.observed.first_members.is_none());
+        seat.voter || volume.zip(created).is_some_and(|(volume, created)| volume.created_at < created.0)
+    }
+
+    /// Records that the ensemble has begun, if a quorum has a history or a user chose the member whose data to keep.
+    fn begun(&self) -> Option<Step> {
+        let having: Vec<&Seat<'_>> = self.voters().filter(|seat| past(seat) == Some(Past::History)).collect();
+        let named = survivor(self.ensemble, self.now);
+        let counts = |seat: &Seat<'_>| self.observed.first_members.is_none() || has_data(seat);
+        if having.len() < self.view.membership.quorum()
+            && !having.iter().any(|seat| Some(seat.id) == named && counts(seat))
+        {
+            return None;
+        }
+        // The configuration on disk may have more voters than the resource asks for now. Then only a quorum of those
+        // has all acknowledged writes.
+        let told = having.iter().filter_map(|seat| Membership::told(seat.facts()?));
+        let on_disk = told.filter(|told| told.version > Zxid(0) && told.plausible(&self.ensemble.spec));
+        let members = on_disk.max_by_key(|told| told.version).unwrap_or_else(|| self.view.membership.clone());
+        let reason = "members have a history: from now on no member may begin without data".to_owned();
+        Some(Step::Record { members, begun: true, reason })
+    }
+
+    /// Restarts a member with an earlier template, which may be what keeps it from beginning. No member serves yet,
+    /// unless the platform sends clients to one that does not answer.
+    fn left_behind(&self) -> Option<Step> {
+        let serves = |seat: &Seat<'_>| seat.facts().map_or(seat.unready().is_none(), |facts| facts.synced);
+        let due =
+            |seat: &&Seat<'_>| seat.outdated && !seat.stops() && !serves(seat) && self.may_have_data(seat);
+        let seat = self.view.seats.iter().find(due)?;
+        let reason = "the ensemble has not begun, and the template is another one now".to_owned();
+        Some(Step::Restart { member: seat.id, uid: seat.observed?.uid.clone(), successor: None, reason })
+    }
+
+    /// Gives votes to the recorded members. In a restore, only as many get one that they are a quorum with the first
+    /// voter and never without it.
+    fn initialize(&self) -> Next {
+        let (restores, members) = (self.ensemble.spec.restores(), &self.view.membership);
+        let holders: Vec<MemberId> =
+            self.view.all().filter(|seat| has_data(seat)).map(|seat| seat.id).collect();
+        let (beside, count, reason) = match holders[..] {
+            [] if restores => return Err("the first voter waits for the data of spec.bootstrap".to_owned()),
+            [] => (None, members.voters.len(), EMPTY),
+            [first] if restores && members.voters.first() == Some(&first) => {
+                (Some(first), members.quorum(), "that member has the restored data")
+            }
+            _ => return Err(self.minority()),
+        };
+        let empty = self.voters().take(count).filter(|seat| past(seat) == Some(Past::Nothing));
+        let steps: Vec<Step> = empty
+            .map(|seat| Step::Initialize { member: seat.id, beside, reason: reason.to_owned() })
+            .collect();
+        if steps.is_empty() { Err("the voters elect their first leader".to_owned()) } else { Ok(steps) }
+    }
+
+    /// What the user can do if too few members have data.
+    fn minority(&self) -> String {
+        if self.view.leader().is_some() {
+            return "the voters copy the data of their first leader".to_owned();
+        }
+        let having: Vec<&Seat<'_>> =
+            self.view.all().filter(|seat| past(seat) == Some(Past::History)).collect();
+        let ids: Vec<u64> = having.iter().map(|seat| seat.id.0).collect();
+        let recover = having.iter().find(|seat| seat.voter).map(|seat| {
+            format!(
+                "go on with the data of one member (`kubectl zk recover {} {}`), ",
+                self.ensemble.name(),
+                seat.id
+            )
+        });
+        format!(
+            "members {ids:?} have data and the others have none: a quorum must have it before one can lead. Restore the other \
+             volumes, {}or delete the volumes of {ids:?} to start without that data",
+            recover.unwrap_or_default()
+        )
+    }
+}
+
+/// The message for a restore that found old data. `status.restore` appears only when all members were empty.
+///
+/// A restored ensemble whose resource lost its status looks the same. So the message never advises a deletion.
+pub(crate) fn nothing_restored(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+) -> Option<String> {
+    let ran = observed.first_members.is_some()
+        || ensemble.status.as_ref().is_some_and(|status| status.restore.is_some());
+    let has_old_data = |seat: &&Seat<'_>| observed.membership.is_some() || past(seat) == Some(Past::History);
+    let holders: Vec<MemberId> = view.all().filter(has_old_data).map(|seat| seat.id).collect();
+    if ran || !ensemble.spec.restores() || holders.is_empty() {
+        return None;
+    }
+    let templates = [DATA_CLAIM].into_iter().chain(ensemble.spec.storage.log.as_ref().map(|_| LOG_CLAIM));
+    let pod = |id: &MemberId| observed.layout.address(ensemble.name(), *id).name;
+    let claims: Vec<String> = templates
+        .flat_map(|template| holders.iter().map(move |id| format!("{template}-{}", pod(id))))
+        .collect();
+    Some(format!(
+        "the claims {} have data, and the status shows no restore. Either they already had data and nothing was restored, or the \
+         resource lost its status after the restore. Clients may depend on this data. To keep it, remove spec.bootstrap. To \
+         restore, create an ensemble with another name",
+        claims.join(", ")
+    ))
+}

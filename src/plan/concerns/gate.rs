@@ -1,0 +1,259 @@
+//! The gates: conditions for a step that stops a live member or changes the membership.
+//!
+//! A gate opens only if the ensemble can do without the member *and* every earlier step has demonstrably ended. So only
+//! one such step is in progress at any time, whichever concern began it. Each refusal names its reason, so that the
+//! user sees what the operator waits for.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::ZkEnsemble;
+use zk_member_api::Zxid;
+
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::membership::MemberId;
+use crate::observation::consistency::Consistency;
+use crate::observation::facts::in_resync;
+use crate::observation::observed::Observed;
+use crate::observation::view::{Leadership, Seat, Standing, View};
+
+/// Why a gate is closed. The texts contain no number that changes from pass to pass, so that the same situation has the
+/// same text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Closed {
+    #[error("no member that answers leads")]
+    NoLeader,
+    #[error("members {0:?} each say they lead")]
+    ManyLeaders(Vec<u64>),
+    #[error("member {0} leads other voters than this ensemble's")]
+    ForeignLeader(MemberId),
+    #[error("member {0} is still stopping")]
+    Terminating(MemberId),
+    #[error("member {member} was restarted and is not back yet: {what}")]
+    NotBack { member: MemberId, what: &'static str },
+    #[error("member {member} was restarted and is not ready yet: {why}")]
+    NotReady { member: MemberId, why: String },
+    #[error("member {0} is fenced or takes over the leader's data")]
+    Held(MemberId),
+    #[error("member {member} takes no full part: {what}")]
+    Away { member: MemberId, what: &'static str },
+    #[error("members hold different configuration versions")]
+    ConfigVersions,
+    #[error("without member {member} only {synced} voters are synced and settled, and a quorum is {quorum}")]
+    Quorum { member: MemberId, synced: usize, quorum: usize },
+    #[error("members {0:?} hold other data than the majority")]
+    Divergent(Vec<u64>),
+    #[error("members differ and no majority agrees: a person must decide")]
+    Undecided,
+    #[error("no majority was seen to hold the leader's data yet")]
+    Unconfirmed,
+    #[error("members {0:?} saw digests from their leader that are not their own")]
+    MismatchSeen(Vec<u64>),
+    #[error("the disk of member {0}, which the quorum needs, is nearly full")]
+    DiskPressure(MemberId),
+}
+
+impl Closed {
+    /// The member that the gate waits for, if it waits for one.
+    pub(crate) fn member(&self) -> Option<MemberId> {
+        match self {
+            Self::ForeignLeader(id)
+            | Self::Terminating(id)
+            | Self::Held(id)
+            | Self::Away { member: id, .. }
+            | Self::NotBack { member: id, .. }
+            | Self::NotReady { member: id, .. }
+            | Self::DiskPressure(id) => Some(*id),
+            Self::NoLeader
+            | Self::ManyLeaders(_)
+            | Self::ConfigVersions
+            | Self::Quorum { .. }
+            | Self::Divergent(_)
+            | Self::Undecided
+            | Self::Unconfirmed
+            | Self::MismatchSeen(_) => None,
+        }
+    }
+}
+
+impl Turn {
+    /// The answer of a concern that cannot do `what` about `member` because a gate is closed.
+    pub(crate) fn closed(member: MemberId, what: &str, closed: &Closed) -> Self {
+        Self::Wait(format!("member {member} must wait {what}: {closed}"))
+    }
+}
+
+/// Whether all members that are not `excused` have joined and have the same configuration. With `settled`, they must
+/// have joined some time ago.
+pub(crate) fn whole(
+    scene: &Scene<'_>,
+    excused: impl Fn(MemberId) -> bool,
+    settled: bool,
+) -> Result<(), Closed> {
+    one_leader(scene.view)?;
+    for seat in scene.view.seats.iter().filter(|seat| !excused(seat.id)) {
+        if seat.held() {
+            return Err(Closed::Held(seat.id));
+        }
+        if let Some(what) = seat.standing.lacks() {
+            return Err(Closed::Away { member: seat.id, what });
+        }
+        if settled && !scene.settled(seat.id) {
+            return Err(Closed::Away { member: seat.id, what: SETTLING });
+        }
+    }
+    config_versions(scene.view)
+}
+
+/// Whether `id` may replace its data with the leader's: all others have joined, and a quorum of them has the right
+/// data. A member that cannot use its data takes no part already, so it waits only for other members that are copying
+/// data.
+pub(crate) fn spare(scene: &Scene<'_>, id: MemberId) -> Result<(), Closed> {
+    if scene.view.seat(id).is_some_and(Seat::unusable) {
+        return spare_idle(scene, id);
+    }
+    whole(scene, |other| other == id, true)?;
+    quorum_stands(scene, id, scene.view.membership.quorum())
+}
+
+/// The same for a member that takes no part already. It waits only for other members that are copying data.
+pub(crate) fn spare_idle(scene: &Scene<'_>, id: MemberId) -> Result<(), Closed> {
+    let copies = |seat: &&Seat<'_>| seat.id != id && seat.facts().is_some_and(in_resync);
+    scene.view.seats.iter().find(copies).map_or(Ok(()), |seat| Err(Closed::Held(seat.id)))?;
+    confirmed_leader(scene)?;
+    quorum_stands(scene, id, scene.view.membership.quorum())
+}
+
+/// Whether the leader's data may be copied: it is not known to differ from the majority's.
+pub(crate) fn right_leader(scene: &Scene<'_>) -> Result<(), Closed> {
+    one_leader(scene.view)?;
+    let wrong = scene.view.leader().filter(|leader| scene.found.divergent.contains(&leader.my_id));
+    wrong.map_or(Ok(()), |leader| Err(Closed::Divergent(vec![leader.my_id.0])))
+}
+
+/// Whether a majority is known to have the leader's data. While all members take part, a difference would show. While
+/// members are missing, its absence proves nothing.
+pub(crate) fn confirmed_leader(scene: &Scene<'_>) -> Result<(), Closed> {
+    one_leader(scene.view)?;
+    let agrees = scene.view.leader().is_some_and(|leader| scene.found.agrees(leader.my_id));
+    if agrees { Ok(()) } else { Err(Closed::Unconfirmed) }
+}
+
+/// Whether at least `quorum` settled voters other than `id` have the right data.
+pub(crate) fn quorum_stands(scene: &Scene<'_>, id: MemberId, quorum: usize) -> Result<(), Closed> {
+    one_leader(scene.view)?;
+    let synced = scene.sound().into_iter().filter(|other| *other != id).count();
+    if synced >= quorum { Ok(()) } else { Err(Closed::Quorum { member: id, synced, quorum }) }
+}
+
+/// Whether the live member `id` may be restarted now.
+pub(crate) fn check(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    id: MemberId,
+    now: Timestamp,
+) -> Result<(), Closed> {
+    one_leader(view)?;
+    // This check comes first, because it limits the members that are down because of the operator to one.
+    everyone_back(ensemble, view, observed, id, now)?;
+    consistent(&Consistency::of(view, &observed.history))?;
+    config_versions(view)?;
+    quorum_without(ensemble, view, observed, id, now)?;
+    let pressed = view.seats.iter().find(|seat| {
+        seat.id != id
+            && seat.voter
+            && seat.standing == Standing::Joined
+            && seat.facts().is_some_and(|f| f.disk_pressure())
+    });
+    pressed.map_or(Ok(()), |seat| Err(Closed::DiskPressure(seat.id)))
+}
+
+/// Why a member that joined a moment ago does not count yet.
+const SETTLING: &str = "it is settling";
+
+fn one_leader(view: &View<'_>) -> Result<(), Closed> {
+    match &view.leadership {
+        Leadership::One(_) => Ok(()),
+        Leadership::None => Err(Closed::NoLeader),
+        Leadership::Foreign(id) => Err(Closed::ForeignLeader(*id)),
+        Leadership::Many(ids) => Err(Closed::ManyLeaders(ids.iter().map(|id| id.0).collect())),
+    }
+}
+
+/// Whether every member at the target revision has joined, is settled and gets clients, no member is stopping, and none
+/// but `id` is held.
+fn everyone_back(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    id: MemberId,
+    now: Timestamp,
+) -> Result<(), Closed> {
+    let settle = i64::from(ensemble.spec.rollout.settle_seconds);
+    let held = view.seat(id).is_some_and(Seat::held);
+    for seat in &view.seats {
+        let what = match seat.standing {
+            Standing::Terminating => return Err(Closed::Terminating(seat.id)),
+            // The member counts as down. A rollout that waited for it would not continue until the node is back or
+            // deleted.
+            Standing::Lost => continue,
+            _ if seat.held() && seat.id != id => return Err(Closed::Held(seat.id)),
+            _ if seat.outdated => continue,
+            // This member copies data after `id` has had its turn.
+            _ if held && seat.unusable() => continue,
+            Standing::Joined if observed.history.settled(seat.id, settle, now) => match seat.unready() {
+                None => continue,
+                Some(why) => return Err(Closed::NotReady { member: seat.id, why: why.to_owned() }),
+            },
+            standing => standing.lacks().unwrap_or(SETTLING),
+        };
+        return Err(Closed::NotBack { member: seat.id, what });
+    }
+    Ok(())
+}
+
+/// Whether no difference between members is known.
+pub(crate) fn consistent(found: &Consistency) -> Result<(), Closed> {
+    let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect();
+    if found.undecided.is_some() {
+        Err(Closed::Undecided)
+    } else if found.unsettled.is_some() {
+        Err(Closed::Unconfirmed)
+    } else if !found.divergent.is_empty() {
+        Err(Closed::Divergent(ids(&found.divergent)))
+    } else if !found.reporters.is_empty() {
+        Err(Closed::MismatchSeen(ids(&found.reporters)))
+    } else {
+        Ok(())
+    }
+}
+
+fn config_versions(view: &View<'_>) -> Result<(), Closed> {
+    let joined = view.seats.iter().filter(|seat| seat.standing == Standing::Joined);
+    let mut versions = joined.filter_map(Seat::facts).map(|facts| facts.config_version);
+    let first: Option<Zxid> = versions.next();
+    if versions.all(|version| Some(version) == first) { Ok(()) } else { Err(Closed::ConfigVersions) }
+}
+
+/// Only settled voters count: a voter that joined a moment ago, or that a restarted operator has seen once, may fail
+/// again. A single voter has no quorum to protect. It is restarted all the same, and the ensemble is unavailable for
+/// that time.
+fn quorum_without(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    id: MemberId,
+    now: Timestamp,
+) -> Result<(), Closed> {
+    let settle = i64::from(ensemble.spec.rollout.settle_seconds);
+    let mut synced = view.synced_voters();
+    let only = view.membership.voters.len() == 1 && view.membership.voters.contains(&id);
+    synced.retain(|other| *other != id && observed.history.settled(*other, settle, now));
+    let quorum = view.membership.quorum();
+    if only || synced.len() >= quorum {
+        return Ok(());
+    }
+    Err(Closed::Quorum { member: id, synced: synced.len(), quorum })
+}

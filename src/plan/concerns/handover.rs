@@ -1,0 +1,66 @@
+//! Asks the leader to hand over before it is restarted, resynced or removed, or before its disk is full.
+//!
+//! The handover is a step of its own, so that the next step affects a member that no longer leads. An election takes a
+//! moment, and a server may not hand over. So the status counts the attempts, and the planner waits between them.
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{HandoverStatus, ZkEnsemble};
+
+use crate::membership::MemberId;
+use crate::step::Step;
+
+/// Seconds between two attempts. That is longer than an election takes.
+const AGAIN_SECONDS: i64 = 10;
+/// How many attempts the planner makes before it tries an alternative, if there is one.
+const ATTEMPTS: i32 = 3;
+/// Seconds between two attempts after that.
+const LATER_SECONDS: i64 = 300;
+
+/// The result of [`hand_over`].
+pub(crate) enum Handover {
+    /// Ask the leader now.
+    Ask(Step),
+    /// The leader was asked a moment ago.
+    Asked,
+    /// The leader was asked several times and still leads.
+    Vain,
+}
+
+/// Asks `leader` to hand over to `successor`, because of `reason`.
+pub(crate) fn hand_over(
+    ensemble: &ZkEnsemble,
+    leader: MemberId,
+    successor: MemberId,
+    reason: &str,
+    now: Timestamp,
+) -> Handover {
+    let before = ensemble.status.as_ref().and_then(|status| status.handover.as_ref());
+    let before = before.filter(|before| before.member == leader.0);
+    let waited = before.and_then(|before| Some(now.duration_since(before.last.as_ref()?.0).as_secs()));
+    let times = before.map_or(0, |before| before.times);
+    let pause = if times < ATTEMPTS { AGAIN_SECONDS } else { LATER_SECONDS };
+    match waited {
+        Some(waited) if waited < AGAIN_SECONDS => Handover::Asked,
+        Some(waited) if waited < pause => Handover::Vain,
+        _ => Handover::Ask(Step::Resign { member: leader, successor, reason: reason.to_owned() }),
+    }
+}
+
+/// The attempts to record after `steps`. They count while the same member leads or there is no leader.
+pub(crate) fn remember(
+    ensemble: &ZkEnsemble,
+    leader: Option<MemberId>,
+    steps: &[Step],
+    now: Timestamp,
+) -> Option<HandoverStatus> {
+    let before = ensemble.status.as_ref().and_then(|status| status.handover.clone());
+    let before = before.filter(|before| leader.is_none_or(|leader| before.member == leader.0));
+    let asked = steps.iter().find_map(|step| match step {
+        Step::Resign { member, .. } => Some(member.0),
+        _ => None,
+    });
+    let Some(member) = asked else { return before };
+    let times = before.filter(|before| before.member == member).map_or(0, |before| before.times);
+    let last = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now));
+    Some(HandoverStatus { member, times: times.saturating_add(1), last })
+}

@@ -1,0 +1,31 @@
+//! Moves the leader away from a node that members may soon have to leave, while it can still hand over.
+//!
+//! A kubelet that runs out of memory or disk evicts pods without time to drain. A node is cordoned before it is
+//! drained.
+
+use super::fencing::leader_first;
+use super::rollout_state::Phase;
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::membership::MemberId;
+
+/// Why members may soon have to leave the node of `id`.
+fn trouble(scene: &Scene<'_>, id: MemberId) -> Option<&'static str> {
+    scene.view.seat(id)?.observed?.node.as_ref()?.trouble
+}
+
+/// Asks the leader to hand over to a member on a healthy node, if there is one.
+pub(crate) fn leader_leaves(scene: &Scene<'_>) -> Turn {
+    if !matches!(scene.rollout.phase, Phase::Complete | Phase::Paused) {
+        return Turn::Idle;
+    }
+    let leader = scene.view.leader().map(|leader| leader.my_id);
+    let Some((leader, why)) = leader.and_then(|id| Some((id, trouble(scene, id)?))) else {
+        return Turn::Idle;
+    };
+    let stays = |id| trouble(scene, id).is_none();
+    if scene.successor(|seat| stays(seat.id)).is_none() {
+        return Turn::Idle;
+    }
+    leader_first(scene, leader, &format!("on a node that {why}"), stays)
+}

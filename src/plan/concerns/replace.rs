@@ -1,0 +1,147 @@
+//! Gives a member a new volume, because its old one was lost with its node or cannot be used.
+//!
+//! The member starts on the new volume without data and copies the leader's. That is safe only while a quorum of the
+//! other members has all data, and while the old instance cannot come back. Kubernetes ensures the second condition:
+//! the API server has no pod of the member that may still run, and a kubelet that comes back ends pods that the API
+//! server does not have.
+//!
+//! A request is about the failure that the user saw. So it expires, and a refusal is final: neither may delete the
+//! volume at a later failure.
+
+use zk_crd::RequestState;
+use zk_member_api::Past;
+
+use super::gate::{self, Closed};
+use super::requests;
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::membership::MemberId;
+use crate::observation::observed::Process;
+use crate::observation::view::{Seat, Standing};
+use crate::step::Step;
+
+/// What a member waits for, in messages.
+const WHAT: &str = "for a new volume";
+/// Name of the request in the status.
+pub(crate) const REQUEST: &str = "replace";
+/// Seconds after its time at which a request expires.
+const VALID_SECONDS: i64 = 3600;
+/// Seconds by which the user's clock may be ahead of the operator's.
+const CLOCK_SECONDS: i64 = 300;
+
+/// Gives a new volume to the member that a user named, or to a member whose volume has been lost for long.
+pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
+    let open = requests::replace(scene.ensemble).and_then(Result::ok);
+    let asked = match open.filter(|request| progress(scene, request).is_none()) {
+        // The new volume would be older than the request too, so the operator would replace it again.
+        Some(request) if request.time > scene.now => {
+            Err(format!("member {} must wait {WHAT} until {}", request.member, request.time))
+        }
+        Some(request) => begin(scene, request.member, "a user asked for it"),
+        None => Ok(Turn::Idle),
+    };
+    // A request that cannot be fulfilled does not block other members.
+    match asked {
+        Ok(Turn::Act(steps)) => Turn::Act(steps),
+        waits => match (overdue(scene), waits) {
+            (Turn::Idle, waits) => waits.unwrap_or_else(Turn::Wait),
+            (turn, _) => turn,
+        },
+    }
+}
+
+/// Gives a new volume to a member whose volume has been lost for longer than the resource allows.
+fn overdue(scene: &Scene<'_>) -> Turn {
+    let Some(limit) = scene.ensemble.spec.replace_after_seconds() else { return Turn::Idle };
+    let overdue = |seat: &&Seat<'_>| {
+        scene.observed.history.volume_lost_seconds(seat.id, scene.now).is_some_and(|lost| lost >= limit)
+    };
+    scene.view.all().find(overdue).map_or(Turn::Idle, |seat| {
+        begin(scene, seat.id, "no node can use its volume").unwrap_or_else(Turn::Wait)
+    })
+}
+
+/// The state of a request. None while it is valid and the operator has done nothing for it.
+pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Replace) -> Option<(RequestState, String)> {
+    let before = scene.request(REQUEST, &request.value);
+    if let Some(ended) =
+        before.filter(|before| matches!(before.state, RequestState::Done | RequestState::Refused))
+    {
+        return Some((ended.state, ended.message.clone()));
+    }
+    let id = request.member;
+    if scene.observed.volumes.get(&id).is_none_or(|volume| volume.created_at < request.time) {
+        let name = scene.ensemble.name();
+        let why = refusal(scene, request)?;
+        let text = format!("{why}; to remove the request, run `kubectl zk replace {name} --cancel`");
+        return Some((RequestState::Refused, text));
+    }
+    Some(match scene.view.seat(id).is_some_and(|seat| seat.standing == Standing::Joined) {
+        true => (RequestState::Done, String::new()),
+        false => (RequestState::UnderWay, format!("member {id} has yet to join with its new volume")),
+    })
+}
+
+/// Why the operator never carries out the request.
+fn refusal(scene: &Scene<'_>, request: &requests::Replace) -> Option<String> {
+    let (id, time, name) = (request.member, request.time, scene.ensemble.name());
+    let age = scene.now.duration_since(time).as_secs();
+    if age >= VALID_SECONDS {
+        return Some(format!("it expired an hour after {time}"));
+    }
+    if age < -CLOCK_SECONDS {
+        return Some(format!("{time} is in the future: check your clock, and ask again"));
+    }
+    let Some(seat) = scene.view.all().find(|seat| seat.id == id) else {
+        return Some(format!("there is no member {id}"));
+    };
+    let runs = seat.observed.is_some_and(|member| member.process == Process::Running);
+    let has_read = seat.facts().is_some_and(|facts| facts.past() != Past::Open) && !seat.unusable();
+    if has_read || runs && scene.view.counted(id) {
+        return Some(format!(
+            "member {id} could use its volume after the request: to replace only its data, run `kubectl zk resync {name} {id}`"
+        ));
+    }
+    only_voter(scene, seat)
+}
+
+fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
+    let alone = seat.voter && scene.view.membership.voters.len() == 1;
+    alone.then(|| format!("member {} is the only voter: no other member has its data", seat.id))
+}
+
+/// The step that replaces the volume, or the reason why it has to wait.
+fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> {
+    let name = scene.ensemble.name();
+    let seat = scene
+        .view
+        .all()
+        .find(|seat| seat.id == id)
+        .ok_or_else(|| format!("there is no member {id} {WHAT}"))?;
+    let member =
+        seat.observed.ok_or_else(|| format!("member {id} must wait {WHAT}: its pod is being created"))?;
+    if !scene.observed.volumes.contains_key(&id) {
+        return Err(format!("member {id} has no volume that could be replaced"));
+    }
+    only_voter(scene, seat).map_or(Ok(()), Err)?;
+    match &member.process {
+        Process::Failed { .. } | Process::Stranded { .. } => {}
+        Process::Lost { .. } => return Err(seat.lost(name).unwrap_or_default()),
+        Process::Terminating => {
+            return Err(format!("member {id} must wait {WHAT}: {}", Closed::Terminating(id)));
+        }
+        Process::Running if seat.facts().is_some() => {
+            return Err(format!(
+                "member {id} must wait {WHAT}: it runs; to replace only its data, run `kubectl zk resync {name} {id}`"
+            ));
+        }
+        Process::Running => {
+            return Err(format!(
+                "member {id} must wait {WHAT}: it runs without an answer, and may still take part"
+            ));
+        }
+    }
+    let open = gate::spare_idle(scene, id).and_then(|()| gate::right_leader(scene));
+    open.map_err(|closed| format!("member {id} must wait {WHAT}: {closed}"))?;
+    Ok(Step::Replace { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into())
+}

@@ -1,0 +1,89 @@
+//! Requests that users make by annotation. A request that cannot be read is refused with a message, and never guessed.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC, ZkEnsemble};
+
+use crate::membership::MemberId;
+
+/// The maximum number of hours until a recovery request expires. A forgotten request must not take effect in the next
+/// outage.
+const MAX_EXPIRY_HOURS: i64 = 24;
+
+/// A request to replace a member's data with the leader's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Resync {
+    pub(crate) member: MemberId,
+    /// The annotation's value. It distinguishes one request from the next.
+    pub(crate) value: String,
+}
+
+/// A request to give a member a new volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Replace {
+    pub(crate) member: MemberId,
+    /// When the request was made. A volume that was created later is the new one.
+    pub(crate) time: Timestamp,
+    pub(crate) value: String,
+}
+
+/// A request to continue with the data of one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Recover {
+    pub(crate) survivor: MemberId,
+    pub(crate) value: String,
+}
+
+/// The members to fence. Empty without the annotation.
+pub(crate) fn fence(ensemble: &ZkEnsemble) -> Result<BTreeSet<MemberId>, String> {
+    let Some(value) = ensemble.annotation(FENCE).filter(|value| !value.trim().is_empty()) else {
+        return Ok(BTreeSet::new());
+    };
+    let ids = serde_json::from_str(value);
+    ids.map_err(|_| format!("{value:?} is not a list of member ids such as [2]"))
+}
+
+/// The member to resync, if the annotation names one.
+pub(crate) fn resync(ensemble: &ZkEnsemble) -> Option<Result<Resync, String>> {
+    let value = ensemble.annotation(RESYNC)?;
+    Some(id_at_time(value).map(|(member, _)| Resync { member, value: value.to_owned() }))
+}
+
+/// The member that needs a new volume, if the annotation names one.
+pub(crate) fn replace(ensemble: &ZkEnsemble) -> Option<Result<Replace, String>> {
+    let value = ensemble.annotation(REPLACE)?;
+    Some(id_at_time(value).map(|(member, time)| Replace { member, time, value: value.to_owned() }))
+}
+
+/// The member whose data to keep, if the annotation names one and has not expired.
+pub(crate) fn recover(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Recover, String>> {
+    let value = ensemble.annotation(RECOVER)?;
+    let Some((survivor, expiry)) = at(value) else {
+        return Some(Err(format!("{value:?} is not SURVIVING-ID@EXPIRY such as 2@2027-01-31T12:00:00Z")));
+    };
+    let left = expiry.duration_since(now);
+    Some(if left.as_secs() <= 0 {
+        Err(format!("it expired at {expiry}"))
+    } else if left.as_secs() > MAX_EXPIRY_HOURS * 3600 {
+        Err(format!("it expires only at {expiry}: name a time within {MAX_EXPIRY_HOURS} hours"))
+    } else {
+        Ok(Recover { survivor, value: value.to_owned() })
+    })
+}
+
+/// The member whose data to keep, if there is a valid recovery request.
+pub(crate) fn survivor(ensemble: &ZkEnsemble, now: Timestamp) -> Option<MemberId> {
+    Some(recover(ensemble, now)?.ok()?.survivor)
+}
+
+/// Reads a request that consists of a member and the time of the request.
+fn id_at_time(value: &str) -> Result<(MemberId, Timestamp), String> {
+    at(value).ok_or_else(|| format!("{value:?} is not ID@TIME such as 2@2027-01-31T12:00:00Z"))
+}
+
+/// Reads `ID@TIME`.
+fn at(value: &str) -> Option<(MemberId, Timestamp)> {
+    let (id, time) = value.split_once('@')?;
+    Some((MemberId(id.trim().parse().ok()?), time.trim().parse().ok()?))
+}

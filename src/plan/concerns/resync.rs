@@ -1,0 +1,199 @@
+//! A member replaces its data with a copy of the leader's, because its data differs from the majority's or because a
+//! user asked for it.
+//!
+//! Only one member does so at a time, and only while all others have joined. If that leaves more than a quorum, the
+//! member first loses its vote. Then a fence keeps it from taking part. Then the server moves the data aside, together
+//! with the fence, and copies the leader's data. The fence's reason contains the time at which it was set. So an
+//! operator that starts in the middle knows the purpose of the fence, and whether a reported resync came after it.
+
+use zk_crd::{RequestState, ResyncPolicy};
+use zk_member_api::ResyncPhase;
+
+use super::fencing::leader_first;
+use super::gate::{self, Closed};
+use super::reconfigure::change_part;
+use super::requests;
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::membership::MemberId;
+use crate::observation::facts::{MemberFacts, RESYNC_FENCE, fenced_for_resync, in_resync};
+use crate::observation::history::Trouble;
+use crate::observation::view::{Leadership, Seat, Standing};
+use crate::step::Step;
+
+/// Milliseconds after the start of a failed resync until it is retried.
+const AGAIN_MS: u64 = 60_000;
+/// What a member waits for, in messages.
+const WHAT: &str = "to take over the leader's data";
+/// Name of the request in the status.
+pub(crate) const REQUEST: &str = "resync";
+
+/// Why the resync of the member failed. None if it has joined all the same.
+pub(crate) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
+    let resync = facts.resync.as_ref().filter(|resync| resync.phase == ResyncPhase::Failed)?;
+    let error = resync.error.as_deref().unwrap_or("no reason was given");
+    (seat.standing != Standing::Joined).then(|| {
+        format!("member {} could not take over the leader's data, and tries again: {error}", seat.id)
+    })
+}
+
+/// Tells a new server to discard data that it cannot use. It is not a member yet, so the ensemble does not need it.
+pub(crate) fn newcomer(guest: &Seat<'_>) -> Option<Step> {
+    let why = guest.facts().filter(|facts| !in_resync(facts))?.data_error.as_ref()?;
+    Some(Step::Resync {
+        member: guest.id,
+        reason: format!("it is new here, and its data cannot be used: {why}"),
+    })
+}
+
+/// Continues the resyncs that have begun.
+pub(crate) fn under_way(scene: &Scene<'_>) -> Turn {
+    let turns = scene.view.all().filter_map(|seat| Some(go_on(scene, seat, seat.facts()?)));
+    let mut turns: Vec<Turn> = turns.filter(|turn| *turn != Turn::Idle).collect();
+    let acts = turns.iter().position(|turn| matches!(turn, Turn::Act(_))).unwrap_or(0);
+    if turns.is_empty() { Turn::Idle } else { turns.swap_remove(acts) }
+}
+
+fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
+    let (id, fenced) = (seat.id, fenced_for_resync(facts));
+    // A resync that began before the fence was set belongs to an earlier fence.
+    let since = |ms: u64| scene.now.checked_sub(std::time::Duration::from_millis(ms)).unwrap_or(scene.now);
+    let latest = facts.resync.as_ref();
+    let latest = latest.filter(|resync| fenced.is_none_or(|fenced| since(resync.decided_ms_ago) >= fenced));
+    match (latest.map(|resync| resync.phase), latest) {
+        (None, _) if fenced.is_some() => match gate::right_leader(scene)
+            .and_then(|()| if seat.unusable() { gate::confirmed_leader(scene) } else { Ok(()) })
+            .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
+        {
+            Ok(()) => Step::Resync { member: id, reason: "it is fenced for that".to_owned() }.into(),
+            Err(closed) => Turn::closed(id, "to copy the leader's data", &closed),
+        },
+        (None, _) | (Some(ResyncPhase::Done), _) => Turn::Idle,
+        (Some(ResyncPhase::Failed), _) if seat.standing == Standing::Joined => Turn::Idle,
+        (Some(ResyncPhase::Failed), Some(resync)) if resync.decided_ms_ago >= AGAIN_MS => {
+            Step::Resync { member: id, reason: "the last attempt failed".to_owned() }.into()
+        }
+        (Some(ResyncPhase::Failed), _) => Turn::Await(failure(seat, facts).unwrap_or_default()),
+        (Some(_), _) => Turn::Await(format!("member {id} takes over the leader's data")),
+    }
+}
+
+/// The member that a user asked to resync, unless that resync has begun or is done.
+pub(crate) fn requested(scene: &Scene<'_>) -> Option<Result<MemberId, String>> {
+    let request = match requests::resync(scene.ensemble)? {
+        Ok(request) => request,
+        Err(why) => return Some(Err(why)),
+    };
+    let before = scene.request(REQUEST, &request.value).map(|before| before.state);
+    let taken = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
+    (!taken).then_some(Ok(request.member))
+}
+
+/// The state of a request. None while the operator has done nothing for it. A request that has begun keeps that state
+/// even if the member does not answer. Otherwise a missing answer would start the resync again.
+pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<(RequestState, String)> {
+    let before = scene.request(REQUEST, &request.value).map(|before| before.state);
+    let seat = scene.view.all().find(|seat| seat.id == request.member);
+    let begun = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
+    match seat.and_then(|seat| Some((seat, seat.facts()?))) {
+        Some((_, facts)) if in_resync(facts) => Some((RequestState::UnderWay, String::new())),
+        Some((seat, facts)) if begun => Some(match failure(seat, facts) {
+            Some(error) => (RequestState::UnderWay, error),
+            None => (RequestState::Done, String::new()),
+        }),
+        _ => before.filter(|_| begun).map(|before| (before, String::new())),
+    }
+}
+
+/// Whether the member is about to replace its data. It should not get a vote before that.
+pub(crate) fn suspect(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let faulty =
+        |facts: &MemberFacts| facts.self_check.as_ref().is_some_and(|check| !check.faults.is_empty());
+    scene.found.divergent.contains(&seat.id)
+        || seat.facts().is_some_and(|facts| in_resync(facts) || facts.no_history || faulty(facts))
+        // The request for a new server takes effect when it is a member.
+        || scene.view.seat(seat.id).is_some() && requested(scene) == Some(Ok(seat.id))
+}
+
+/// Starts with the member that a user named, or else with a member whose data differs.
+pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
+    match requested(scene) {
+        Some(Err(why)) => return Turn::Wait(why),
+        Some(Ok(id)) => return begin(scene, id),
+        None => {}
+    }
+    if let Some(zxid) = scene.found.undecided {
+        return Turn::Wait(format!(
+            "members differ at {zxid} and no majority agrees, so the operator resyncs no member by itself"
+        ));
+    }
+    let divergent = scene.found.divergent.iter().filter(|id| scene.confirmed(**id, Trouble::Divergent));
+    // The leader comes first, because the others would copy its data.
+    let Some(id) = divergent.min_by_key(|id| (!scene.view.seat(**id).is_some_and(Seat::leads), **id)) else {
+        return Turn::Idle;
+    };
+    automatic(scene, *id)
+}
+
+/// Starts the resync of `id`, if the resource's policy allows the operator to decide that.
+pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
+    match scene.ensemble.spec.resync.policy {
+        ResyncPolicy::Automatic if scene.found.undecided.is_some() => {
+            Turn::closed(id, WHAT, &Closed::Undecided)
+        }
+        ResyncPolicy::Automatic if scene.found.unsettled.is_some() => {
+            Turn::closed(id, WHAT, &Closed::Unconfirmed)
+        }
+        ResyncPolicy::Automatic => begin(scene, id),
+        ResyncPolicy::Manual => Turn::Wait(format!(
+            "member {id} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `kubectl annotate zke {} --overwrite {}={id}@{}`",
+            scene.ensemble.name(),
+            zk_crd::RESYNC,
+            "$(date -u +%FT%TZ)"
+        )),
+    }
+}
+
+/// The first step, if the ensemble can do without the member.
+fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
+    let Some(seat) = scene.view.seat(id) else {
+        return Turn::Wait(format!("there is no member {id} {WHAT}"));
+    };
+    let membership = &scene.view.membership;
+    if seat.voter && membership.voters.len() == 1 {
+        return Turn::Wait(format!("member {id} is the only voter: there is no other copy to take over"));
+    }
+    if seat.facts().is_none() {
+        return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
+    }
+    if seat.held() {
+        return Turn::Wait(format!("member {id} must wait {WHAT}: {}", Closed::Held(id)));
+    }
+    if seat.unusable() && scene.view.stray(seat) {
+        // With its present template the member may not be able to copy the data.
+        return Turn::Wait(format!(
+            "member {id} must wait {WHAT}: no member is known to join with its template, so it gets another template first"
+        ));
+    }
+    if let Err(closed) = gate::spare(scene, id) {
+        return Turn::closed(id, WHAT, &closed);
+    }
+    if seat.leads() {
+        return leader_first(scene, id, WHAT, |_| true);
+    }
+    if let Err(closed) = gate::right_leader(scene) {
+        return Turn::closed(id, WHAT, &closed);
+    }
+    let rest = membership.without(id);
+    let others = scene.sound().into_iter().filter(|other| *other != id).count();
+    if seat.voter
+        // A member whose data cannot be used takes no part already.
+        && !seat.unusable()
+        && others > rest.quorum()
+        && let Leadership::One(leader) = scene.view.leadership
+    {
+        return change_part(scene, leader, id, false, "the quorum does not need it while it copies data")
+            .into();
+    }
+    Step::Fence { member: id, reason: format!("{RESYNC_FENCE}{}", scene.now) }.into()
+}

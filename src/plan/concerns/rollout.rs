@@ -1,0 +1,396 @@
+//! The rolling restart: which member is restarted next, and whether that may happen now.
+//!
+//! The order is: missing members, members that are dead at an old revision, members that do not answer, members that
+//! have not joined, observers, followers (the largest lag first), and the leader last. The first two groups are down
+//! already and need no gate. All others must pass `gate`. Each pass computes the order again, so a change of leader in
+//! the middle of a rollout only changes which member is last.
+//!
+//! A template is unproven until a member joins with it, and only one member may get an unproven template. While a
+//! leader exists, the operator gives it to no second member, creates a missing member from the last proven template,
+//! and leaves a member whose process ended to the platform, which restarts it.
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{APPROVE, PAUSE, ZkEnsemble};
+use zk_member_api::Role;
+
+use super::bootstrap::Bootstrap;
+use super::gate::{self, Closed};
+use super::handover::{Handover, hand_over};
+use super::migration;
+use super::rollout_state::{Phase, Rollout};
+use super::turn::Concern;
+use crate::membership::MemberId;
+use crate::observation::observed::{Hold, Observed, Process};
+use crate::observation::view::{Leadership, Seat, Standing, View};
+use crate::step::Step;
+use crate::template::quorum_tls::QuorumTls;
+use crate::template::revision::Revision;
+use crate::template::secrets;
+
+/// Decides the next step. If the rollout waits for longer than its deadline, its phase is `Stalled`, whatever it waits
+/// for. It continues without a request when it can.
+pub(crate) fn decide(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
+    let rollout = next(ensemble, view, observed, now);
+    let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
+    let before = ensemble.status.as_ref().map(|status| &status.rollout);
+    let progress = before.filter(|before| before.revision == view.target.as_str());
+    let progress = progress.and_then(|before| before.progressed_at.as_ref());
+    let late = progress.is_some_and(|progress| now.duration_since(progress.0).as_secs() > deadline);
+    let waits = rollout.phase == Phase::Waiting || before.is_some_and(|before| rollout.retries(before));
+    if !late || !waits || !view.seats.iter().any(|seat| seat.outdated) {
+        return rollout;
+    }
+    let message = format!("no progress for more than {deadline} s: {}", rollout.message);
+    Rollout { phase: Phase::Stalled, message, ..rollout }
+}
+
+fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
+    if ensemble.reconciliation_paused() {
+        let message = format!("the operator takes no steps while the annotation {PAUSE} is \"true\"");
+        return Rollout::idle(Phase::Paused, None, message);
+    }
+    let lacking = secrets::lacking(ensemble, QuorumTls::of(&view.target), &observed.missing_secrets);
+    let missing_secret = lacking.map(|secret| Rollout::idle(Phase::Waiting, None, secrets::missing(secret)));
+    if observed.membership.is_none() {
+        if let Some(waits) = missing_secret {
+            return waits;
+        }
+        let next = match ensemble.spec.old_ensemble() {
+            Some(old) => migration::decide(ensemble, old, view, observed, now),
+            None => Bootstrap { ensemble, view, observed, now }.next(),
+        };
+        let rollout = match next {
+            Ok(steps) => Rollout::act(Phase::Bootstrapping, steps),
+            Err(why) => Rollout::idle(Phase::Bootstrapping, None, why),
+        };
+        return rollout.of(Concern::Bootstrap);
+    }
+    let stalled = failing(ensemble, view, now);
+    if let Some(rollout) = missing(ensemble, view, now) {
+        return rollout.of(Concern::LostMembers);
+    }
+    if !view.seats.iter().any(|seat| seat.outdated) {
+        return complete(ensemble, view, stalled, observed.hold.as_ref());
+    }
+    if ensemble.spec.rollout.paused {
+        return Rollout::idle(
+            Phase::Paused,
+            None,
+            "no member is restarted while spec.rollout.paused is true",
+        );
+    }
+    if let Some(waits) = missing_secret {
+        return waits;
+    }
+    if let Some((id, message)) = stalled {
+        return Rollout::idle(Phase::Stalled, Some(id), message);
+    }
+    let dead = dead(view, observed, now).map(|rollout| rollout.of(Concern::LostMembers));
+    dead.unwrap_or_else(|| live(ensemble, view, observed, now))
+}
+
+/// The revision that a lost member is created from. The loss of a member must neither continue a rollout that is held
+/// back nor give a second member an unproven template. In both cases the result is an earlier revision, together with
+/// the phase that says why.
+pub(crate) fn for_lost<'a>(
+    ensemble: &ZkEnsemble,
+    view: &'a View<'_>,
+    now: Timestamp,
+) -> (Option<Phase>, &'a Revision) {
+    let phase = match (failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused) {
+        (true, _) => Some(Phase::Stalled),
+        (false, true) => Some(Phase::Paused),
+        (false, false) => (!view.proven()).then_some(Phase::Progressing),
+    };
+    let held = phase.and_then(|phase| Some((phase, view.fallback().filter(|old| **old != view.target)?)));
+    held.map_or((None, &view.target), |(phase, old)| (Some(phase), old))
+}
+
+/// Creates missing members at once. That cannot reduce the number of members that serve.
+fn missing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<Rollout> {
+    let (held, revision) = for_lost(ensemble, view, now);
+    let reason = match held {
+        Some(Phase::Stalled) => "it does not exist, and the rollout stalled",
+        Some(Phase::Paused) => "it does not exist, and the rollout is paused",
+        Some(_) => "it does not exist, and no member joined at a later revision yet",
+        None => "it does not exist",
+    };
+    let phase = held.unwrap_or(Phase::Progressing);
+    let gone = view.seats.iter().filter(|seat| seat.standing == Standing::Missing);
+    let steps: Vec<Step> = gone
+        .map(|seat| Step::Start { member: seat.id, revision: revision.clone(), reason: reason.to_owned() })
+        .collect();
+    (!steps.is_empty()).then(|| Rollout::act(phase, steps))
+}
+
+/// A member that fails at the target revision, unless a rollout to that revision was once completed.
+fn failing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<(MemberId, String)> {
+    let outdated = view.seats.iter().any(|seat| seat.outdated);
+    if !outdated && completed_before(ensemble, view) {
+        return None;
+    }
+    let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
+    // A held member takes no part on purpose. For data that cannot be used, the template is not the cause.
+    let free = view.seats.iter().filter(|seat| !seat.held() && !seat.unusable());
+    let suspects = free.filter(|seat| match seat.standing {
+        Standing::Dead | Standing::Silent => !seat.outdated,
+        // Without a leader no member can join, whatever its template.
+        Standing::Apart => !seat.outdated && view.leader().is_some(),
+        Standing::Joined => !seat.outdated && seat.unready().is_some(),
+        Standing::Missing | Standing::Lost | Standing::Terminating => false,
+    });
+    suspects.into_iter().find_map(|seat| {
+        let member = seat.observed?;
+        let late = now.duration_since(member.created_at).as_secs() > deadline;
+        let what = match &member.process {
+            Process::Failed { detail } => detail.clone(),
+            _ if seat.standing == Standing::Joined => {
+                late.then(|| format!("it is not ready: {}", seat.unready().unwrap_or_default()))?
+            }
+            _ if member.restarts > 0 => {
+                "its process ended by itself and it has not rejoined since".to_owned()
+            }
+            _ => late.then(|| format!("it did not rejoin within {deadline} s"))?,
+        };
+        Some((seat.id, format!("member {} fails at revision {}: {what}", seat.id, view.target)))
+    })
+}
+
+/// Whether the rollout to the present revision was completed once, according to the last status.
+fn completed_before(ensemble: &ZkEnsemble, view: &View<'_>) -> bool {
+    ensemble.status.as_ref().is_some_and(|status| {
+        status.rollout.revision == view.target.as_str() && status.rollout.completed_at.is_some()
+    })
+}
+
+fn complete(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    stalled: Option<(MemberId, String)>,
+    hold: Option<&Hold>,
+) -> Rollout {
+    if let Some((id, message)) = stalled {
+        return Rollout::idle(Phase::Stalled, Some(id), message);
+    }
+    let away = view.seats.iter().find(|seat| !seat.serves());
+    match away {
+        Some(seat) if !completed_before(ensemble, view) => {
+            let lacks = match seat.unready() {
+                Some(why) if seat.standing == Standing::Joined => format!("is not ready: {why}"),
+                _ => "has yet to join".to_owned(),
+            };
+            let message = format!("member {} runs revision {} and {lacks}", seat.id, view.target);
+            Rollout::idle(Phase::Waiting, Some(seat.id), seat.lost(ensemble.name()).unwrap_or(message))
+        }
+        _ => {
+            let hold = hold.map(|hold| format!("; {hold}")).unwrap_or_default();
+            Rollout::idle(Phase::Complete, None, format!("every member runs revision {}{hold}", view.target))
+        }
+    }
+}
+
+/// Replaces dead members at an old revision without a gate, so that a corrected template can repair the members that a
+/// faulty one stopped. If the template is proven, all of them get it. Until then one member gets it, and members that
+/// an earlier attempt left behind come first.
+fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout> {
+    let dead: Vec<&Seat<'_>> =
+        view.seats.iter().filter(|s| s.outdated && s.standing == Standing::Dead).collect();
+    if dead.is_empty() {
+        return None;
+    }
+    // A member that is stopping comes back with the target revision, so it already is the member that tries the
+    // template.
+    if let Some(seat) = view.seats.iter().find(|seat| seat.standing == Standing::Terminating) {
+        return Some(Rollout::idle(Phase::Waiting, Some(seat.id), "waiting for a member to stop"));
+    }
+    let shows = |seat: &&Seat<'_>| !seat.outdated && seat.standing != Standing::Lost;
+    let current: Vec<&Seat<'_>> = view.seats.iter().filter(shows).collect();
+    if let Some(seat) = current.iter().find(|seat| seat.standing < Standing::Apart) {
+        let message = format!("member {} has yet to show that revision {} starts", seat.id, view.target);
+        return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
+    }
+    let act = |chosen: &[&Seat<'_>]| {
+        let reason = "its process ended at an old revision";
+        let steps = chosen.iter().filter_map(|seat| restart(seat, None, reason)).collect();
+        Some(Rollout::act(Phase::Progressing, steps))
+    };
+    if view.proven() {
+        return act(&dead);
+    }
+    // Without a leader no member can join. Then a template counts as working when its member answers.
+    let leaderless = observed.history.leaderless_for_long(view, now) || starved(view, &dead);
+    if view.leader().is_none() && !leaderless {
+        let first = dead.first().map(|seat| seat.id);
+        return Some(Rollout::idle(
+            Phase::Waiting,
+            first,
+            format!("dead members must wait: {}", Closed::NoLeader),
+        ));
+    }
+    if let Some(seat) = current.first().filter(|_| !leaderless) {
+        let message = format!("member {} has yet to show that it joins at revision {}", seat.id, view.target);
+        return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
+    }
+    let (strays, kept): (Vec<&Seat<'_>>, Vec<&Seat<'_>>) = dead.iter().partition(|seat| view.stray(seat));
+    if strays.is_empty() && view.seats.iter().any(|seat| view.stray(seat)) {
+        return None;
+    }
+    let hopeless = kept.iter().copied().filter(|seat| !seat.left_to_keeper());
+    let chosen: Vec<&Seat<'_>> = strays.into_iter().chain(hopeless).collect();
+    if chosen.is_empty() {
+        let first = kept.first().map(|seat| seat.id);
+        let message = "waiting for the platform to restart a member whose process ended once";
+        return Some(Rollout::idle(Phase::Waiting, first, message));
+    }
+    let stakes = if current.is_empty() { 1 } else { chosen.len() };
+    act(&chosen[..stakes])
+}
+
+/// Whether no member leads, and each of `dead` has ended repeatedly, last for lack of memory. Such members may elect a leader
+/// for a moment after each start. So neither a long time without a leader nor a settled quorum would ever come.
+fn starved(view: &View<'_>, dead: &[&Seat<'_>]) -> bool {
+    let killed = |seat: &&Seat<'_>| {
+        seat.restarts() > 1 && seat.observed.is_some_and(|member| member.oom_killed_at.is_some())
+    };
+    let serves = view.someone_follows() || view.may_hide_leader();
+    matches!(view.leadership, Leadership::None) && !serves && dead.iter().all(killed)
+}
+
+fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
+    let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
+    let free = |seat: &Seat<'_>| !seat.held() || seat.stuck(deadline);
+    let mut candidates: Vec<&Seat<'_>> =
+        view.seats.iter().filter(|s| s.outdated && s.standing >= Standing::Silent && free(s)).collect();
+    // A member whose resync makes no progress blocks all others, so it comes first.
+    candidates.sort_by_key(|seat| (!seat.held(), turn(view, seat)));
+    let Some(next) = candidates.first() else {
+        if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.held()) {
+            let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
+            return Rollout::idle(Phase::Waiting, Some(held.id), message);
+        }
+        let stopping = view.seats.iter().find(|seat| seat.standing == Standing::Terminating);
+        let lost = view.seats.iter().find(|seat| seat.standing == Standing::Lost);
+        let message = lost.filter(|_| stopping.is_none()).and_then(|seat| seat.lost(ensemble.name()));
+        let message = message.unwrap_or_else(|| "waiting for a member to stop".to_owned());
+        return Rollout::idle(Phase::Waiting, stopping.or(lost).map(|seat| seat.id), message);
+    };
+    if matches!(view.leadership, Leadership::None)
+        && let Some(rollout) = leaderless(view, &candidates, observed, now)
+    {
+        return rollout;
+    }
+    if let Err(closed) = gate::check(ensemble, view, observed, next.id, now) {
+        let current = closed.member().unwrap_or(next.id);
+        return Rollout::idle(
+            Phase::Waiting,
+            Some(current),
+            format!("member {} must wait: {closed}", next.id),
+        );
+    }
+    let leads = next.leads();
+    if leads && ensemble.spec.rollout.supervised && ensemble.annotation(APPROVE) != Some(view.target.as_str())
+    {
+        let message = format!(
+            "to restart the leader, member {}, set the annotation {APPROVE}={}",
+            next.id, view.target
+        );
+        return Rollout::idle(Phase::AwaitingApproval, Some(next.id), message);
+    }
+    let successor = if leads { successor(view, next.id) } else { None };
+    // A leader hands over first. Then it is restarted as a follower.
+    if let Some(successor) = successor {
+        let reason = format!("{}; it runs the old revision {}", LEADER_LAST, revision(next));
+        match hand_over(ensemble, next.id, successor, &reason, now) {
+            Handover::Ask(step) => return Rollout::act(Phase::Progressing, vec![step]),
+            Handover::Asked => {
+                let message = format!("member {} hands over to member {successor}", next.id);
+                return Rollout::idle(Phase::Waiting, Some(next.id), message);
+            }
+            Handover::Vain => {}
+        }
+    }
+    let steps = restart(next, successor, &reason(next, successor)).into_iter().collect();
+    Rollout::act(Phase::Progressing, steps)
+}
+
+/// The sort key of a live member: its class, then members that get no clients, then the largest lag, then the id.
+///
+/// A member that the leader does not count as synced takes no part, whatever the cause, so it comes before every member
+/// that the leader counts. That also limits how many members are down because of the operator if the template changes
+/// during a restart.
+fn turn(view: &View<'_>, seat: &Seat<'_>) -> (u8, bool, i64, MemberId) {
+    let leads = seat.leads();
+    let class = match seat.standing {
+        Standing::Missing | Standing::Lost | Standing::Dead | Standing::Terminating => 0,
+        // Members that an earlier template left behind come before a working member that tries this template.
+        Standing::Silent | Standing::Apart if view.stray(seat) => 0,
+        Standing::Silent if !view.counted(seat.id) => 1,
+        Standing::Apart if !leads && !view.counted(seat.id) => 2,
+        Standing::Silent => 3,
+        Standing::Apart if !leads => 4,
+        Standing::Joined if !seat.voter => 5,
+        Standing::Joined if !leads => 6,
+        Standing::Apart | Standing::Joined => 7,
+    };
+    (class, seat.unready().is_none(), -seat.lag.unwrap_or(i64::MAX), seat.id)
+}
+
+/// Without a leader or follower for long, there is no service to protect. So members that take no part get the new
+/// template, one at a time, and each only after the last one answers.
+fn leaderless(
+    view: &View<'_>,
+    candidates: &[&Seat<'_>],
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Rollout> {
+    let unproven = |seat: &Seat<'_>| {
+        seat.standing != Standing::Lost
+            && (seat.standing == Standing::Terminating || (!seat.outdated && seat.standing < Standing::Apart))
+    };
+    if !observed.history.leaderless_for_long(view, now) || view.seats.iter().any(unproven) {
+        return None;
+    }
+    let idle = candidates.iter().find(|seat| match seat.facts() {
+        Some(facts) => facts.role == Role::Looking && !seat.held(),
+        // The member does not answer, so the platform's report counts, as in `History::leaderless_for_long`.
+        None => seat.unready().is_some(),
+    })?;
+    let reason = "there has been no leader for long, and it takes no part";
+    Some(Rollout::act(Phase::Progressing, restart(idle, None, reason).into_iter().collect()))
+}
+
+/// The synced follower with the longest log. It has the least to catch up on when it becomes the leader.
+fn successor(view: &View<'_>, leader: MemberId) -> Option<MemberId> {
+    let followers =
+        view.seats.iter().filter(|seat| seat.voter && seat.id != leader && seat.standing == Standing::Joined);
+    followers.max_by_key(|seat| (seat.facts().map(|facts| facts.zxid_logged), seat.id)).map(|seat| seat.id)
+}
+
+fn restart(seat: &Seat<'_>, successor: Option<MemberId>, reason: &str) -> Option<Step> {
+    let uid = seat.observed?.uid.clone();
+    Some(Step::Restart { member: seat.id, uid, successor, reason: reason.to_owned() })
+}
+
+/// Why the leader is restarted now.
+const LEADER_LAST: &str = "the leader, last";
+
+fn reason(seat: &Seat<'_>, successor: Option<MemberId>) -> String {
+    let what = match seat.standing {
+        Standing::Silent => "it does not answer".to_owned(),
+        Standing::Apart => "it takes no full part".to_owned(),
+        Standing::Joined if !seat.voter => "an observer".to_owned(),
+        Standing::Joined if seat.leads() => match successor {
+            Some(id) => format!("{LEADER_LAST}; it did not hand over, and member {id} is ready to"),
+            None => "the only voter".to_owned(),
+        },
+        Standing::Joined => format!("a follower, {} behind", seat.lag.unwrap_or_default()),
+        Standing::Missing | Standing::Lost | Standing::Dead | Standing::Terminating => {
+            "it is down".to_owned()
+        }
+    };
+    format!("{what}; it runs the old revision {}", revision(seat))
+}
+
+fn revision(seat: &Seat<'_>) -> String {
+    seat.revision().map(ToString::to_string).unwrap_or_default()
+}

@@ -1,0 +1,108 @@
+//! The state of the rollout, and the steps that it wants to take.
+
+use zk_crd::RolloutStatus;
+
+use super::turn::{Concern, Turn};
+use crate::membership::MemberId;
+use crate::step::Step;
+
+/// Where the rollout stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// The ensemble has no data yet.
+    Bootstrapping,
+    /// Every member runs the template.
+    Complete,
+    /// A step was just decided.
+    Progressing,
+    /// The next step waits for its gate.
+    Waiting,
+    /// `spec.rollout.paused` or the pause annotation is set.
+    Paused,
+    /// A member fails at the target revision, so no other member gets it. Or the rollout has made no progress within its
+    /// deadline.
+    Stalled,
+    /// A supervised rollout waits for approval before it restarts the leader.
+    AwaitingApproval,
+}
+
+/// The decision about the rollout.
+#[derive(Clone, Debug)]
+pub struct Rollout {
+    /// Where the rollout stands.
+    pub phase: Phase,
+    /// The steps to take now.
+    pub steps: Vec<Step>,
+    /// The reason, for the user.
+    pub message: String,
+    /// The member that the steps are for, or that the rollout waits for.
+    pub current: Option<MemberId>,
+    /// The concern that the steps belong to.
+    pub(crate) concern: Concern,
+}
+
+impl Phase {
+    /// Every phase.
+    pub const ALL: [Self; 7] = [
+        Self::Bootstrapping,
+        Self::Complete,
+        Self::Progressing,
+        Self::Waiting,
+        Self::Paused,
+        Self::Stalled,
+        Self::AwaitingApproval,
+    ];
+}
+
+impl std::fmt::Display for Phase {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The variant's name is the phase's name.
+        write!(f, "{self:?}")
+    }
+}
+
+impl Rollout {
+    pub(crate) fn idle(phase: Phase, current: Option<MemberId>, message: impl Into<String>) -> Self {
+        Self { phase, steps: Vec::new(), message: message.into(), current, concern: Concern::Rollout }
+    }
+
+    /// The steps, if they belong to `concern`.
+    pub(crate) fn turn(&self, concern: Concern) -> Turn {
+        if self.concern == concern && !self.steps.is_empty() {
+            Turn::Act(self.steps.clone())
+        } else {
+            Turn::Idle
+        }
+    }
+
+    /// Whether it restarts a member right after another step or a stall. The platform may refuse a restart again and again,
+    /// so such a step is no progress until the member has the new revision.
+    pub(crate) fn retries(&self, before: &RolloutStatus) -> bool {
+        matches!(self.steps[..], [Step::Restart { .. }, ..])
+            && [Phase::Progressing, Phase::Stalled].iter().any(|phase| before.phase == phase.to_string())
+    }
+
+    /// Replaces the steps by a message if the planner decided for `other`.
+    pub(crate) fn yield_to(&mut self, other: Concern) {
+        if other != self.concern && !self.steps.is_empty() {
+            self.steps.clear();
+            self.phase = Phase::Waiting;
+            self.message =
+                format!("member {} waits: the operator first handles {other}", shown(self.current));
+        }
+    }
+
+    pub(crate) fn of(self, concern: Concern) -> Self {
+        Self { concern, ..self }
+    }
+
+    pub(crate) fn act(phase: Phase, steps: Vec<Step>) -> Self {
+        let message = steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+        let current = steps.first().and_then(Step::member);
+        Self { phase, steps, message, current, concern: Concern::Rollout }
+    }
+}
+
+fn shown(id: Option<MemberId>) -> String {
+    id.map(|id| id.to_string()).unwrap_or_default()
+}

@@ -1,0 +1,69 @@
+//! The input of every decision: what is wanted, what was observed, and what follows from that.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{RequestStatus, ZkEnsemble};
+
+use super::rollout_state::Rollout;
+use crate::membership::MemberId;
+use crate::observation::consistency::Consistency;
+use crate::observation::history::Trouble;
+use crate::observation::observed::Observed;
+use crate::observation::view::{Seat, Standing, View};
+
+/// The input of every decision in one pass.
+#[derive(Clone, Copy)]
+pub(crate) struct Scene<'a> {
+    pub(crate) ensemble: &'a ZkEnsemble,
+    pub(crate) observed: &'a Observed,
+    pub(crate) view: &'a View<'a>,
+    pub(crate) found: &'a Consistency,
+    /// What the rolling restart would do if no other concern came first.
+    pub(crate) rollout: &'a Rollout,
+    pub(crate) now: Timestamp,
+}
+
+impl<'a> Scene<'a> {
+    /// Seconds for which a state must last before it counts.
+    pub(crate) fn settle_seconds(&self) -> i64 {
+        self.ensemble.spec.rollout.settle_seconds.into()
+    }
+
+    /// Whether the member joined some time ago and has stayed joined.
+    pub(crate) fn settled(&self, id: MemberId) -> bool {
+        self.observed.history.settled(id, self.settle_seconds(), self.now)
+    }
+
+    /// Whether the member has had the trouble for some time.
+    pub(crate) fn confirmed(&self, id: MemberId, trouble: Trouble) -> bool {
+        self.observed.history.confirmed(id, trouble, self.settle_seconds(), self.now)
+    }
+
+    /// Settled voters whose data is not known to differ from the majority's. Only their copies count.
+    pub(crate) fn sound(&self) -> BTreeSet<MemberId> {
+        let synced = self.view.synced_voters().into_iter();
+        synced.filter(|id| self.settled(*id) && !self.found.divergent.contains(id)).collect()
+    }
+
+    /// The voter that should take over from the leader: among the sound voters that `fits` accepts and whose disks have
+    /// room, the one with the longest log.
+    pub(crate) fn successor(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
+        let sound = self.sound();
+        let able = self.view.seats.iter().filter(|seat| {
+            let roomy = seat.facts().is_some_and(|facts| !facts.disk_pressure());
+            seat.standing == Standing::Joined
+                && !seat.leads()
+                && roomy
+                && sound.contains(&seat.id)
+                && fits(seat)
+        });
+        able.max_by_key(|seat| (seat.facts().map(|facts| facts.zxid_logged), seat.id)).map(|seat| seat.id)
+    }
+
+    /// The request `name` in the last status, if its value is still `value`.
+    pub(crate) fn request(&self, name: &str, value: &str) -> Option<&'a RequestStatus> {
+        let requests = &self.ensemble.status.as_ref()?.requests;
+        requests.iter().find(|request| request.name == name && request.value == value)
+    }
+}

@@ -1,0 +1,214 @@
+//! Keeps disks from filling up: members purge old files, volumes grow, and a leader hands over before its disk is full.
+//!
+//! Volumes grow without any gate, because a full disk may be the reason why a member is down.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_crd::{AutoExpandSpec, MemberStatus, Quantity, Reason, VolumesStatus, in_words};
+use zk_member_api::DiskState;
+
+use super::fencing::leader_first;
+use super::gate;
+use super::rollout_state::Phase;
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::membership::MemberId;
+use crate::observation::facts::MemberFacts;
+use crate::observation::history::Disk;
+use crate::observation::observed::{Observed, Volume};
+use crate::observation::view::{Seat, Standing, View};
+use crate::step::Step;
+
+/// Seconds between two purges of one member. Files that one purge kept are still needed a moment later.
+const PURGE_SECONDS: i64 = 600;
+/// Seconds that a volume may take to grow before the status reports it, unless the platform reports a fault earlier.
+const SLOW: i64 = 300;
+/// Seconds that a file system gets to grow while its pod runs. Most file systems can.
+const ONLINE: i64 = 120;
+
+/// What the user can do about a disk that fills up.
+const REMEDY: &str = "delete znodes, or raise the size of the volume in spec.storage";
+
+/// The steps of every pass, whatever the agenda decides.
+pub(crate) fn upkeep(scene: &Scene<'_>) -> Vec<Step> {
+    if scene.ensemble.reconciliation_paused() || scene.observed.membership.is_none() {
+        return Vec::new();
+    }
+    let grow = scene.observed.volumes.iter().filter_map(|(id, volume)| expand(scene, *id, volume));
+    grow.chain(scene.view.all().filter_map(|seat| purge(scene, seat))).collect()
+}
+
+/// The member's row of the last status.
+fn row<'a>(scene: &Scene<'a>, id: MemberId) -> Option<&'a MemberStatus> {
+    scene.ensemble.status.as_ref()?.members.iter().find(|row| row.id == id.0)
+}
+
+fn purge(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Step> {
+    let pressed = seat.facts().is_some_and(MemberFacts::disk_pressure);
+    let last = row(scene, seat.id).and_then(|row| row.purged_at.as_ref());
+    let due = last.is_none_or(|last| scene.now.duration_since(last.0).as_secs() >= PURGE_SECONDS);
+    let reason = "its disk is nearly full".to_owned();
+    (pressed && due).then_some(Step::Purge { member: seat.id, reason })
+}
+
+/// The number of bytes of a size in the resource.
+fn bytes(size: &str) -> u64 {
+    size.parse::<Quantity>().ok().and_then(|size| u64::try_from(size.bytes()).ok()).unwrap_or(u64::MAX)
+}
+
+/// The used share of the member's disk in percent. While the member does not answer, the last known value.
+fn used(scene: &Scene<'_>, id: MemberId) -> Option<u64> {
+    let seat = scene.view.all().find(|seat| seat.id == id);
+    let told = seat.and_then(Seat::facts).and_then(MemberFacts::disk_used_percent);
+    told.or_else(|| row(scene, id)?.disk.as_ref()?.strip_suffix('%')?.parse().ok())
+}
+
+/// The size that a volume should have: the size in the resource, or more if the volume may grow automatically and is
+/// full.
+fn wanted(scene: &Scene<'_>, id: MemberId, volume: &Volume) -> u64 {
+    let storage = &scene.ensemble.spec.storage;
+    let size = bytes(&storage.size);
+    let seconds = scene.observed.history.growing_seconds(id, Disk::Data, scene.now);
+    let Some(auto) = &storage.auto_expand else { return volume.request(size, size, seconds) };
+    let by_itself = volume.capacity.saturating_add(bytes(&auto.step)).min(bytes(&auto.max));
+    let base = volume.request(size, size.max(by_itself), seconds);
+    // While a volume grows, its used share does not count.
+    let full = |auto: &AutoExpandSpec| {
+        let threshold = u64::from(auto.threshold.unsigned_abs());
+        !volume.grows() && used(scene, id).is_some_and(|used| used >= threshold)
+    };
+    if !full(auto) {
+        return base;
+    }
+    volume.requested.saturating_add(bytes(&auto.step)).min(bytes(&auto.max)).max(base)
+}
+
+fn expand(scene: &Scene<'_>, id: MemberId, volume: &Volume) -> Option<Step> {
+    let bytes = wanted(scene, id, volume);
+    let reason = match used(scene, id) {
+        _ if bytes < volume.requested => {
+            format!("it did not get {}, and the resource asks for less", in_words(volume.requested))
+        }
+        Some(used) => format!("{used} % of its disk are in use"),
+        None => "spec.storage.size grew".to_owned(),
+    };
+    let due = bytes < volume.requested || bytes > volume.requested && volume.expandable != Some(false);
+    due.then_some(Step::Expand { member: id, bytes, reason })
+}
+
+/// A message if the leader refuses writes for its disk. The disk of a follower causes no refusal.
+pub(crate) fn refusal(view: &View<'_>) -> Option<(Reason, String)> {
+    let id = view.leader().filter(|leader| leader.disk() == DiskState::Critical)?.my_id;
+    let text =
+        format!("member {id} leads and refuses writes that add data, because its disk is full: {REMEDY}");
+    Some((Reason::DiskFull, text))
+}
+
+/// A message about the first member whose disk is nearly full.
+pub(crate) fn pressure(view: &View<'_>) -> Option<(Reason, String)> {
+    let id = view.all().find(|seat| seat.facts().is_some_and(MemberFacts::disk_pressure))?.id;
+    Some((Reason::DiskPressure, format!("the disk of member {id} is nearly full: {REMEDY}")))
+}
+
+/// Members whose volumes should grow, but whose storage class does not allow it.
+pub(crate) fn stuck(scene: &Scene<'_>) -> BTreeSet<MemberId> {
+    let stuck = |id: MemberId, volume: &Volume| {
+        volume.expandable == Some(false) && wanted(scene, id, volume) > volume.requested
+    };
+    let data = scene.observed.volumes.iter().filter(|(id, volume)| stuck(**id, volume));
+    let log = scene.ensemble.spec.storage.log.as_ref().map_or(0, |log| bytes(&log.size));
+    // The adapter grows log volumes itself, because they all have the same size.
+    let logs = scene.observed.log_volumes.iter();
+    let logs = logs.filter(|(_, volume)| volume.expandable == Some(false) && log > volume.requested);
+    data.chain(logs).map(|(id, _)| *id).collect()
+}
+
+/// The size of the largest of `volumes`, in bytes.
+fn largest(volumes: &BTreeMap<MemberId, Volume>) -> u64 {
+    volumes.values().map(|volume| volume.capacity).max().unwrap_or_default()
+}
+
+/// The sizes of the volumes, if the platform has volumes.
+pub(crate) fn sizes(observed: &Observed) -> Option<VolumesStatus> {
+    let size =
+        |volumes: &BTreeMap<MemberId, Volume>| (!volumes.is_empty()).then(|| in_words(largest(volumes)));
+    let sizes = VolumesStatus { data: size(&observed.volumes), log: size(&observed.log_volumes) };
+    (sizes != VolumesStatus::default()).then_some(sizes)
+}
+
+/// A message about volumes that were requested or asked to grow, and have not.
+pub(crate) fn late(scene: &Scene<'_>) -> Option<String> {
+    let all = [
+        (Disk::Data, &scene.observed.volumes, "spec.storage.size"),
+        (Disk::Log, &scene.observed.log_volumes, "spec.storage.log.size"),
+    ];
+    all.into_iter().find_map(|(disk, volumes, field)| {
+        let late = |(id, volume): &(&MemberId, &Volume)| {
+            volume.grows()
+                && (volume.fault.is_some()
+                    || scene.observed.history.growing_seconds(**id, disk, scene.now) >= SLOW)
+        };
+        let late: Vec<(&MemberId, &Volume)> = volumes.iter().filter(late).collect();
+        let ids: Vec<u64> = late.iter().map(|(id, _)| id.0).collect();
+        let (_, first) = late.first()?;
+        let why = match (&first.fault, first.awaits_pod) {
+            (Some(fault), _) => fault.as_str(),
+            (None, Some(_)) => "their file systems grow when their pods restart",
+            (None, None) => "see the events of their claims",
+        };
+        let size = in_words(first.requested);
+        let least = match largest(volumes) {
+            0 => "any size".to_owned(),
+            bytes => in_words(bytes),
+        };
+        Some(format!(
+            "the volumes of members {ids:?} do not get {size}: {why}; {field} may be lowered to {least}"
+        ))
+    })
+}
+
+/// Restarts a member whose file system grows only in a new pod, if no other restart is due.
+pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
+    const WHAT: &str = "to be restarted, so that its file system grows";
+    if scene.rollout.phase != Phase::Complete {
+        return Turn::Idle;
+    }
+    let due = |seat: &&Seat<'_>| {
+        let Some(member) = seat.observed else { return false };
+        let disks = [(Disk::Data, &scene.observed.volumes), (Disk::Log, &scene.observed.log_volumes)];
+        disks.into_iter().any(|(disk, volumes)| {
+            let awaits =
+                volumes.get(&seat.id).filter(|volume| volume.grows()).and_then(|volume| volume.awaits_pod);
+            let since = scene.observed.history.growing_since(seat.id, disk);
+            // One restart for each request. If it does not help, another one would not either.
+            awaits.zip(since).is_some_and(|(awaits, since)| {
+                member.created_at < awaits.min(since) && scene.now.duration_since(awaits).as_secs() >= ONLINE
+            })
+        })
+    };
+    let due = scene.view.seats.iter().filter(due).min_by_key(|seat| (seat.leads(), seat.voter, seat.id));
+    let Some((seat, uid)) = due.and_then(|seat| Some((seat, seat.observed?.uid.clone()))) else {
+        return Turn::Idle;
+    };
+    // A full disk may be the reason why the member is down.
+    if seat.standing != Standing::Dead {
+        if let Err(closed) = gate::check(scene.ensemble, scene.view, scene.observed, seat.id, scene.now) {
+            return Turn::closed(seat.id, WHAT, &closed);
+        }
+        if seat.leads() && scene.view.membership.voters.len() > 1 {
+            return leader_first(scene, seat.id, WHAT, |_| true);
+        }
+    }
+    let reason = "its file system grows in a new pod".to_owned();
+    Step::Restart { member: seat.id, uid, successor: None, reason }.into()
+}
+
+/// Asks the leader to hand over if its disk is nearly full and another voter has room, so that writes continue.
+pub(crate) fn full_leader(scene: &Scene<'_>) -> Turn {
+    match scene.view.leader() {
+        Some(leader) if leader.disk() == DiskState::Critical && scene.view.membership.voters.len() > 1 => {
+            leader_first(scene, leader.my_id, "about to run out of disk", |_| true)
+        }
+        _ => Turn::Idle,
+    }
+}

@@ -1,0 +1,60 @@
+//! The reasons for the operator to act, and what each answers when the agenda asks it.
+
+use crate::step::Step;
+
+/// A reason for the operator to act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Concern {
+    /// The ensemble has no data yet.
+    Bootstrap,
+    /// Members that are down are started again. That cannot reduce the number of members that serve.
+    LostMembers,
+    /// A majority lost its data, and a user chose the member whose data to keep.
+    Recovery,
+    /// Members are fenced and unfenced on request.
+    Fencing,
+    /// A resync that has begun is continued.
+    Resync,
+    /// The leader's disk is nearly full, and another member's is not.
+    FullLeader,
+    /// A member whose data differs, or that a user named in a request, takes over the leader's data.
+    Divergence,
+    /// A member whose volume is gone gets a new one.
+    Replacement,
+    /// A member's files are faulty.
+    Files,
+    /// Members are brought to the current template.
+    Rollout,
+    /// A member whose volume grew is restarted, because its file system grows only then.
+    Volumes,
+    /// Members are added and removed.
+    Scaling,
+    /// Members may soon have to leave the leader's node, and another member is on a healthy node.
+    LeadersNode,
+}
+
+/// The answer of a concern.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Turn {
+    /// There is nothing to do.
+    Idle,
+    /// An earlier step is still in progress.
+    Await(String),
+    /// Something prevents the next step.
+    Wait(String),
+    /// The steps to take now.
+    Act(Vec<Step>),
+}
+
+impl From<Step> for Turn {
+    fn from(step: Step) -> Self {
+        Self::Act(vec![step])
+    }
+}
+
+impl std::fmt::Display for Concern {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The variant's name is the concern's name.
+        write!(f, "{self:?}")
+    }
+}

@@ -1,0 +1,196 @@
+//! The planner: computes a [`Plan`] from the resource, the observed state and the time.
+//!
+//! The planner is pure: it has no clock, no client and no randomness. The adapters of the operator gather [`Observed`], ask
+//! for a [`Plan`], create its `objects`, carry out its `steps` and publish its `status`. The planner derives every decision
+//! from facts in each pass. So a restart of the adapter, or a change of the template during a rollout, needs no special
+//! case.
+//!
+//! Each folder imports only those before it: [`template`], `observation`, `concerns`, [`status`].
+//!
+//! What the planner guarantees: no step takes a synced quorum below its majority, the operator never takes two members
+//! down at the same time, and the leader is restarted last. `tests/planner/walk.rs` runs random ensembles through
+//! random failures to find a violation.
+
+pub mod agent;
+pub mod chroot;
+mod concerns;
+mod held_template;
+mod layout;
+mod membership;
+mod observation;
+pub mod status;
+mod step;
+pub mod template;
+pub mod volumes;
+
+use std::collections::BTreeSet;
+
+pub use k8s_openapi::jiff::Timestamp;
+use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
+pub use zk_member_api::{
+    Digest, DiskState, MemoryFacts, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid,
+};
+
+pub use self::held_template::HeldTemplate;
+pub use self::layout::{Address, Layout, MAX_BASE_PORT, POD_ADMIN_PORT};
+pub use self::step::{Change, Step, StepKey};
+pub use crate::concerns::gate::Closed;
+pub use crate::concerns::rollout_state::{Phase, Rollout};
+use crate::concerns::scene::Scene;
+pub use crate::concerns::turn::Concern;
+use crate::concerns::{agenda, rollout, scaling, storage};
+pub use crate::membership::{MemberId, Membership};
+pub use crate::observation::consistency::Consistency;
+pub use crate::observation::facts::MemberFacts;
+pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
+pub use crate::observation::observed::{Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Volume};
+pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
+pub use crate::observation::view::{Leadership, Seat, Standing, View};
+pub use crate::template::objects::PendingRestarts;
+pub use crate::template::old_servers::old_pods;
+pub use crate::template::quorum_tls::QuorumTls;
+pub use crate::template::release::Release;
+pub use crate::template::revision::Revision;
+pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of};
+pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};
+
+/// The objects that should exist, the steps to take now, and the status to publish.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The members that should exist, each with its whole configuration.
+    pub objects: Objects,
+    /// The revision from which a lost member is created. Platforms that create lost members by themselves hold it.
+    pub template: Revision,
+    /// The committed configuration. Adapters record it when it changes. It is needed when no member answers.
+    pub membership: Membership,
+    /// The concern that acts. None if there is only upkeep.
+    pub concern: Option<Concern>,
+    /// The steps to take now, in order. Usually there is one. Empty if there is nothing to do, or if the planner waits.
+    pub steps: Vec<Step>,
+    /// The status to publish.
+    pub status: ZkEnsembleStatus,
+    /// Why the plan has these steps, or why it has none. The text stays the same while the situation does.
+    pub summary: String,
+}
+
+/// The members that should exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Objects {
+    /// The revision of the template from which these objects are made.
+    pub revision: Revision,
+    /// The image of all members at that revision.
+    pub image: String,
+    /// The members, in the order of their configuration.
+    pub members: Vec<DesiredMember>,
+}
+
+/// One member that should exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DesiredMember {
+    /// The member's id, the content of its `myid` file.
+    pub id: MemberId,
+    /// Whether it votes. A new member has no vote yet. Its id shows whether it is to become a voter or an observer.
+    pub voter: bool,
+    /// The host, ports and directories of the member.
+    pub address: Address,
+    /// Its whole `zoo.cfg`.
+    pub zoo_cfg: String,
+}
+
+impl Objects {
+    /// The objects that `ensemble` asks for at `revision`, for the members in `membership`.
+    #[must_use]
+    pub fn of(ensemble: &ZkEnsemble, revision: Revision, membership: &Membership, layout: &Layout) -> Self {
+        let step = QuorumTls::of(&revision);
+        let members = membership
+            .ids()
+            .map(|id| DesiredMember {
+                id,
+                voter: membership.voters.contains(&id),
+                address: layout.address(ensemble.name(), id),
+                zoo_cfg: zoo_cfg(ensemble, step, membership, layout, id),
+            })
+            .collect();
+        Self { revision, image: ensemble.spec.effective_image(), members }
+    }
+
+    /// The membership that these objects describe.
+    #[must_use]
+    pub fn membership(&self) -> Membership {
+        let ids =
+            |voter| self.members.iter().filter(move |member| member.voter == voter).map(|member| member.id);
+        Membership { voters: ids(true).collect(), observers: ids(false).collect(), version: Zxid::default() }
+    }
+
+    /// Adds `guests`, which exist without being members. The configuration of each lists the members, and the guest
+    /// itself as an observer.
+    fn with(
+        mut self,
+        guests: BTreeSet<MemberId>,
+        ensemble: &ZkEnsemble,
+        plan: (&Membership, &Layout),
+    ) -> Self {
+        let (members, layout) = plan;
+        let step = QuorumTls::of(&self.revision);
+        self.members.extend(guests.into_iter().map(|id| {
+            let mut own = members.clone();
+            own.observers.insert(id);
+            // No leader committed this configuration. Its version is below the committed one, so that the leader's
+            // replaces it.
+            own.version = Zxid((own.version.0 - 1).max(0));
+            let zoo_cfg = zoo_cfg(ensemble, step, &own, layout, id);
+            DesiredMember { id, voter: false, address: layout.address(ensemble.name(), id), zoo_cfg }
+        }));
+        self
+    }
+
+    /// The member with this id.
+    #[must_use]
+    pub fn member(&self, id: MemberId) -> Option<&DesiredMember> {
+        self.members.iter().find(|member| member.id == id)
+    }
+}
+
+/// Decides what to do about `ensemble`, given the observed state and the time.
+#[must_use]
+pub fn plan(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let planned = decide(ensemble, observed, now);
+    let rollout = &planned.status.rollout;
+    let arrived = QuorumTls::of(&planned.objects.revision) == QuorumTls::wanted(ensemble);
+    if rollout.phase != Phase::Complete.to_string() || arrived {
+        return planned;
+    }
+    // The members are ready for the next step towards the wanted TLS. So the planner does not report this rollout as
+    // complete, and begins the next one at once.
+    let mut ensemble = ensemble.clone();
+    ensemble.status.get_or_insert_default().rollout = rollout.clone();
+    decide(&ensemble, observed, now)
+}
+
+fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let view = View::new(ensemble, observed);
+    let found = Consistency::of(&view, &observed.history);
+    let mut rollout = rollout::decide(ensemble, &view, observed, now);
+    let scene = Scene { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
+    let decision = agenda::decide(&scene);
+    let mut steps = storage::upkeep(&scene);
+    steps.extend(decision.steps.iter().cloned());
+    let fixed = observed.migrates(ensemble) || observed.first_members.is_some();
+    let guests = if fixed { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
+    if let Some(concern) = decision.concern {
+        rollout.yield_to(concern);
+    }
+    let scene = Scene { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
+    let status = status::status(&scene, &decision, &steps);
+    let layout = &observed.layout;
+    let objects = Objects::of(ensemble, view.target.clone(), &view.membership, layout);
+    Plan {
+        objects: objects.with(guests, ensemble, (&view.membership, layout)),
+        template: rollout::for_lost(ensemble, &view, now).1.clone(),
+        concern: decision.concern,
+        summary: decision.summary(&rollout),
+        steps,
+        status,
+        membership: view.membership,
+    }
+}

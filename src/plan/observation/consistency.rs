@@ -1,0 +1,140 @@
+//! Checks whether members that applied the same transaction have the same data (invariant 13).
+//!
+//! There are two separate findings. A member that *saw a mismatch* computed another digest than its leader sent. One of
+//! the two is wrong, and the count does not show which. A member that *differs* has another digest at the same zxid
+//! than a majority of the voters. Only such a member may be asked to discard its data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_crd::RESYNC;
+use zk_member_api::Zxid;
+
+use super::history::History;
+use super::view::{Seat, View};
+use crate::membership::MemberId;
+
+/// The result of comparing the members' digests.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Consistency {
+    /// Members whose data differs from that of a majority of the voters at the same zxid. Empty while `undecided` or
+    /// `unsettled` is set.
+    pub divergent: BTreeSet<MemberId>,
+    /// Members that received other digests from a leader than their own, and have not agreed with a majority since.
+    pub reporters: BTreeSet<MemberId>,
+    /// The highest zxid at which members differ and no majority can show which of them are right.
+    pub undecided: Option<Zxid>,
+    /// The highest zxid at which members differ and the digests of others are still missing. While clients write,
+    /// members report digests of different zxids. They share one again a moment later.
+    pub unsettled: Option<Zxid>,
+    /// For each member, the highest zxid at which it has the digest of a majority of the voters.
+    agreed: BTreeMap<MemberId, Zxid>,
+}
+
+/// For each digest of one zxid, the members that have it.
+type ByDigest<'a> = BTreeMap<&'a str, BTreeSet<MemberId>>;
+
+impl Consistency {
+    /// Compares digests of the same version at the same zxid, and includes the mismatches that members saw. A digest
+    /// covers the whole tree, so a mismatch is over when the member has agreed with a majority after it.
+    #[must_use]
+    pub fn of(view: &View<'_>, history: &History) -> Self {
+        let mut found = Self::compare(view);
+        let agreed = &found.agreed;
+        found.reporters.retain(|id| match (agreed.get(id), history.mismatch_at(*id)) {
+            (Some(agreed), Some(saw)) => *agreed <= saw,
+            _ => true,
+        });
+        found
+    }
+
+    /// The same without a history: every mismatch counts, however old.
+    pub(crate) fn compare(view: &View<'_>) -> Self {
+        let mut found = Self::default();
+        let mut groups: BTreeMap<_, ByDigest<'_>> = BTreeMap::new();
+        for (seat, facts) in view.seats.iter().filter_map(|seat| Some((seat, Seat::facts(seat)?))) {
+            if facts.digest_mismatches > 0 {
+                found.reporters.insert(seat.id);
+            }
+            for digest in &facts.digests {
+                let at = groups.entry((digest.zxid, digest.version)).or_default();
+                at.entry(&digest.digest).or_default().insert(seat.id);
+            }
+        }
+        let voters = &view.membership.voters;
+        let majority = |by_digest: &ByDigest<'_>| {
+            let votes = |ids: &BTreeSet<MemberId>| ids.intersection(voters).count();
+            by_digest.values().find(|ids| votes(ids) >= view.membership.quorum()).cloned()
+        };
+        // In the order of zxids, so that the highest one is kept.
+        for ((zxid, _), by_digest) in &groups {
+            found.agreed.extend(majority(by_digest).into_iter().flatten().map(|id| (id, *zxid)));
+        }
+        groups.retain(|_, by_digest| by_digest.len() > 1);
+        for by_digest in groups.values() {
+            if let Some(right) = majority(by_digest) {
+                found.divergent.extend(by_digest.values().flatten().filter(|id| !right.contains(id)));
+            }
+        }
+        // A difference that is explained by members already found divergent needs no majority of its own.
+        let open = |by_digest: &ByDigest<'_>| {
+            let others = by_digest.values().filter(|ids| !ids.is_subset(&found.divergent));
+            majority(by_digest).is_none() && others.count() > 1
+        };
+        let taking_part = view.synced_voters();
+        let may_settle = |by_digest: &ByDigest<'_>| {
+            let told: BTreeSet<MemberId> = by_digest.values().flatten().copied().collect();
+            let most =
+                by_digest.values().map(|ids| ids.intersection(voters).count()).max().unwrap_or_default();
+            most + taking_part.difference(&told).count() >= view.membership.quorum()
+        };
+        let highest = |settles: bool| {
+            let wanted = |group: &ByDigest<'_>| open(group) && may_settle(group) == settles;
+            groups.iter().rfind(|(_, group)| wanted(group)).map(|((zxid, _), _)| *zxid)
+        };
+        (found.undecided, found.unsettled) = (highest(false), highest(true));
+        // If majorities at different zxids contradict each other, no majority is right at all of them.
+        if voters.difference(&found.divergent).count() < view.membership.quorum() {
+            found.undecided = found.undecided.or_else(|| groups.keys().next_back().map(|(zxid, _)| *zxid));
+        }
+        if found.undecided.or(found.unsettled).is_some() {
+            found.divergent.clear();
+        }
+        found
+    }
+
+    /// Whether `id` is known to have the data of a majority of the voters.
+    pub(crate) fn agrees(&self, id: MemberId) -> bool {
+        self.agreed.contains_key(&id)
+    }
+
+    /// Whether no difference and no mismatch is known.
+    #[must_use]
+    pub fn holds(&self) -> bool {
+        self.divergent.is_empty() && self.reporters.is_empty() && self.undecided.or(self.unsettled).is_none()
+    }
+
+    /// A message about what was found and how it ends. None if nothing was found.
+    #[must_use]
+    pub fn trouble(&self) -> Option<String> {
+        let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+        let mut parts = Vec::new();
+        if let Some(zxid) = self.undecided {
+            parts.push(format!(
+                "members differ at {zxid} and no majority agrees: a person must decide whose data is right, have that member lead, and have each of the others take its data over (annotation {RESYNC}: ID@TIME)"
+            ));
+        }
+        if let Some(zxid) = self.unsettled {
+            parts.push(format!("members differ at {zxid}, and the others have yet to say who is right"));
+        }
+        if !self.divergent.is_empty() {
+            parts.push(format!("members {:?} differ from the majority", ids(&self.divergent)));
+        }
+        if !self.reporters.is_empty() {
+            let reporters = ids(&self.reporters);
+            parts.push(format!(
+                "members {reporters:?} saw digests from their leader that are not their own, so either they or the leader have wrong data; this ends when their data agrees with a majority's"
+            ));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}

@@ -1,0 +1,45 @@
+//! The facts of a member, and what they mean by the operator's own conventions.
+
+use k8s_openapi::jiff::Timestamp;
+
+use crate::membership::{MemberId, Membership};
+
+/// What one member reports about itself.
+pub type MemberFacts = zk_member_api::MemberFacts<MemberId>;
+
+/// Start of the reason of a fence for a resync. The time follows. Operators find the fence by this text, so it must not change.
+pub(crate) const RESYNC_FENCE: &str = "it takes over the leader's data, since ";
+
+/// Since when the member has been fenced for a resync.
+pub(crate) fn fenced_for_resync(facts: &MemberFacts) -> Option<Timestamp> {
+    let reason = facts.fence_reason.as_deref().filter(|_| facts.fenced)?;
+    reason.strip_prefix(RESYNC_FENCE)?.parse().ok()
+}
+
+/// Whether a resync of the member is under way.
+pub(crate) fn in_resync(facts: &MemberFacts) -> bool {
+    fenced_for_resync(facts).is_some() || facts.resyncing()
+}
+
+/// Whether it serves writes. A read-only member has no leader.
+pub(crate) fn has_leader(facts: &MemberFacts) -> bool {
+    facts.synced && facts.leader_id.is_some()
+}
+
+/// Whether a member of a migration has left the old ensemble for good.
+pub(crate) fn is_promoted(facts: &MemberFacts) -> bool {
+    facts.following == Some(false) && facts.config_version.0 > 0
+}
+
+impl Membership {
+    /// The configuration that a member reports. None if the server does not report one.
+    #[must_use]
+    pub fn told(facts: &MemberFacts) -> Option<Self> {
+        let (voters, observers) = (facts.voters.iter().copied(), facts.observers.iter().copied());
+        (!facts.voters.is_empty()).then(|| Self {
+            voters: voters.collect(),
+            observers: observers.collect(),
+            version: facts.config_version,
+        })
+    }
+}

@@ -1,0 +1,160 @@
+//! What the planner knows only from earlier passes: since when each member has been joined, since when it has had
+//! trouble, and since when there has been no leader.
+//!
+//! Each duration starts again at the first observation that contradicts it. So the planner may lose the history at any
+//! time without risk.
+
+mod record;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_member_api::Zxid;
+
+use crate::membership::MemberId;
+
+/// How many seconds an ensemble must have had neither leader nor follower before a live member that has not joined may
+/// be restarted without a leader. It is longer than any election: a restart of a voter during an election would only
+/// prolong it.
+pub const NO_LEADER_GRACE_SECONDS: i64 = 60;
+
+/// How many passes must see a state before it counts. A single observation may have come at an unlucky moment.
+const SAMPLES: u32 = 2;
+
+/// A fault of a member. The planner acts on it only after it has seen it for some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Trouble {
+    /// Its data differs from the majority's.
+    Divergent,
+    /// Its epoch files are faulty.
+    EpochFiles,
+    /// Its own check found a fault in its files.
+    SelfCheck,
+    /// It cannot use its data, and waits for the leader's.
+    Unusable,
+}
+
+/// What the planner knows only from earlier passes. Each map has at most one entry for each member, or for each member
+/// and trouble.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    joined: BTreeMap<MemberId, Joined>,
+    troubles: BTreeMap<(MemberId, Trouble), Sighting>,
+    mismatches: BTreeMap<MemberId, Mismatches>,
+    /// What the leader had committed at the last pass, if there was a leader.
+    committed: Option<Zxid>,
+    leaderless_since: Option<Timestamp>,
+    growing: BTreeMap<(MemberId, Disk), Growing>,
+    /// Since when no node has been able to use a member's volume.
+    volume_lost_since: BTreeMap<MemberId, Timestamp>,
+    /// Whether there had been no leader for so long at the last pass that members may be restarted without one.
+    stranded: bool,
+}
+
+/// One of a member's volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Disk {
+    /// The volume with its data.
+    Data,
+    /// The separate volume with its transaction logs.
+    Log,
+}
+
+/// A volume with less space than was requested.
+#[derive(Clone, Debug, PartialEq)]
+struct Growing {
+    requested: u64,
+    since: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Joined {
+    boot_id: String,
+    uid: String,
+    since: Timestamp,
+    samples: u32,
+}
+
+/// A trouble that every pass has seen since `since`.
+#[derive(Clone, Debug, PartialEq)]
+struct Sighting {
+    boot_id: String,
+    since: Timestamp,
+    samples: u32,
+    /// The leader's epoch when the trouble was first seen.
+    epoch: Option<i64>,
+}
+
+/// How many wrong digests a member has seen since its process started.
+#[derive(Clone, Debug, PartialEq)]
+struct Mismatches {
+    boot_id: String,
+    count: u64,
+    /// The last transaction that the member had applied when this count was first seen.
+    at: Zxid,
+}
+
+impl History {
+    /// Since when a volume has had less space than was requested.
+    pub(crate) fn growing_since(&self, id: MemberId, disk: Disk) -> Option<Timestamp> {
+        self.growing.get(&(id, disk)).map(|growing| growing.since)
+    }
+
+    /// For how many seconds a volume has had less space than was requested.
+    pub fn growing_seconds(&self, id: MemberId, disk: Disk, now: Timestamp) -> i64 {
+        self.growing_since(id, disk).map_or(0, |since| now.duration_since(since).as_secs())
+    }
+
+    /// For how many seconds no node has been able to use the member's volume. None if one can.
+    pub(crate) fn volume_lost_seconds(&self, id: MemberId, now: Timestamp) -> Option<i64> {
+        self.volume_lost_since.get(&id).map(|since| now.duration_since(*since).as_secs())
+    }
+
+    /// Whether `id` has had `trouble` for `seconds`, in at least two passes.
+    pub(crate) fn confirmed(&self, id: MemberId, trouble: Trouble, seconds: i64, now: Timestamp) -> bool {
+        self.troubles.get(&(id, trouble)).is_some_and(|sighting| {
+            sighting.samples >= SAMPLES && now.duration_since(sighting.since).as_secs() >= seconds
+        })
+    }
+
+    /// The leader's epoch when `trouble` of `id` was first seen.
+    pub(crate) fn trouble_epoch(&self, id: MemberId, trouble: Trouble) -> Option<i64> {
+        self.troubles.get(&(id, trouble))?.epoch
+    }
+
+    /// What `id` had applied when it last saw a digest that differs from its own. None if it is not known to have seen
+    /// one.
+    pub(crate) fn mismatch_at(&self, id: MemberId) -> Option<Zxid> {
+        self.mismatches.get(&id).map(|mismatches| mismatches.at)
+    }
+
+    /// Whether this instance of `id`, in this run of its process, had joined at the last pass.
+    pub(crate) fn joined(&self, id: MemberId, boot_id: &str, uid: &str) -> bool {
+        self.joined.get(&id).is_some_and(|joined| joined.boot_id == boot_id && joined.uid == uid)
+    }
+
+    /// What the leader had committed at the last pass, if there was a leader.
+    pub(crate) fn committed(&self) -> Option<Zxid> {
+        self.committed
+    }
+
+    /// Whether `id` has been joined for `settle_seconds`, in at least two passes.
+    #[must_use]
+    pub fn settled(&self, id: MemberId, settle_seconds: i64, now: Timestamp) -> bool {
+        self.joined.get(&id).is_some_and(|joined| {
+            joined.samples >= SAMPLES && now.duration_since(joined.since).as_secs() >= settle_seconds
+        })
+    }
+
+    /// Whether there has been no leader for long.
+    pub(crate) fn stranded(&self) -> bool {
+        self.stranded
+    }
+
+    /// For how many seconds no member has led, none has followed, and no voter was about to be restarted by the
+    /// platform. None if one of these is false.
+    #[must_use]
+    pub fn leaderless_seconds(&self, now: Timestamp) -> Option<i64> {
+        self.leaderless_since.map(|since| now.duration_since(since).as_secs())
+    }
+}

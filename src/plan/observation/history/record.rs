@@ -1,0 +1,126 @@
+//! Records what each pass observes in the [`History`].
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::ZkEnsemble;
+
+use super::{Disk, Growing, History, Joined, Mismatches, NO_LEADER_GRACE_SECONDS, Sighting, Trouble};
+use crate::membership::MemberId;
+use crate::observation::consistency::Consistency;
+use crate::observation::observed::{Observed, Process, Volume};
+use crate::observation::view::{Leadership, Seat, Standing, View};
+
+type Volumes = BTreeMap<MemberId, Volume>;
+
+impl Observed {
+    /// Updates [`Observed::history`] with this observation. Adapters call it once in each pass, before [`crate::plan()`].
+    pub fn note(&mut self, ensemble: &ZkEnsemble, now: Timestamp) {
+        let mut history = self.history.clone();
+        history.note(&View::new(ensemble, self), now);
+        history.note_volumes(&self.volumes, &self.log_volumes, now);
+        self.history = history;
+    }
+}
+
+impl History {
+    /// Records one pass's view of the ensemble.
+    pub(crate) fn note(&mut self, view: &View<'_>, now: Timestamp) {
+        // A voter that the platform will restart soon gets the same time to find the others.
+        let returning = view.seats.iter().any(|seat| seat.voter && seat.left_to_keeper());
+        self.leaderless_since = match view.leadership {
+            Leadership::None if !returning && !view.someone_follows() => self.leaderless_since.or(Some(now)),
+            Leadership::None | Leadership::One(_) | Leadership::Many(_) | Leadership::Foreign(_) => None,
+        };
+        self.stranded = self.leaderless_for_long(view, now);
+        self.committed = view.leader().map(|leader| leader.zxid_committed);
+        self.note_troubles(view, now);
+        self.note_mismatches(view);
+        self.note_lost_volumes(view, now);
+        self.joined.retain(|id, _| view.seats.iter().any(|seat| seat.id == *id));
+        for seat in &view.seats {
+            let sample = match (seat.standing, seat.observed, seat.facts()) {
+                (Standing::Joined, Some(member), Some(facts)) => Some((&facts.boot_id, &member.uid)),
+                _ => None,
+            };
+            let Some((boot_id, uid)) = sample else {
+                self.joined.remove(&seat.id);
+                continue;
+            };
+            match self.joined.get_mut(&seat.id) {
+                Some(joined) if joined.boot_id == *boot_id && joined.uid == *uid => {
+                    joined.samples = joined.samples.saturating_add(1);
+                }
+                _ => {
+                    let fresh = Joined { boot_id: boot_id.clone(), uid: uid.clone(), since: now, samples: 1 };
+                    self.joined.insert(seat.id, fresh);
+                }
+            }
+        }
+    }
+
+    fn note_troubles(&mut self, view: &View<'_>, now: Timestamp) {
+        let divergent = Consistency::compare(view).divergent;
+        let epoch = view.leader().map(|leader| leader.current_epoch);
+        let mut seen = BTreeMap::new();
+        for (seat, facts) in view.seats.iter().filter_map(|seat| Some((seat, Seat::facts(seat)?))) {
+            let troubles = [
+                (Trouble::Divergent, divergent.contains(&seat.id)),
+                (Trouble::Unusable, facts.data_error.is_some()),
+                (Trouble::EpochFiles, facts.epoch_trouble().is_some()),
+                (Trouble::SelfCheck, facts.self_check.as_ref().is_some_and(|check| !check.faults.is_empty())),
+            ];
+            for (trouble, _) in troubles.into_iter().filter(|(_, there)| *there) {
+                let key = (seat.id, trouble);
+                let before = self.troubles.remove(&key).filter(|before| before.boot_id == facts.boot_id);
+                let sighting = match before {
+                    Some(before) => Sighting { samples: before.samples.saturating_add(1), ..before },
+                    None => Sighting { boot_id: facts.boot_id.clone(), since: now, samples: 1, epoch },
+                };
+                seen.insert(key, sighting);
+            }
+        }
+        self.troubles = seen;
+    }
+
+    /// Records which volumes are growing.
+    pub(crate) fn note_volumes(&mut self, data: &Volumes, logs: &Volumes, now: Timestamp) {
+        let all = data.iter().map(|(id, volume)| ((*id, Disk::Data), volume));
+        let all = all.chain(logs.iter().map(|(id, volume)| ((*id, Disk::Log), volume)));
+        let growing = all.filter(|(_, volume)| volume.grows()).map(|(key, volume)| {
+            let before = self.growing.get(&key).filter(|before| before.requested == volume.requested);
+            let since = before.map_or(now, |before| before.since);
+            (key, Growing { requested: volume.requested, since })
+        });
+        self.growing = growing.collect();
+    }
+
+    fn note_lost_volumes(&mut self, view: &View<'_>, now: Timestamp) {
+        let lost = view.all().filter(|seat| {
+            seat.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }))
+        });
+        let since = |id| self.volume_lost_since.get(&id).copied().unwrap_or(now);
+        self.volume_lost_since = lost.map(|seat| (seat.id, since(seat.id))).collect();
+    }
+
+    fn note_mismatches(&mut self, view: &View<'_>) {
+        let mut seen = BTreeMap::new();
+        for (seat, facts) in view.seats.iter().filter_map(|seat| Some((seat, Seat::facts(seat)?))) {
+            let (boot_id, count) = (facts.boot_id.clone(), facts.digest_mismatches);
+            let now = Mismatches { boot_id, count, at: facts.zxid_applied };
+            let before = self.mismatches.remove(&seat.id);
+            let same = |before: &Mismatches| before.boot_id == now.boot_id && before.count == now.count;
+            if count > 0 {
+                seen.insert(seat.id, before.filter(same).unwrap_or(now));
+            }
+        }
+        self.mismatches = seen;
+    }
+
+    /// Whether the ensemble has had neither leader nor follower for long, as far as the members' answers and the platform
+    /// show.
+    pub(crate) fn leaderless_for_long(&self, view: &View<'_>, now: Timestamp) -> bool {
+        let since = self.leaderless_seconds(now);
+        !view.may_hide_leader() && since.is_some_and(|since| since >= NO_LEADER_GRACE_SECONDS)
+    }
+}

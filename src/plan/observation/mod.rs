@@ -1,0 +1,10 @@
+//! What an adapter saw, and what follows from it: who leads, who has joined, whose data differs, and since when.
+
+pub(crate) mod consistency;
+pub(crate) mod facts;
+pub(crate) mod history;
+pub(crate) mod observed;
+pub(crate) mod old_reports;
+pub(crate) mod tls_progress;
+pub(crate) mod upgrade;
+pub(crate) mod view;

@@ -1,0 +1,219 @@
+//! What an adapter saw of an ensemble. The planner has no other information about the world.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::ZkEnsemble;
+use zk_member_api::Source;
+
+use super::facts::MemberFacts;
+use super::history::History;
+use crate::layout::Layout;
+use crate::membership::{MemberId, Membership};
+use crate::template::revision::Revision;
+
+/// What an adapter saw of one ensemble in one pass.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// How the platform places members.
+    pub layout: Layout,
+    /// The membership that was recorded last: first that of the bootstrap, then [`crate::Plan::membership`] of each
+    /// pass. None before the bootstrap.
+    pub membership: Option<Membership>,
+    /// The members that were recorded when none of them had data, until the ensemble has begun.
+    pub first_members: Option<Membership>,
+    /// Before the bootstrap, the names of the members' directories that have a history. None if the platform cannot
+    /// look at the data of stopped members: it starts them, and they report it.
+    pub stored: Option<BTreeSet<String>>,
+    /// The members that exist. A member that is not in the map was never created, or was deleted.
+    pub members: BTreeMap<MemberId, ObservedMember>,
+    /// What the planner knows only from earlier passes. A restart of the operator loses it, which costs one settle
+    /// time.
+    pub history: History,
+    /// The members' data volumes, if the platform has volumes. A volume may exist without its member.
+    pub volumes: BTreeMap<MemberId, Volume>,
+    /// The members' log volumes, if logs have their own.
+    pub log_volumes: BTreeMap<MemberId, Volume>,
+    /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
+    pub missing_secrets: Vec<String>,
+    /// Why members keep the template of an earlier operator. None if they do not. A change of the resource overrides
+    /// it.
+    pub hold: Option<Hold>,
+    /// The old ensemble of a migration.
+    pub old: OldEnsemble,
+}
+
+/// What is known of the old ensemble of a migration.
+#[derive(Clone, Debug, Default)]
+pub struct OldEnsemble {
+    /// What members see of it. While a member has a leader, one report is enough.
+    pub reports: BTreeMap<MemberId, Source>,
+    /// What the user must do so that the platform no longer runs its voters. Known only when a promotion is wanted.
+    pub to_stop: Vec<String>,
+}
+
+impl Observed {
+    /// An ensemble of which nothing exists.
+    #[must_use]
+    pub fn new(layout: Layout) -> Self {
+        Self {
+            layout,
+            membership: None,
+            first_members: None,
+            stored: None,
+            members: BTreeMap::new(),
+            history: History::default(),
+            volumes: BTreeMap::new(),
+            log_volumes: BTreeMap::new(),
+            missing_secrets: Vec::new(),
+            hold: None,
+            old: OldEnsemble::default(),
+        }
+    }
+
+    /// Whether the members have yet to take over from the old ensemble.
+    #[must_use]
+    pub fn migrates(&self, ensemble: &ZkEnsemble) -> bool {
+        self.membership.is_none() && ensemble.spec.old_ensemble().is_some()
+    }
+}
+
+/// The volume of one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Volume {
+    /// Bytes that were requested.
+    pub requested: u64,
+    /// Bytes that it has. Less than requested while it grows, and zero before it exists.
+    pub capacity: u64,
+    /// Whether its storage class allows it to grow. None if that is unknown.
+    pub expandable: Option<bool>,
+    /// When the volume was requested.
+    pub created_at: Timestamp,
+    /// Why it does not grow, as the platform reports it.
+    pub fault: Option<String>,
+    /// Since when its file system has waited for a new pod in order to grow.
+    pub awaits_pod: Option<Timestamp>,
+}
+
+/// Seconds until the operator withdraws a request for more space than the resource asks for, if the volume did not
+/// grow. Before that, a user may be growing the volume without the operator.
+const BY_HAND: i64 = 60;
+/// Kubernetes accepts a lower request only if it stays above the present capacity.
+const LEAST_GROWTH: u64 = 1 << 20;
+
+impl Volume {
+    /// Whether it has fewer bytes than were requested.
+    #[must_use]
+    pub fn grows(&self) -> bool {
+        self.capacity < self.requested
+    }
+
+    /// The bytes to request when the resource asks for `size` and allows the volume to grow to `most`. `seconds` is how
+    /// long the volume has been growing.
+    #[must_use]
+    pub fn request(&self, size: u64, most: u64, seconds: i64) -> u64 {
+        if self.capacity > 0 && self.grows() && self.requested > most && seconds >= BY_HAND {
+            size.max(self.capacity.saturating_add(LEAST_GROWTH)).min(self.requested)
+        } else {
+            size.max(self.requested)
+        }
+    }
+}
+
+/// One member that exists.
+#[derive(Clone, Debug)]
+pub struct ObservedMember {
+    /// Identifies this instance of the member. An adapter refuses a step that names an instance that was replaced
+    /// meanwhile.
+    pub uid: String,
+    /// Revision of the template it was created from.
+    pub revision: Revision,
+    /// The state of its process, as the platform reports it.
+    pub process: Process,
+    /// When this instance was created.
+    pub created_at: Timestamp,
+    /// How often its process has ended without a request since then.
+    pub restarts: u32,
+    /// When its process last ended, if the kernel killed it for lack of memory. It may run again.
+    pub oom_killed_at: Option<Timestamp>,
+    /// Why the platform sends it no clients, whatever `facts` say. None if it does. Kubernetes sends none to a pod with
+    /// a container that is not ready, even if that container is a sidecar.
+    pub unready: Option<String>,
+    /// The member's answer. None if it did not answer.
+    pub facts: Option<MemberFacts>,
+    /// The node that it runs on, if the platform reports one.
+    pub node: Option<Node>,
+}
+
+/// A node that members run on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Node {
+    /// Its name.
+    pub name: String,
+    /// Why members may soon have to leave the node. None if they need not.
+    pub trouble: Option<&'static str>,
+}
+
+/// The state of a member's process, as the platform reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Process {
+    /// It runs.
+    Running,
+    /// It was asked to stop, and counts as down. The state lasts until the next instance exists.
+    Terminating,
+    /// It was asked to stop long ago, and its node is gone or not ready, so the platform cannot tell whether it did.
+    /// The operator can do nothing about the member until the node is back or deleted.
+    Lost {
+        /// The node.
+        node: String,
+    },
+    /// It cannot run, because no node matches the node affinity of its volume.
+    Stranded {
+        /// That affinity, in words.
+        needs: String,
+    },
+    /// It should run and does not.
+    Failed {
+        /// The reason, as the platform reports it.
+        detail: String,
+    },
+}
+
+impl Process {
+    /// Whether it was asked to stop.
+    #[must_use]
+    pub fn stops(&self) -> bool {
+        matches!(self, Self::Terminating | Self::Lost { .. })
+    }
+}
+
+/// Why an ensemble keeps the template of an earlier operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Hold {
+    /// The resource names the image or the version of zk-server.
+    Pinned,
+    /// The ensemble is not healthy.
+    Unhealthy,
+    /// The operator has just started and has not looked at all ensembles yet.
+    Starting,
+    /// Another ensemble gets the template first.
+    After {
+        /// Namespace and name of that ensemble.
+        other: (String, String),
+    },
+}
+
+impl std::fmt::Display for Hold {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Pinned => f.write_str(
+                "the template of the new operator comes with the next restart, because spec.version or spec.image is set",
+            ),
+            Self::Unhealthy => f.write_str("the template of the new operator waits until the ensemble is ready"),
+            Self::Starting => f.write_str("the template of the new operator waits: the operator has just started"),
+            Self::After { other: (namespace, name) } => {
+                write!(f, "the template of the new operator waits until {namespace}/{name} is ready with it")
+            }
+        }
+    }
+}

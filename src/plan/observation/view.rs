@@ -1,0 +1,473 @@
+//! The observed ensemble as the planner sees it: which member leads, and the state of each member.
+//!
+//! A member has "joined" when all of this is true: it follows the one leader, both say that it is synced, its epochs in
+//! memory and on disk are the leader's, and it has caught up. Facts count only if the server that answers has the id of
+//! the member that was asked.
+
+use std::collections::BTreeSet;
+
+use zk_crd::{ConfigurationStatus, ZkEnsemble};
+use zk_member_api::{Role, Zxid};
+
+use super::facts::{MemberFacts, is_promoted};
+use super::observed::{Observed, ObservedMember, Process};
+use super::{tls_progress, upgrade};
+use crate::membership::{MemberId, Membership};
+use crate::template::revision::Revision;
+
+/// Which member leads, according to the members that answered.
+#[derive(Clone, Debug)]
+pub enum Leadership<'a> {
+    /// No member that answered leads.
+    None,
+    /// Exactly one member leads.
+    One(&'a MemberFacts),
+    /// Several members say that they lead. At least one of them is out of date, and the answers do not show which.
+    Many(Vec<MemberId>),
+    /// The member that leads has other voters than the configuration. Its list of synced members cannot be used.
+    Foreign(MemberId),
+}
+
+/// The state of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Standing {
+    /// It does not exist.
+    Missing,
+    /// Its node is lost, or no node can use its volume.
+    Lost,
+    /// Its process does not run.
+    Dead,
+    /// It was asked to stop.
+    Terminating,
+    /// It runs and does not answer.
+    Silent,
+    /// It answers, but has not joined: see the module's comment.
+    Apart,
+    /// It has joined.
+    Joined,
+}
+
+impl Standing {
+    /// Why such a member has not joined. None for a member that has.
+    pub(crate) fn lacks(self) -> Option<&'static str> {
+        match self {
+            Self::Missing => Some("it does not exist"),
+            Self::Lost => Some("its node is lost"),
+            Self::Dead => Some("its process ended"),
+            Self::Terminating => Some("it is stopping"),
+            Self::Silent => Some("it does not answer"),
+            Self::Apart => Some("it is not synced with the leader"),
+            Self::Joined => None,
+        }
+    }
+}
+
+/// A member of the configuration, or a guest: see [`View::guests`].
+#[derive(Clone, Debug)]
+pub struct Seat<'a> {
+    /// The member's id.
+    pub id: MemberId,
+    /// Whether it votes.
+    pub voter: bool,
+    /// What the adapter saw of it. None if it does not exist.
+    pub observed: Option<&'a ObservedMember>,
+    /// Its state.
+    pub standing: Standing,
+    /// Transactions that it is behind the leader. None if that is unknown.
+    pub lag: Option<i64>,
+    /// Whether it exists at another revision than the target.
+    pub outdated: bool,
+}
+
+/// The observed ensemble.
+#[derive(Clone, Debug)]
+pub struct View<'a> {
+    /// The committed configuration.
+    pub membership: Membership,
+    /// The revision that members should have.
+    pub target: Revision,
+    /// The last revision that every member joined with, as the last status recorded it.
+    pub completed: Option<Revision>,
+    /// Revisions in use that some member joined with, now or according to the last status.
+    pub joined: BTreeSet<Revision>,
+    /// Who leads.
+    pub leadership: Leadership<'a>,
+    /// Every member, voters first.
+    pub seats: Vec<Seat<'a>>,
+    /// Pods or processes that exist and are not in the configuration: new members, and members that were removed.
+    pub guests: Vec<Seat<'a>>,
+}
+
+impl<'a> View<'a> {
+    /// Combines `observed` with what `ensemble` asks for.
+    #[must_use]
+    pub fn new(ensemble: &ZkEnsemble, observed: &'a Observed) -> Self {
+        let membership = committed(ensemble, observed);
+        let target = upgrade::target(ensemble, observed, tls_progress::next(ensemble, observed));
+        let leadership = leadership(&membership, observed);
+        let max_lag = ensemble.spec.rollout.max_lag_zxids;
+        let seat = |id| seat(id, &membership, observed, &leadership, &target, max_lag);
+        let seats = membership.ids().map(seat).collect();
+        let guests = observed.members.keys().filter(|id| !membership.contains(**id));
+        let guests = guests.map(|id| seat(*id)).collect();
+        let completed = completed(ensemble);
+        let joined = BTreeSet::new();
+        let mut view = Self { membership, target, completed, joined, leadership, seats, guests };
+        view.joined = view.joined_revisions(ensemble);
+        view
+    }
+
+    /// The facts of the leader, if exactly one member leads.
+    #[must_use]
+    pub fn leader(&self) -> Option<&'a MemberFacts> {
+        match self.leadership {
+            Leadership::One(facts) => Some(facts),
+            Leadership::None | Leadership::Many(_) | Leadership::Foreign(_) => None,
+        }
+    }
+
+    /// Voters that have joined, the leader included.
+    #[must_use]
+    pub fn synced_voters(&self) -> BTreeSet<MemberId> {
+        self.seats.iter().filter(|s| s.voter && s.standing == Standing::Joined).map(|s| s.id).collect()
+    }
+
+    fn joined_revisions(&self, ensemble: &ZkEnsemble) -> BTreeSet<Revision> {
+        let before = ensemble.status.iter().flat_map(|status| &status.rollout.joined_revisions);
+        // A member that follows a leader has joined, even if the operator cannot reach that leader.
+        let follows =
+            |seat: &Seat<'_>| seat.facts().is_some_and(|facts| facts.synced && facts.leader_id.is_some());
+        let now =
+            self.seats.iter().filter(|s| s.standing == Standing::Joined || self.counted(s.id) || follows(s));
+        let mut joined: BTreeSet<Revision> = before.map(|text| Revision::recorded(text)).collect();
+        joined.extend(now.filter_map(Seat::revision).cloned());
+        joined.retain(|revision| self.seats.iter().any(|seat| seat.revision() == Some(revision)));
+        joined
+    }
+
+    /// Whether more than one member may get the target revision: a member serves with it now, or all members once
+    /// joined with it.
+    #[must_use]
+    pub fn proven(&self) -> bool {
+        let serves = |seat: &Seat<'_>| seat.serves() && !seat.outdated;
+        self.completed.as_ref() == Some(&self.target) || self.seats.iter().any(serves)
+    }
+
+    /// Whether the member has an old revision that no member is known to join with, and has not joined. A failed
+    /// attempt left it behind, and the operator corrects it before it tries the next template on another member.
+    #[must_use]
+    pub fn stray(&self, seat: &Seat<'_>) -> bool {
+        let apart = seat.standing != Standing::Joined && !self.counted(seat.id);
+        seat.outdated && apart && !seat.revision().is_some_and(|revision| self.knows(revision))
+    }
+
+    /// Whether a member is known to have joined with `revision`.
+    #[must_use]
+    pub fn knows(&self, revision: &Revision) -> bool {
+        self.completed.as_ref() == Some(revision) || self.joined.contains(revision)
+    }
+
+    /// The revision to use for lost members while the target is not proven: the last completed one. If there is none,
+    /// the revision that most members have among those that some member joined with.
+    #[must_use]
+    pub fn fallback(&self) -> Option<&Revision> {
+        let members = |revision: &&Revision| {
+            self.seats.iter().filter(|seat| seat.revision() == Some(*revision)).count()
+        };
+        self.completed.as_ref().or_else(|| self.joined.iter().max_by_key(members))
+    }
+
+    /// The member called `id`.
+    #[must_use]
+    pub fn seat(&self, id: MemberId) -> Option<&Seat<'a>> {
+        self.seats.iter().find(|seat| seat.id == id)
+    }
+
+    /// A message about the first member whose node is lost.
+    #[must_use]
+    pub fn lost(&self, ensemble: &str) -> Option<String> {
+        self.seats.iter().find_map(|seat| seat.lost(ensemble))
+    }
+
+    /// All members, then the guests.
+    pub fn all(&self) -> impl Iterator<Item = &Seat<'a>> + '_ {
+        self.seats.iter().chain(&self.guests)
+    }
+
+    /// Whether the leader counts `id` as synced. The answer of `id` itself does not matter.
+    #[must_use]
+    pub fn counted(&self, id: MemberId) -> bool {
+        self.leader().is_some_and(|leader| {
+            leader.my_id == id || leader.synced_voters.contains(&id) || leader.synced_observers.contains(&id)
+        })
+    }
+
+    /// Whether a voter does not answer the operator, and the platform reports it as ready. It may follow a leader that the
+    /// operator cannot reach.
+    pub(crate) fn may_hide_leader(&self) -> bool {
+        self.seats
+            .iter()
+            .any(|seat| seat.voter && seat.standing == Standing::Silent && seat.unready().is_none())
+    }
+
+    /// Whether some member follows a leader. There may be a quorum then, even if the operator cannot reach the leader.
+    #[must_use]
+    pub fn someone_follows(&self) -> bool {
+        self.seats
+            .iter()
+            .filter_map(Seat::facts)
+            .any(|facts| matches!(facts.role, Role::Follower | Role::Observer))
+    }
+}
+
+impl<'a> Seat<'a> {
+    /// The member's answer. None while it stops.
+    #[must_use]
+    pub fn facts(&self) -> Option<&'a MemberFacts> {
+        self.observed.and_then(|member| answer(self.id, member))
+    }
+
+    /// Why the platform sends it no clients. None if it does.
+    #[must_use]
+    pub fn unready(&self) -> Option<&'a str> {
+        self.observed?.unready.as_deref()
+    }
+
+    /// Whether it has joined and the platform sends it clients.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        self.standing == Standing::Joined && self.unready().is_none()
+    }
+
+    /// A message that its node is lost, with what the user can do.
+    #[must_use]
+    pub fn lost(&self, ensemble: &str) -> Option<String> {
+        let id = self.id;
+        match &self.observed?.process {
+            Process::Lost { node } => Some(format!(
+                "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
+                 is gone for good"
+            )),
+            Process::Stranded { needs } => Some(format!(
+                "the volume of member {id} needs a node with {needs}, and the cluster has none: run `kubectl zk replace {ensemble} {id}` \
+                 to give the member a new volume"
+            )),
+            Process::Running | Process::Terminating | Process::Failed { .. } => None,
+        }
+    }
+
+    /// Whether it was asked to stop.
+    #[must_use]
+    pub fn stops(&self) -> bool {
+        self.observed.is_some_and(|member| member.process.stops())
+    }
+
+    /// Whether it says that it leads.
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        self.facts().is_some_and(MemberFacts::leads)
+    }
+
+    /// Whether it takes no part on purpose: it is fenced, or replaces its data with the leader's.
+    #[must_use]
+    pub fn held(&self) -> bool {
+        self.facts().is_some_and(|facts| facts.fenced || facts.resyncing())
+    }
+
+    /// Whether its data cannot be used. Such a member takes no part until it has a copy of the leader's data.
+    #[must_use]
+    pub fn unusable(&self) -> bool {
+        self.facts().is_some_and(|facts| facts.data_error.is_some())
+    }
+
+    /// Whether its resync has lasted for at least `seconds`. Its template may keep it from reaching the leader.
+    #[must_use]
+    pub fn stuck(&self, seconds: i64) -> bool {
+        let resync = self.facts().filter(|facts| !facts.fenced && facts.resyncing());
+        let since = resync.and_then(|facts| i64::try_from(facts.resync.as_ref()?.decided_ms_ago / 1000).ok());
+        since.is_some_and(|since| since >= seconds)
+    }
+
+    /// The id of another server that answers at the member's address.
+    #[must_use]
+    pub fn impostor(&self) -> Option<MemberId> {
+        let facts = self.observed?.facts.as_ref().filter(|facts| facts.error.is_none())?;
+        (facts.my_id != self.id).then_some(facts.my_id)
+    }
+
+    /// The revision it was created from, if it exists.
+    #[must_use]
+    pub fn revision(&self) -> Option<&'a Revision> {
+        self.observed.map(|member| &member.revision)
+    }
+
+    /// Whether the platform will restart the dead member soon: its process ended exactly once at this revision. A
+    /// process that ended more often, or never started, is unlikely to recover without a change.
+    #[must_use]
+    pub fn left_to_keeper(&self) -> bool {
+        self.standing == Standing::Dead && self.restarts() == 1
+    }
+
+    /// How often its process has ended without a request at its present revision.
+    #[must_use]
+    pub fn restarts(&self) -> u32 {
+        self.observed.map_or(0, |member| member.restarts)
+    }
+}
+
+/// The newest committed configuration. Members report only committed configurations, and versions only grow, so the
+/// highest version counts, whichever member reports it. While no member answers, the recorded configuration is used.
+fn committed(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
+    let Some(recorded) = &observed.membership else { return first_members(ensemble, observed) };
+    let published = ensemble.status.as_ref().and_then(|status| status.configuration.as_ref());
+    let published = published.map(membership).filter(|published| published.version > recorded.version);
+    let recorded = published.unwrap_or_else(|| recorded.clone());
+    let answers = observed.members.iter().filter_map(|(id, member)| Membership::told(answer(*id, member)?));
+    let newer = answers.filter(|told| told.version > recorded.version && told.plausible(&ensemble.spec));
+    newer.max_by_key(|told| told.version).unwrap_or(recorded)
+}
+
+/// The members before the ensemble has begun. A migration starts without observers, which could have a write that no voter
+/// has. Its first promotion fixes the members.
+fn first_members(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
+    let wanted = Membership::wanted(&ensemble.spec);
+    if !observed.migrates(ensemble) {
+        return observed.first_members.clone().unwrap_or(wanted);
+    }
+    let answers = observed.members.iter().filter_map(|(id, member)| answer(*id, member));
+    let told = answers.filter(|facts| is_promoted(facts)).filter_map(Membership::told);
+    let newest = told.filter(|told| told.plausible(&ensemble.spec)).max_by_key(|told| told.version);
+    newest.unwrap_or(Membership { observers: BTreeSet::new(), ..wanted })
+}
+
+fn membership(published: &ConfigurationStatus) -> Membership {
+    let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
+    Membership {
+        voters: ids(&published.voters),
+        observers: ids(&published.observers),
+        version: published.version.parse().unwrap_or_default(),
+    }
+}
+
+/// The member's answer, if it counts. A member that is stopping counts as down, even if it still answers. A server with
+/// another id is not the member: it took over the member's port or the address of its pod.
+fn answer(id: MemberId, member: &ObservedMember) -> Option<&MemberFacts> {
+    match member.process {
+        Process::Running => member.facts.as_ref().filter(|facts| facts.error.is_none() && facts.my_id == id),
+        Process::Terminating | Process::Lost { .. } | Process::Stranded { .. } | Process::Failed { .. } => {
+            None
+        }
+    }
+}
+
+/// The last completed revision. A status from before `lastCompleted` existed has `completedAt` instead.
+fn completed(ensemble: &ZkEnsemble) -> Option<Revision> {
+    let rollout = &ensemble.status.as_ref()?.rollout;
+    let revision = rollout.last_completed.as_ref();
+    revision
+        .or_else(|| rollout.completed_at.as_ref().map(|_| &rollout.revision))
+        .map(|text| Revision::recorded(text))
+}
+
+fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership<'a> {
+    let answers = membership.voters.iter().filter_map(|id| answer(*id, observed.members.get(id)?));
+    let leaders: Vec<&MemberFacts> = answers.filter(|facts| facts.leads()).collect();
+    match leaders.as_slice() {
+        [] => Leadership::None,
+        // An old server does not report its voters. The operator accepts it as the leader.
+        [one]
+            if !one.voters.is_empty()
+                && !one.voters.iter().copied().collect::<BTreeSet<_>>().eq(&membership.voters) =>
+        {
+            Leadership::Foreign(one.my_id)
+        }
+        [one] => Leadership::One(one),
+        many => Leadership::Many(many.iter().map(|facts| facts.my_id).collect()),
+    }
+}
+
+fn seat<'a>(
+    id: MemberId,
+    membership: &Membership,
+    observed: &'a Observed,
+    leadership: &Leadership<'_>,
+    target: &Revision,
+    max_lag: i64,
+) -> Seat<'a> {
+    let voter = membership.voters.contains(&id);
+    let member = observed.members.get(&id);
+    let leader = match leadership {
+        Leadership::One(leader) => Some(*leader),
+        Leadership::None | Leadership::Many(_) | Leadership::Foreign(_) => None,
+    };
+    let answer = member.and_then(|member| answer(id, member));
+    let lag = leader.zip(answer).map(|(leader, facts)| lag(leader.zxid_committed, facts));
+    let standing = match member.map(|member| (&member.process, answer)) {
+        None => Standing::Missing,
+        Some((Process::Failed { .. }, _)) => Standing::Dead,
+        Some((Process::Terminating, _)) => Standing::Terminating,
+        Some((Process::Lost { .. } | Process::Stranded { .. }, _)) => Standing::Lost,
+        Some((Process::Running, None)) => Standing::Silent,
+        Some((Process::Running, Some(facts))) => match leader {
+            Some(leader)
+                if joined(id, voter, facts, leader) && caught_up(id, observed, facts, lag, max_lag) =>
+            {
+                Standing::Joined
+            }
+            Some(_) | None => Standing::Apart,
+        },
+    };
+    let outdated = member.is_some_and(|member| member.revision != *target);
+    Seat { id, voter, observed: member, standing, lag, outdated }
+}
+
+/// Whether a member that the leader counts as synced is close enough to the leader to have joined.
+///
+/// The leader and the member answer at different moments. At tens of thousands of writes a second, most of the
+/// difference between their zxids comes from that. So a member joins when it has logged what the leader had committed
+/// one pass ago, or is within `max_lag` of what the leader has committed now. A member that has joined stays joined
+/// while the leader counts it, until its lag is far larger than the difference in time can explain.
+fn caught_up(id: MemberId, observed: &Observed, facts: &MemberFacts, now: Option<i64>, max_lag: i64) -> bool {
+    let history = &observed.history;
+    let uid = observed.members.get(&id).map_or("", |member| &member.uid);
+    let limit = if history.joined(id, &facts.boot_id, uid) { leave_lag(max_lag) } else { max_lag };
+    let before = history.committed().map(|committed| lag(committed, facts));
+    now.into_iter().chain(before).any(|lag| lag <= limit)
+}
+
+/// How many transactions a joined member may be behind and stay joined: a hundred times the limit for joining, and at
+/// least what a busy leader commits in several seconds.
+fn leave_lag(max_lag: i64) -> i64 {
+    const SEVERAL_SECONDS: i64 = 1_000_000;
+    max_lag.saturating_mul(100).max(SEVERAL_SECONDS)
+}
+
+/// How many transactions `facts` is behind `committed`, which a leader reported. A synced member that has logged
+/// nothing in the leader's epoch has all earlier transactions, so it lacks only those of the epoch. For any other
+/// member the result is a lower bound.
+pub(crate) fn lag(committed: Zxid, facts: &MemberFacts) -> i64 {
+    let logged = facts.zxid_logged;
+    if logged.epoch() < committed.epoch() { committed.counter() } else { (committed.0 - logged.0).max(0) }
+}
+
+fn joined(id: MemberId, voter: bool, facts: &MemberFacts, leader: &MemberFacts) -> bool {
+    let leads = facts.leads();
+    let counted = if leads {
+        facts.my_id == leader.my_id
+    } else if voter {
+        leader.synced_voters.contains(&id)
+    } else {
+        leader.synced_observers.contains(&id)
+    };
+    let role = leads || facts.role == if voter { Role::Follower } else { Role::Observer };
+    let epoch = Some(leader.current_epoch);
+    role && counted
+        && facts.synced
+        && !facts.draining
+        && (leads || facts.leader_id == Some(leader.my_id))
+        && facts.current_epoch == leader.current_epoch
+        // A member writes an epoch to disk before it uses it. So a member that is back in the quorum has the epoch on
+        // disk.
+        && (facts.role == Role::Standalone || (facts.current_epoch_disk == epoch && facts.accepted_epoch_disk == epoch))
+        && facts.epoch_files_error.is_none()
+}

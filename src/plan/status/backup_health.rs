@@ -1,0 +1,169 @@
+//! Turns the report of an agent into `status.backup` and the condition `BackupHealthy`.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{BackupSpec, BackupStatus, Reason};
+
+use crate::agent::Report;
+
+/// After so many seconds without a whole copy, the backups are stale. A copy is due every 50 s at the latest.
+const STALE_SECONDS: u64 = 300;
+/// The status has whole seconds, and clocks differ a little.
+const SLACK_SECONDS: i64 = 60;
+const LOST: &str = "the store no longer has backups that retention would have kept";
+
+/// Whether the condition holds, its reason and its message.
+pub type Verdict = (Option<bool>, Reason, String);
+
+/// The status of the backups. It stays `before` until the agent knows what can be restored.
+#[must_use]
+pub fn status(
+    spec: &BackupSpec,
+    before: BackupStatus,
+    report: Option<&Report>,
+    now: Timestamp,
+) -> BackupStatus {
+    let Some(mut found) = report.filter(|report| report.settled).and_then(|report| report.backup.clone())
+    else {
+        return before;
+    };
+    // An agent that starts after a loss cannot always know of it. Only the last status does.
+    if found.gap.is_none() && found.unverified_backups == 0 {
+        let (was, first) = (&before.first_recoverability_point, &found.first_recoverability_point);
+        let horizon = spec.retention().zip(found.last_recoverability_point.as_ref());
+        let horizon =
+            horizon.map(|(window, last)| last.0.as_second() - window.as_secs().cast_signed() + SLACK_SECONDS);
+        let expired = first.as_ref().is_some_and(|first| Some(first.0.as_second()) <= horizon);
+        // In format 1, the range had the times of the agent's clock.
+        let moved = was.is_some() && before.format.is_some() && first > was && !expired;
+        let gone = was.is_some() && found.last_zxid.is_none();
+        let stays = before.gap.as_deref() == Some(LOST) && (first == was || was.is_none());
+        found.gap = (moved || gone || stays).then(|| LOST.to_owned());
+    }
+    let same =
+        found.gap == before.gap && before.first_recoverability_point >= found.first_recoverability_point;
+    let known = before.gap_time.or(before.first_recoverability_point).filter(|_| same);
+    found.gap_time = found.gap.as_ref().map(|_| known.unwrap_or(Time(now)));
+    BackupStatus { path: before.path, ..found }
+}
+
+/// `report` has the reason if there is none.
+#[must_use]
+pub fn verdict(report: Result<&Report, &str>, status: &BackupStatus) -> Verdict {
+    let report = match report {
+        Ok(report) => report,
+        Err(why) => return (None, Reason::BackupPending, why.to_owned()),
+    };
+    let own = report.backup.clone().unwrap_or_default();
+    let restorable = report.settled && status.first_recoverability_point.is_some();
+    let failure = if let Some(problem) = report.problem.clone() {
+        let damaged = report.settled && !restorable && status.damaged_backups > 0;
+        Some((if damaged { Reason::BackupDamaged } else { Reason::BackupFailed }, problem))
+    } else if report.copy_age_seconds.is_some_and(|age| age > STALE_SECONDS) {
+        let why = "check the store, the members and the log of the agent";
+        Some((
+            Reason::BackupStale,
+            format!("no copy has had all transactions for more than {STALE_SECONDS} s: {why}"),
+        ))
+    } else if let Some(error) = own.clock_error {
+        Some((Reason::ClockWrong, error))
+    } else if let Some(gap) =
+        own.gap.filter(|_| report.settled && !restorable && own.last_successful_backup.is_some())
+    {
+        Some((Reason::ClockWrong, gap))
+    } else {
+        own.retention_error.map(|error| (Reason::RetentionFailed, format!("expired backups stay: {error}")))
+    };
+    match (failure, restorable, status.damaged_backups) {
+        (Some((reason, message)), ..) => (Some(false), reason, message),
+        (None, false, _) => (None, Reason::BackupPending, "the agent writes or verifies a backup".to_owned()),
+        (None, true, 0) => {
+            (Some(true), Reason::AsExpected, "the newest backup is verified, and grows".to_owned())
+        }
+        (None, true, count) => (
+            Some(true),
+            Reason::AsExpected,
+            format!("the newest backup is verified, and grows; older backups that are damaged: {count}"),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400;
+
+    fn at(day: i64) -> Option<Time> {
+        Timestamp::from_second(day * DAY).ok().map(Time)
+    }
+
+    fn range(first: i64, last: i64) -> BackupStatus {
+        BackupStatus {
+            first_recoverability_point: at(first),
+            last_recoverability_point: at(last),
+            last_successful_backup: at(last),
+            format: Some(2),
+            last_zxid: Some("0x1".to_owned()),
+            ..BackupStatus::default()
+        }
+    }
+
+    fn report(backup: BackupStatus) -> Report {
+        Report { backup: Some(backup), settled: true, ..Report::default() }
+    }
+
+    /// Fault: an agent that started on an emptied store began anew, and nothing reported the loss of all backups.
+    #[test]
+    fn a_range_that_shrinks_more_than_retention_explains_is_a_gap() {
+        let spec = serde_json::from_str(r#"{ "destinationPath": "s3://b", "retentionPolicy": "7d" }"#)
+            .expect("a spec");
+        let next =
+            |before, found, day| status(&spec, before, Some(&report(found)), at(day).expect("a time").0);
+        assert_eq!(next(range(10, 20), range(13, 20), 20).gap, None);
+        assert_eq!(
+            next(BackupStatus { format: None, ..range(10, 20) }, range(15, 20), 20).gap,
+            None,
+            "an upgrade"
+        );
+        let lost = next(range(10, 20), range(15, 20), 20);
+        assert_eq!((lost.gap.as_deref(), &lost.gap_time), (Some(LOST), &at(20)));
+        assert_eq!(next(lost.clone(), range(15, 21), 21).gap_time, at(20), "the gap stays, with its time");
+        assert_eq!(next(lost, range(16, 23), 23).gap, None, "retention has passed it");
+        let empty = next(range(10, 20), BackupStatus::default(), 20);
+        assert_eq!((empty.gap.as_deref(), &empty.first_recoverability_point), (Some(LOST), &None));
+        assert_eq!(next(empty, range(20, 20), 20).gap.as_deref(), Some(LOST));
+    }
+
+    #[test]
+    fn an_old_copy_a_wrong_clock_and_a_failing_retention_each_have_a_reason() {
+        let (well, error) = (range(1, 2), Some("why".to_owned()));
+        for (report, expected) in [
+            (report(well.clone()), (Some(true), Reason::AsExpected)),
+            (Report { settled: false, ..report(well.clone()) }, (None, Reason::BackupPending)),
+            (
+                Report { copy_age_seconds: Some(301), ..report(well.clone()) },
+                (Some(false), Reason::BackupStale),
+            ),
+            (
+                report(BackupStatus { clock_error: error.clone(), ..well.clone() }),
+                (Some(false), Reason::ClockWrong),
+            ),
+            (
+                report(BackupStatus { retention_error: error.clone(), ..well.clone() }),
+                (Some(false), Reason::RetentionFailed),
+            ),
+            (Report { problem: error.clone(), ..report(well.clone()) }, (Some(false), Reason::BackupFailed)),
+            (
+                Report {
+                    problem: error,
+                    ..report(BackupStatus { damaged_backups: 1, ..BackupStatus::default() })
+                },
+                (Some(false), Reason::BackupDamaged),
+            ),
+        ] {
+            let (holds, reason, _) = verdict(Ok(&report), report.backup.as_ref().expect("a status"));
+            assert_eq!((holds, reason), expected);
+        }
+    }
+}

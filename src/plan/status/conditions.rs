@@ -1,0 +1,267 @@
+//! Computes the conditions of the ensemble, each with a reason and a message. They follow from facts only, and none
+//! outlasts its cause. Only the transition times come from the last status.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use zk_crd::{ConditionType, PAUSE, Reason, ZkEnsembleStatus};
+
+use super::memory;
+use crate::concerns::agenda::Decision;
+use crate::concerns::rollout_state::{Phase, Rollout};
+use crate::concerns::scene::Scene;
+use crate::concerns::turn::{Concern, Turn};
+use crate::concerns::{bootstrap, resync, scaling, storage};
+use crate::observation::consistency::Consistency;
+use crate::observation::facts::in_resync;
+use crate::observation::view::{Leadership, Seat, Standing, View};
+use crate::template::secrets;
+
+/// A condition, whether it is true (`None` is Unknown), its reason and its message.
+type Verdict = (ConditionType, Option<bool>, Reason, String);
+
+/// Sets all conditions as they are after `decision`.
+pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
+    let view = scene.view;
+    let down: Vec<u64> =
+        view.seats.iter().filter(|s| s.standing != Standing::Joined).map(|s| s.id.0).collect();
+    let paused = scene.ensemble.reconciliation_paused();
+    let scale = scale(scene, decision);
+    let verdicts: Vec<Verdict> = vec![
+        ready(scene, &down, &scale),
+        available(view),
+        progressing(scene.rollout),
+        degraded(scene, &down),
+        synced(view),
+        consistent(scene, decision),
+        storage(scene),
+        of_all(ConditionType::MemoryHealthy, view, memory::trouble(scene), ""),
+        epoch_files(scene, decision),
+        scale,
+        (
+            ConditionType::ReconciliationPaused,
+            Some(paused),
+            if paused { Reason::PausedByAnnotation } else { Reason::NotPaused },
+            String::new(),
+        ),
+    ];
+    let unrestored = bootstrap::nothing_restored(scene.ensemble, view, scene.observed);
+    let unrestored =
+        unrestored.map(|text| (ConditionType::Restored, Some(false), Reason::OldDataFound, text));
+    for (kind, holds, reason, message) in verdicts.into_iter().chain(unrestored) {
+        status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
+    }
+}
+
+/// As for a Deployment, Ready becomes true only when the last member runs the current template.
+fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
+    let view = scene.view;
+    let (_, serves, why, text) = available(view);
+    let outdated: Vec<u64> = view.seats.iter().filter(|seat| seat.outdated).map(|seat| seat.id.0).collect();
+    let (reason, text) = if serves != Some(true) {
+        (why, text)
+    } else if let Some(found) = away(scene, down) {
+        found
+    } else if let Some(text) = unready(view) {
+        (Reason::MemberNotReady, text)
+    } else if !outdated.is_empty() {
+        (
+            Reason::MembersOutdated,
+            format!("members {outdated:?} have yet to be brought to revision {}", view.target),
+        )
+    } else if scaling::due(scene) {
+        (scale.2, scale.3.clone())
+    } else {
+        (Reason::AsExpected, "every member takes part and runs the current template".to_owned())
+    };
+    (ConditionType::Ready, Some(reason == Reason::AsExpected), reason, text)
+}
+
+/// Why members take no part. A lost node comes first, because the user has to act on it.
+fn away(scene: &Scene<'_>, down: &[u64]) -> Option<(Reason, String)> {
+    let down = || (!down.is_empty()).then(|| (Reason::MemberDown, format!("members {down:?} take no part")));
+    scene.view.lost(scene.ensemble.name()).map(|text| (Reason::NodeLost, text)).or_else(down)
+}
+
+/// The members that have joined and get no clients, with the reason of the first.
+fn unready(view: &View<'_>) -> Option<String> {
+    let joined = view.seats.iter().filter(|seat| seat.standing == Standing::Joined);
+    let unready: Vec<(u64, &str)> = joined.filter_map(|seat| Some((seat.id.0, seat.unready()?))).collect();
+    let ids: Vec<u64> = unready.iter().map(|(id, _)| *id).collect();
+    let (_, why) = unready.first()?;
+    Some(format!(
+        "members {ids:?} take part, and Kubernetes sends them no clients: {why}; if this stays, read the events of their pods, and \
+         check spec.podTemplate"
+    ))
+}
+
+/// Whether clients are served: a quorum is synced, and the Service has one of its members as an endpoint.
+fn available(view: &View<'_>) -> Verdict {
+    let (synced, quorum) = (view.synced_voters().len(), view.membership.quorum());
+    let voters = view.membership.voters.len();
+    let text = format!("{synced} of {voters} voters are synced with the leader; a quorum is {quorum}");
+    let (holds, reason, text) = match &view.leadership {
+        Leadership::None if view.seats.iter().all(|seat| seat.facts().is_none()) => {
+            (false, Reason::NoFacts, "no member answers".to_owned())
+        }
+        Leadership::None => (false, Reason::NoLeader, "no member that answers leads".to_owned()),
+        Leadership::Many(ids) => (false, Reason::ManyLeaders, format!("members {ids:?} each say they lead")),
+        Leadership::Foreign(id) => {
+            (false, Reason::ForeignLeader, format!("member {id} leads other voters than this ensemble's"))
+        }
+        Leadership::One(_) if synced >= quorum => match unready(view) {
+            Some(why) if !view.seats.iter().any(Seat::serves) => (false, Reason::MemberNotReady, why),
+            _ => (true, Reason::QuorumServing, text),
+        },
+        Leadership::One(_) => (false, Reason::QuorumLost, text),
+    };
+    (ConditionType::Available, Some(holds), reason, text)
+}
+
+fn progressing(rollout: &Rollout) -> Verdict {
+    let (holds, reason) = match rollout.phase {
+        Phase::Bootstrapping => (true, Reason::Bootstrapping),
+        Phase::Progressing => (true, Reason::RollingOut),
+        Phase::Waiting => (true, Reason::GateClosed),
+        Phase::Complete => (false, Reason::RolloutComplete),
+        Phase::Paused => (false, Reason::RolloutPaused),
+        Phase::Stalled => (false, Reason::RolloutStalled),
+        Phase::AwaitingApproval => (false, Reason::ApprovalNeeded),
+    };
+    (ConditionType::Progressing, Some(holds), reason, rollout.message.clone())
+}
+
+fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
+    let view = scene.view;
+    let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
+    let (holds, reason, text) = if let Some(trouble) = scene.found.trouble() {
+        (true, inconsistency(scene.found), trouble)
+    } else if let Some(error) = failed {
+        (true, Reason::ResyncFailed, error)
+    } else if scene.rollout.phase == Phase::Stalled {
+        (true, Reason::RolloutStalled, scene.rollout.message.clone())
+    } else if let Some((reason, text)) = files(view) {
+        (true, reason, text)
+    } else if let Some(secret) = scene.observed.missing_secrets.first() {
+        // Running members need the Secret only when they start again, which a failure of any node can cause.
+        (true, Reason::SecretMissing, secrets::missing(secret))
+    } else if let Some((reason, text)) = away(scene, down) {
+        (true, reason, text)
+    } else if let Some((reason, text)) = storage::refusal(view).or_else(|| memory::trouble(scene)) {
+        (true, reason, text)
+    } else {
+        (false, Reason::AsExpected, String::new())
+    };
+    (ConditionType::Degraded, Some(holds), reason, text)
+}
+
+fn synced(view: &View<'_>) -> Verdict {
+    let missing: Vec<u64> =
+        view.seats.iter().filter(|s| s.voter && s.standing != Standing::Joined).map(|s| s.id.0).collect();
+    let (holds, reason, text) = if missing.is_empty() {
+        (true, Reason::AsExpected, "every voter is synced with the leader".to_owned())
+    } else {
+        (false, Reason::VotersNotSynced, format!("voters {missing:?} are not synced with the leader"))
+    };
+    (ConditionType::QuorumSynced, Some(holds), reason, text)
+}
+
+fn inconsistency(found: &Consistency) -> Reason {
+    if found.undecided.is_some() {
+        Reason::NoMajority
+    } else if !found.divergent.is_empty() {
+        Reason::MembersDivergent
+    } else {
+        Reason::MismatchSeen
+    }
+}
+
+/// A member whose resync is under way counts as different until it has the leader's data.
+fn consistent(scene: &Scene<'_>, decision: &Decision) -> Verdict {
+    let trouble = scene.found.trouble().map(|text| (inconsistency(scene.found), text));
+    let copying = scene.view.all().find(|seat| seat.facts().is_some_and(in_resync));
+    let copying =
+        copying.map(|seat| (Reason::Resyncing, format!("member {} takes over the leader's data", seat.id)));
+    let waits = decision.waits(Concern::Divergence).map(str::to_owned);
+    let trouble = trouble.or(copying).map(|found| and(found, waits));
+    of_all(ConditionType::MembersConsistent, scene.view, trouble, "no difference at any zxid members share")
+}
+
+/// Adds the reason for waiting.
+fn and((reason, text): (Reason, String), waits: Option<String>) -> (Reason, String) {
+    (reason, [Some(text), waits].into_iter().flatten().collect::<Vec<_>>().join("; "))
+}
+
+fn storage(scene: &Scene<'_>) -> Verdict {
+    let pressed = storage::refusal(scene.view).or_else(|| storage::pressure(scene.view));
+    let stuck: Vec<u64> = storage::stuck(scene).into_iter().map(|id| id.0).collect();
+    let stuck = (!stuck.is_empty()).then(|| {
+        let text = format!(
+            "the volumes of members {stuck:?} should grow, and their storage class does not allow it"
+        );
+        (Reason::ExpansionNotSupported, text)
+    });
+    let late = storage::late(scene).map(|text| (Reason::VolumeNotGrown, text));
+    let found = [pressed, stuck, late].into_iter().flatten();
+    let trouble = found.reduce(|first, (_, next)| and(first, Some(next)));
+    of_all(ConditionType::StorageHealthy, scene.view, trouble, "")
+}
+
+/// The first member whose files are faulty.
+fn files(view: &View<'_>) -> Option<(Reason, String)> {
+    let unusable = view.seats.iter().find_map(|seat| {
+        let why = seat.facts()?.data_error.as_ref()?;
+        Some((Reason::DataUnusable, (seat.id, format!("its data cannot be used: {why}"))))
+    });
+    let epochs = view.seats.iter().find_map(|seat| Some((seat.id, seat.facts()?.epoch_trouble()?)));
+    let own = view.seats.iter().find_map(|seat| {
+        let faults = &seat.facts()?.self_check.as_ref()?.faults;
+        (!faults.is_empty()).then(|| (seat.id, faults.join(", ")))
+    });
+    let found = unusable.or(epochs.map(|found| (Reason::EpochFileUnhealthy, found)));
+    let (reason, (id, text)) = found.or(own.map(|found| (Reason::SelfCheckFailed, found)))?;
+    Some((reason, format!("member {id}: {text}")))
+}
+
+fn epoch_files(scene: &Scene<'_>, decision: &Decision) -> Verdict {
+    let waits = decision.waits(Concern::Files).map(str::to_owned);
+    let trouble = files(scene.view).map(|found| and(found, waits));
+    of_all(ConditionType::EpochFilesHealthy, scene.view, trouble, "")
+}
+
+/// A condition about all members that follows from what each reports. If one has trouble, the condition is false. If
+/// one does not answer, the condition is unknown.
+fn of_all(kind: ConditionType, view: &View<'_>, trouble: Option<(Reason, String)>, good: &str) -> Verdict {
+    let silent: Vec<u64> =
+        view.seats.iter().filter(|seat| seat.facts().is_none()).map(|seat| seat.id.0).collect();
+    match trouble {
+        Some((reason, text)) => (kind, Some(false), reason, text),
+        None if !silent.is_empty() => {
+            (kind, None, Reason::NoFacts, format!("members {silent:?} do not answer"))
+        }
+        None => (kind, Some(true), Reason::AsExpected, good.to_owned()),
+    }
+}
+
+/// Whether the members can become those that the resource asks for, and what the operator does about it.
+fn scale(scene: &Scene<'_>, decision: &Decision) -> Verdict {
+    let (holds, reason, text) = match scaling::decide(scene) {
+        Turn::Idle => (true, Reason::AsExpected, String::new()),
+        Turn::Wait(why) if scaling::invalid(scene).is_some() => (false, Reason::InvalidSize, why),
+        Turn::Wait(why) => (false, Reason::GateClosed, why),
+        Turn::Await(what) => (true, Reason::Scaling, what),
+        Turn::Act(_) if scene.ensemble.reconciliation_paused() => {
+            let message = format!("the operator takes no steps while the annotation {PAUSE} is \"true\"");
+            (false, Reason::PausedByAnnotation, message)
+        }
+        Turn::Act(steps) => match decision.concern {
+            Some(first) if first != Concern::Scaling => (
+                false,
+                Reason::GateClosed,
+                format!("the operator first handles {first}, and then changes the members"),
+            ),
+            _ => {
+                (true, Reason::Scaling, steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
+            }
+        },
+    };
+    (ConditionType::ScaleAllowed, Some(holds), reason, text)
+}

@@ -1,0 +1,58 @@
+//! What the status says about the memory of members: how much of it the data takes, whether the leader refuses writes for
+//! that, and which members were killed for lack of it.
+//!
+//! No gate depends on memory. A restart with a higher limit is the remedy, so it must not wait.
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{Reason, ZkEnsemble};
+
+use crate::concerns::scene::Scene;
+use crate::observation::view::Seat;
+
+/// Seconds for which the conditions report a kill. The alert `MemberOutOfMemory` lasts as long.
+const KILL_SECONDS: i64 = 3600;
+/// Keys of `spec.config` that override the limit of the container, the stronger one first.
+const OVERRIDES: [&str; 2] = ["memory.dataMaxBytes", "memory.limitBytes"];
+
+/// The size of the member's data, in percent of the size at which the leader refuses more.
+pub(crate) fn used(seat: &Seat<'_>) -> Option<u64> {
+    let memory = seat.facts()?.memory?;
+    memory.data_bytes.saturating_mul(100).checked_div(memory.data_max_bytes)
+}
+
+/// What is wrong with the memory, and the remedy. A refusal comes first, because it affects clients now.
+pub(crate) fn trouble(scene: &Scene<'_>) -> Option<(Reason, String)> {
+    match (full(scene), killed(scene)) {
+        (Some(full), Some(killed)) => Some((Reason::MemoryFull, format!("{full}; {killed}"))),
+        (Some(full), None) => Some((Reason::MemoryFull, full)),
+        (None, killed) => Some((Reason::OutOfMemory, killed?)),
+    }
+}
+
+/// The text has no size of the data, so that the operator need not publish it after each write.
+fn full(scene: &Scene<'_>) -> Option<String> {
+    let memory = scene.view.leader()?.memory.filter(|memory| memory.full)?;
+    Some(format!(
+        "the leader refuses writes that add data, because the members have memory for only {} MiB of it: delete znodes, or raise {}",
+        memory.data_max_bytes.div_ceil(1 << 20),
+        limit(scene.ensemble)
+    ))
+}
+
+/// The fields that limit the data.
+fn limit(ensemble: &ZkEnsemble) -> String {
+    match OVERRIDES.into_iter().find(|key| ensemble.spec.config.contains_key(*key)) {
+        Some(key) => format!("{key} in spec.config, and limits.memory in spec.resources to fit"),
+        None => "limits.memory in spec.resources".to_owned(),
+    }
+}
+
+fn killed(scene: &Scene<'_>) -> Option<String> {
+    let recent = |at: &Timestamp| scene.now.duration_since(*at).as_secs() < KILL_SECONDS;
+    let kill = |seat: &Seat<'_>| Some((seat.id.0, seat.observed?.oom_killed_at.filter(recent)?));
+    let (ids, times): (Vec<u64>, Vec<Timestamp>) = scene.view.all().filter_map(kill).unzip();
+    let last = times.into_iter().max()?;
+    Some(format!(
+        "members {ids:?} ran out of memory and were killed (OOMKilled), last at {last:.0}: raise the memory in spec.resources"
+    ))
+}

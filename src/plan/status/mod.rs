@@ -1,0 +1,270 @@
+//! Computes the status: a row for each member, the progress of the rollout, and the state of requests. It follows from
+//! facts. The fields that come from the last status are documented there as hints.
+
+pub mod backup_health;
+mod conditions;
+mod memory;
+mod migration_status;
+pub mod summary;
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use zk_crd::{
+    ConfigurationStatus, FENCE, MemberStatus, RECOVER, REPLACE, RESYNC, RequestState, RequestStatus,
+    RolloutStatus, ZkEnsembleStatus,
+};
+
+use self::conditions::set_conditions;
+use crate::concerns::agenda::Decision;
+use crate::concerns::rollout_state::Phase;
+use crate::concerns::scene::Scene;
+use crate::concerns::turn::Concern;
+use crate::concerns::{handover, recovery, replace, requests, resync, storage};
+use crate::membership::Membership;
+use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::observed::Process;
+use crate::observation::view::{Leadership, Seat, Standing, View};
+use crate::observation::{tls_progress, upgrade};
+use crate::step::Step;
+use crate::template::objects::{Component, selector_text};
+
+/// The status after `decision`. `steps` are those of the decision and of the upkeep.
+pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> ZkEnsembleStatus {
+    let Scene { ensemble, observed, view, found, now, .. } = *scene;
+    let old = ensemble.status.clone().unwrap_or_default();
+    let count = |wanted: &dyn Fn(&Seat<'_>) -> bool| {
+        i32::try_from(view.seats.iter().filter(|seat| wanted(seat)).count()).unwrap_or(i32::MAX)
+    };
+    let leader = view.leader();
+    let followed = match &view.leadership {
+        Leadership::One(leader) => Some(leader.my_id),
+        Leadership::None | Leadership::Many(_) | Leadership::Foreign(_) => None,
+    };
+    let restores = ensemble.spec.restores() && observed.first_members.is_some();
+    let mut status = ZkEnsembleStatus {
+        observed_generation: ensemble.metadata.generation,
+        replicas: count(&|seat| seat.voter && seat.standing != Standing::Missing),
+        ready_replicas: count(&|seat| seat.serves()),
+        synced: count(&|seat| seat.voter && seat.standing == Standing::Joined),
+        selector: selector_text(ensemble.name(), Some(Component::Voter)),
+        leader: leader.map(|facts| observed.layout.address(ensemble.name(), facts.my_id).name),
+        version: versions(view),
+        epoch: leader.map(|facts| facts.current_epoch),
+        zxid: leader.map(|facts| facts.zxid_committed.to_string()),
+        divergent: i32::try_from(found.divergent.len()).unwrap_or(i32::MAX),
+        disk: view.seats.iter().filter_map(used).max().map(percent),
+        memory: view.seats.iter().filter_map(memory::used).max().map(percent),
+        volumes: storage::sizes(observed),
+        activity: activity(scene, decision).map(|concern| concern.to_string()),
+        configuration: observed.membership.is_some().then(|| configuration(&view.membership)),
+        rollout: cursor(scene, &old),
+        handover: handover::remember(ensemble, followed, steps, now),
+        quorum_secret: tls_progress::remember(ensemble, observed, |revision| view.knows(revision)),
+        begun_empty: recovery::remember(scene, steps),
+        requests: requests_status(scene, decision),
+        // The adapter updates these two from the reports of the agents.
+        backup: old.backup.clone().filter(|_| ensemble.spec.backup.is_some()),
+        restore: old.restore.clone().or_else(|| restores.then(Default::default)),
+        migration: None,
+        conditions: Vec::new(),
+        members: view.all().map(|seat| member(scene, seat, steps, &old)).collect(),
+    };
+    set_conditions(scene, decision, &mut status);
+    if observed.migrates(ensemble) {
+        migration_status::describe(scene, &mut status);
+    }
+    status
+}
+
+/// The concern that acts. If none does, the first one that waits.
+fn activity(scene: &Scene<'_>, decision: &Decision) -> Option<Concern> {
+    let waiting = decision.waiting.first().map(|(concern, _)| *concern);
+    let rolling = match scene.rollout.phase {
+        Phase::Complete => None,
+        Phase::Bootstrapping => Some(Concern::Bootstrap),
+        _ => Some(Concern::Rollout),
+    };
+    decision.concern.or(waiting).or(rolling).filter(|_| !scene.ensemble.reconciliation_paused())
+}
+
+fn configuration(membership: &Membership) -> ConfigurationStatus {
+    ConfigurationStatus {
+        version: membership.version.to_string(),
+        voters: membership.voters.iter().map(|id| id.0).collect(),
+        observers: membership.observers.iter().map(|id| id.0).collect(),
+    }
+}
+
+fn used(seat: &Seat<'_>) -> Option<u64> {
+    seat.facts()?.disk_used_percent()
+}
+
+fn percent(share: u64) -> String {
+    format!("{share}%")
+}
+
+fn versions(view: &View<'_>) -> Option<String> {
+    let all: BTreeSet<&str> =
+        view.seats.iter().filter_map(Seat::facts).map(|facts| facts.version.as_str()).collect();
+    match (all.first(), all.last()) {
+        (Some(low), Some(high)) if low == high => Some((*low).to_owned()),
+        (Some(low), Some(high)) => Some(format!("{low}-{high}")),
+        _ => None,
+    }
+}
+
+fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleStatus) -> MemberStatus {
+    let facts = seat.facts();
+    let before = old.members.iter().find(|row| row.id == seat.id.0);
+    let purged = |step: &Step| matches!(step, Step::Purge { member, .. } if *member == seat.id);
+    let purged = steps.iter().any(purged).then_some(Time(scene.now));
+    MemberStatus {
+        id: seat.id.0,
+        name: scene.observed.layout.address(scene.ensemble.name(), seat.id).name,
+        role: facts.map(|facts| facts.role.to_string()).unwrap_or_default(),
+        state: state(scene, seat),
+        joined: seat.standing == Standing::Joined,
+        revision: seat.observed.map(|member| member.revision.to_string()).unwrap_or_default(),
+        version: facts.map(|facts| facts.version.clone()),
+        epoch: facts.map(|facts| facts.current_epoch),
+        zxid: facts.map(|facts| facts.zxid_logged.to_string()),
+        lag: seat.lag,
+        disk: match facts {
+            Some(facts) => facts.disk_used_percent().map(percent),
+            None => before.and_then(|row| row.disk.clone()),
+        },
+        voter: seat.voter,
+        fenced: facts
+            .filter(|facts| facts.fenced)
+            .map(|facts| facts.fence_reason.clone().unwrap_or_default()),
+        resync: facts.and_then(|facts| Some(format!("{:?}", facts.resync.as_ref()?.phase))),
+        purged_at: purged.or_else(|| before.and_then(|row| row.purged_at.clone())),
+        restarts: i32::try_from(seat.restarts()).unwrap_or(i32::MAX),
+        oom_killed_at: seat.observed.and_then(|member| member.oom_killed_at).map(Time),
+    }
+}
+
+fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
+    if let Some(state) = seat.facts().and_then(|facts| exception(scene, seat, facts)) {
+        return state;
+    }
+    let guest = scene.view.seat(seat.id).is_none();
+    match (seat.standing, seat.observed.map(|member| &member.process)) {
+        (_, Some(Process::Failed { detail })) => detail.clone(),
+        (_, Some(Process::Lost { node })) => format!("node {node} is lost"),
+        (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
+        (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
+        (Standing::Terminating, _) => "draining".to_owned(),
+        (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),
+        (Standing::Silent, _) => "not answering".to_owned(),
+        (Standing::Apart | Standing::Joined, _) if guest => "no member".to_owned(),
+        (Standing::Apart, _) => "joining".to_owned(),
+        (Standing::Joined, _) if seat.unready().is_some() => {
+            format!("in sync, not ready: {}", seat.unready().unwrap_or_default())
+        }
+        (Standing::Joined, _) => {
+            let state = if scene.settled(seat.id) { "in sync" } else { "settling" };
+            let node = seat.observed.and_then(|member| member.node.as_ref());
+            let trouble =
+                node.and_then(|node| Some(format!("{state}, node {} {}", node.name, node.trouble?)));
+            trouble.unwrap_or_else(|| state.to_owned())
+        }
+    }
+}
+
+/// The unusual state of a member that answers, if any.
+fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
+    if in_resync(facts) {
+        Some("taking over the leader's data".to_owned())
+    } else if facts.fenced {
+        Some("fenced".to_owned())
+    } else if let Some(why) = &facts.data_error {
+        Some(format!("data cannot be used: {why}"))
+    } else if scene.found.divergent.contains(&seat.id) {
+        Some("divergent".to_owned())
+    } else if scene.found.reporters.contains(&seat.id) {
+        Some("saw a digest mismatch".to_owned())
+    } else if facts.no_history {
+        Some("without data".to_owned())
+    } else {
+        facts.epoch_trouble().map(|trouble| format!("epoch files: {trouble}"))
+    }
+}
+
+fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
+    let Scene { ensemble, view, rollout, now, .. } = *scene;
+    let target = view.target.to_string();
+    let before = &old.rollout;
+    // A hint about another revision does not apply.
+    let before_of = |hint: &Option<Time>| if before.revision == target { hint.clone() } else { None };
+    let updated = view.seats.iter().filter(|s| !s.outdated && s.standing != Standing::Missing).count();
+    let done = rollout.phase == Phase::Complete;
+    let updated = format!("{updated}/{}", view.seats.len());
+    let release = before.last_completed_release.as_deref();
+    let release =
+        if done { upgrade::release_of(ensemble, &view.target, release) } else { release.map(str::to_owned) };
+    let moved = !rollout.steps.is_empty() && !rollout.retries(before) || updated != before.updated;
+    RolloutStatus {
+        phase: rollout.phase.to_string(),
+        completed_at: before_of(&before.completed_at).or_else(|| done.then_some(Time(now))),
+        last_completed: done.then_some(&view.target).or(view.completed.as_ref()).map(ToString::to_string),
+        last_completed_release: release,
+        joined_revisions: view.joined.iter().map(ToString::to_string).collect(),
+        updated,
+        current: rollout.current.map(|id| id.0),
+        started_at: before_of(&before.started_at).or(Some(Time(now))),
+        progressed_at: before_of(&before.progressed_at).filter(|_| !moved).or(Some(Time(now))),
+        last_step: rollout.steps.last().map(ToString::to_string).or_else(|| before.last_step.clone()),
+        revision: target,
+    }
+}
+
+/// The state of the requests that users made by annotation.
+fn requests_status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus> {
+    let one = |name: &str, key, (state, message): (RequestState, String)| {
+        let value = scene.ensemble.annotation(key)?.to_owned();
+        Some(RequestStatus { name: name.to_owned(), value, state, message })
+    };
+    // A step may fail. So a request counts as done only when the members' answers show it.
+    let waits = |concern| {
+        let steps = decision.steps.iter().filter(|_| decision.concern == Some(concern));
+        let steps = steps.map(ToString::to_string).collect::<Vec<_>>().join("; ");
+        (RequestState::Waiting, decision.waits(concern).map_or(steps, str::to_owned))
+    };
+    let refused = |why: String| (RequestState::Refused, why);
+    let fence = match requests::fence(scene.ensemble) {
+        Err(why) => refused(why),
+        Ok(asked) if asked.iter().all(|id| fenced(scene, *id)) => (RequestState::Done, String::new()),
+        Ok(_) => waits(Concern::Fencing),
+    };
+    let resync = requests::resync(scene.ensemble).map(|request| match request {
+        Err(why) => refused(why),
+        Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
+    });
+    let replace = requests::replace(scene.ensemble).map(|request| match request {
+        Err(why) => refused(why),
+        Ok(request) => replace::progress(scene, &request).unwrap_or_else(|| waits(Concern::Replacement)),
+    });
+    let recover = match requests::recover(scene.ensemble, scene.now) {
+        Some(Err(why)) => refused(why),
+        _ if scene.view.leader().is_some() => (RequestState::Done, "a leader serves".to_owned()),
+        _ if scene.observed.membership.is_none() => (
+            RequestState::Waiting,
+            "the operator first checks the members' data: see the condition Progressing".to_owned(),
+        ),
+        _ => waits(Concern::Recovery),
+    };
+    let all = [
+        one("fence", FENCE, fence),
+        resync.and_then(|resync| one(resync::REQUEST, RESYNC, resync)),
+        replace.and_then(|replace| one(replace::REQUEST, REPLACE, replace)),
+        one(recovery::REQUEST, RECOVER, recover),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+fn fenced(scene: &Scene<'_>, id: super::MemberId) -> bool {
+    let seat = scene.view.all().find(|seat| seat.id == id);
+    seat.and_then(Seat::facts).is_some_and(|facts| facts.fenced)
+}

@@ -1,0 +1,289 @@
+//! Summarises an ensemble's status in a few words. The status page and `kubectl zk` show the same ones.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use zk_crd::{ConditionType, MemberStatus, Reason, RequestState, ZkEnsemble, ZkEnsembleStatus};
+use zk_plain::Plain;
+
+/// How urgent a state is. Where it is shown as a colour, words say the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mood {
+    /// All is well.
+    Good,
+    /// A change is in progress, or the user should take a look.
+    Busy,
+    /// Clients are affected, or soon will be.
+    Bad,
+}
+
+/// The state of an ensemble, in a word or two.
+#[must_use]
+pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
+    let Some(status) = &ensemble.status else { return (Mood::Busy, "not looked at yet") };
+    if status.condition(ConditionType::Ready).is_some_and(is_invalid) {
+        return (Mood::Bad, "invalid");
+    }
+    if !status.is_true(ConditionType::Available) {
+        let refused = status.condition(ConditionType::Progressing).is_some_and(|c| c.reason == "NameTaken");
+        return match status.rollout.phase.as_str() {
+            "Bootstrapping" if refused => (Mood::Bad, "cannot start"),
+            "Bootstrapping" => (Mood::Busy, "starting"),
+            _ => (Mood::Bad, "not serving"),
+        };
+    }
+    let has =
+        |kind, reason: Reason| status.condition(kind).is_some_and(|found| found.reason == reason.to_string());
+    if has(ConditionType::MemoryHealthy, Reason::MemoryFull)
+        || has(ConditionType::StorageHealthy, Reason::DiskFull)
+    {
+        return (Mood::Bad, "serving, refuses new data");
+    }
+    if status.is_true(ConditionType::ReconciliationPaused) {
+        return (Mood::Busy, "serving, paused");
+    }
+    if status.migration.is_some() {
+        return (Mood::Busy, "serving, migrating");
+    }
+    if status.condition(ConditionType::Restored).is_some_and(|restored| restored.status == "False") {
+        return (Mood::Busy, "serving, not restored");
+    }
+    match (status.is_true(ConditionType::Degraded), status.is_true(ConditionType::Ready)) {
+        (true, _) => (Mood::Busy, "serving, degraded"),
+        (false, false) => (Mood::Busy, "serving, changing"),
+        (false, true) => (Mood::Good, "ready"),
+    }
+}
+
+/// How many voters are synced, of those that the ensemble has now. While it is being scaled, that number differs from
+/// the one in the spec. None during a migration, because the members do not vote yet.
+#[must_use]
+pub fn synced(ensemble: &ZkEnsemble) -> Option<String> {
+    let status = ensemble.status.clone().unwrap_or_default();
+    let voters = status.configuration.map(|members| members.voters.len()).filter(|voters| *voters > 0);
+    let voters = voters.unwrap_or_else(|| usize::try_from(ensemble.spec.replicas).unwrap_or_default());
+    status.migration.is_none().then(|| format!("{} of {voters}", status.synced))
+}
+
+/// Figures about the migration and the backups, each with its name.
+#[must_use]
+pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
+    let number = |value: Option<i64>| value.map_or_else(|| "unknown".to_owned(), |value| value.to_string());
+    let mut all = Vec::new();
+    if let Some(migration) = &status.migration {
+        all.push(("Lag behind the old ensemble", number(migration.lag)));
+        all.push(("Clients on old servers", number(migration.old_clients)));
+        all.push(("Next step", migration.next_step.clone()));
+    }
+    if let Some(backup) = &status.backup {
+        let range = backup.first_recoverability_point.as_ref().zip(backup.last_recoverability_point.as_ref());
+        all.extend(range.map(|(first, last)| ("Restorable", format!("{:.0} to {:.0}", first.0, last.0))));
+        all.extend(backup.gap.clone().map(|gap| ("Gap before that", gap)));
+        all.extend(backup.damage.iter().map(|damage| ("Damaged backup", damage.clone())));
+        all.extend(
+            backup
+                .last_verification
+                .as_ref()
+                .map(|tree| ("Backup verified", format!("{:.0} at {}", tree.time.0, tree.zxid))),
+        );
+    }
+    if let Some(tree) = status.restore.as_ref().and_then(|restore| restore.tree.as_ref()) {
+        let written = tree.last_write_time.as_ref().map(|time| format!(", last write at {time}"));
+        all.push((
+            "Restored",
+            format!("{} znodes at {}{}", tree.nodes, tree.zxid, written.unwrap_or_default()),
+        ));
+    }
+    all
+}
+
+/// The state of a member.
+#[must_use]
+pub fn of_member(member: &MemberStatus) -> Mood {
+    match (member.joined, member.state.as_str()) {
+        (_, "divergent") => Mood::Bad,
+        (true, "in sync") => Mood::Good,
+        _ if member.role.is_empty() => Mood::Bad,
+        _ => Mood::Busy,
+    }
+}
+
+/// The conditions and requests that the user should know of, each with its reason on one line.
+#[must_use]
+pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
+    // `data` shows the next step.
+    let mut said: Vec<&str> = status.migration.iter().map(|migration| migration.next_step.as_str()).collect();
+    let specific = status.conditions.iter().filter_map(|condition| Some((concern(condition)?, condition)));
+    let mut shown: Vec<_> = specific.filter(|(_, condition)| !said.contains(&&*condition.message)).collect();
+    said.extend(shown.iter().map(|(_, condition)| condition.message.as_str()));
+    // A summary appears only with a cause that no other line has.
+    for (mood, summary) in summaries(status) {
+        if !said.iter().any(|line| line.contains(&summary.message)) {
+            said.push(&summary.message);
+            shown.insert(0, (mood, summary));
+        }
+    }
+    let line = |(mood, condition): (Mood, &Condition)| {
+        let why = if condition.message.is_empty() { &condition.reason } else { &condition.message };
+        (mood, format!("{} is {}: {}", condition.type_, condition.status.to_lowercase(), Plain(why)))
+    };
+    shown.into_iter().map(line).chain(requests(status)).collect()
+}
+
+/// The requests that are open or were refused.
+fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
+    // A request to recover stays in its annotation after the recovery, and expires there.
+    let relevant =
+        status.requests.iter().filter(|request| request.name != "recover" || status.leader.is_none());
+    relevant.filter_map(|request| {
+        let (mood, state) = match request.state {
+            RequestState::Done => return None,
+            RequestState::Waiting => (Mood::Busy, "waits"),
+            RequestState::UnderWay => (Mood::Busy, "is under way"),
+            RequestState::Refused => (Mood::Bad, "was refused"),
+        };
+        let colon = if request.message.is_empty() { "" } else { ": " };
+        let line =
+            format!("the request {}={} {state}{colon}{}", request.name, request.value, request.message);
+        Some((mood, Plain(&line).to_string()))
+    })
+}
+
+/// Whether the condition says that the operator cannot read the resource.
+fn is_invalid(ready: &Condition) -> bool {
+    ready.reason == Reason::Invalid.to_string()
+}
+
+/// `Degraded` and `Ready`, if they report a cause. The table of the members shows which are down or outdated.
+fn summaries(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, &Condition)> {
+    let degraded = status.condition(ConditionType::Degraded).filter(|degraded| degraded.status == "True");
+    let ready = status.condition(ConditionType::Ready).filter(|ready| ready.status != "True");
+    let ready = ready.map(|ready| (if is_invalid(ready) { Mood::Bad } else { Mood::Busy }, ready));
+    let in_table = [Reason::MemberDown, Reason::MembersOutdated].map(|reason| reason.to_string());
+    let all = degraded.map(|degraded| (Mood::Bad, degraded)).into_iter().chain(ready);
+    all.filter(move |(_, summary)| !in_table.contains(&summary.reason))
+}
+
+/// How urgent a condition is. None if there is nothing to report, or if it is one of the [`summaries`].
+fn concern(condition: &Condition) -> Option<Mood> {
+    let is = |kind: ConditionType| condition.type_ == kind.to_string();
+    let status = condition.status.as_str();
+    if is(ConditionType::Ready) || is(ConditionType::Degraded) {
+        return None;
+    }
+    if is(ConditionType::Progressing) {
+        let told = status == "True" || condition.reason != "RolloutComplete";
+        return told.then_some(Mood::Busy);
+    }
+    if is(ConditionType::ReconciliationPaused) {
+        return (status == "True").then_some(Mood::Busy);
+    }
+    match status {
+        "False" => Some(Mood::Bad),
+        "Unknown" => Some(Mood::Busy),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_crd::ConfigurationStatus;
+
+    use super::*;
+
+    fn ensemble(phase: &str, conditions: &[(&str, &str)]) -> ZkEnsemble {
+        let conditions = conditions.iter().map(|(kind, status)| {
+            serde_json::json!({
+                "type": kind, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        });
+        let conditions: Vec<_> = conditions.collect();
+        let resource = serde_json::json!({
+            "apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": { "name": "zoo" }, "spec": {},
+            "status": { "conditions": conditions, "rollout": { "phase": phase } },
+        });
+        serde_json::from_value(resource).expect("an ensemble")
+    }
+
+    #[test]
+    fn serving_comes_before_everything_else() {
+        let word = |phase, conditions: &[_]| of(&ensemble(phase, conditions));
+        assert_eq!(word("Bootstrapping", &[]), (Mood::Busy, "starting"));
+        assert_eq!(
+            word("Complete", &[("Available", "False"), ("Ready", "True")]),
+            (Mood::Bad, "not serving")
+        );
+        let serves = |kind| word("Complete", &[("Available", "True"), (kind, "True")]);
+        assert_eq!(serves("Degraded"), (Mood::Busy, "serving, degraded"));
+        assert_eq!(serves("Progressing"), (Mood::Busy, "serving, changing"));
+        assert_eq!(serves("Ready"), (Mood::Good, "ready"));
+        let paused = [("Available", "True"), ("Ready", "True"), ("ReconciliationPaused", "True")];
+        assert_eq!(word("Complete", &paused), (Mood::Busy, "serving, paused"));
+    }
+
+    /// Fault: "5 of 3 voters synced" while the ensemble was being scaled from five members to three.
+    #[test]
+    fn synced_voters_are_counted_among_those_there_are() {
+        let mut shrinking = ensemble("Complete", &[]);
+        let status = shrinking.status.as_mut().expect("a status");
+        status.synced = 5;
+        status.configuration =
+            Some(ConfigurationStatus { voters: vec![1, 2, 3, 4, 5], ..ConfigurationStatus::default() });
+        assert_eq!(synced(&shrinking).as_deref(), Some("5 of 5"));
+        assert_eq!(synced(&ensemble("Bootstrapping", &[])).as_deref(), Some("0 of 3"));
+        shrinking.status.as_mut().expect("a status").migration = Some(Default::default());
+        assert_eq!(synced(&shrinking), None);
+    }
+
+    #[test]
+    fn a_resource_that_cannot_be_read_is_told_of_whatever_its_other_conditions_say() {
+        let mut ensemble = ensemble("Complete", &[("Available", "True"), ("Ready", "False")]);
+        let status = ensemble.status.as_mut().expect("a status");
+        status.conditions[1].reason = "Invalid".to_owned();
+        assert_eq!(concerns(status), [(Mood::Bad, "Ready is false: Invalid".to_owned())]);
+        assert_eq!(of(&ensemble), (Mood::Bad, "invalid"));
+    }
+
+    /// Fault: `kubectl zk status` and the page lacked the remedy for a lost node, which only the summaries have.
+    #[test]
+    fn a_cause_that_only_the_summaries_know_is_shown_once() {
+        let shown = |reason: &str, conditions: &[_]| {
+            let mut status = ensemble("", conditions).status.expect("a status");
+            for condition in &mut status.conditions {
+                (condition.reason, condition.message) = (reason.to_owned(), "do this".to_owned());
+            }
+            concerns(&status).into_iter().map(|(_, line)| line).collect::<Vec<_>>()
+        };
+        let (ready, degraded) = (("Ready", "False"), ("Degraded", "True"));
+        assert_eq!(shown("NodeLost", &[ready, degraded]), ["Degraded is true: do this"]);
+        assert_eq!(shown("MemberNotReady", &[ready]), ["Ready is false: do this"]);
+        assert_eq!(
+            shown("MemberNotReady", &[ready, ("Available", "False")]),
+            ["Available is false: do this"]
+        );
+        assert_eq!(shown("MemberDown", &[ready, degraded]), [""; 0]);
+        for reason in ["ResyncFailed", "SecretMissing", "AReasonOfALaterOperator"] {
+            assert_eq!(shown(reason, &[degraded]), ["Degraded is true: do this"]);
+        }
+    }
+
+    /// Fault: a request for a new volume waited, and neither `kubectl zk status` nor the page showed it.
+    #[test]
+    fn a_request_is_shown_until_it_is_done() {
+        let status = "{ leader: zoo-0, requests: [{ name: replace, value: 2@T, state: Refused, message: it expired }, \
+                      { name: fence, state: Done }, { name: recover, state: Refused }] }";
+        let shown = concerns(&serde_yaml::from_str(status).expect("a status"));
+        assert_eq!(shown, [(Mood::Bad, "the request replace=2@T was refused: it expired".to_owned())]);
+    }
+
+    #[test]
+    fn what_is_as_it_should_be_is_no_concern() {
+        let told = |kind, status| concerns(&ensemble("", &[(kind, status)]).status.expect("a status"));
+        assert_eq!(told("StorageHealthy", "True"), []);
+        assert_eq!(told("ReconciliationPaused", "False"), []);
+        assert_eq!(told("Degraded", "False"), []);
+        assert_eq!(told("StorageHealthy", "False"), [(Mood::Bad, "StorageHealthy is false: R".to_owned())]);
+        assert_eq!(
+            told("EpochFilesHealthy", "Unknown"),
+            [(Mood::Busy, "EpochFilesHealthy is unknown: R".to_owned())]
+        );
+    }
+}

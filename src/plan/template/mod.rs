@@ -1,0 +1,11 @@
+//! What members start with: `zoo.cfg`, Secrets, the Kubernetes objects, and the revision that identifies a template.
+
+pub(crate) mod fnv;
+pub mod objects;
+pub(crate) mod old_servers;
+pub(crate) mod quorum_tls;
+pub(crate) mod release;
+pub(crate) mod revision;
+pub(crate) mod secrets;
+pub(crate) mod template_hash;
+pub(crate) mod zoo_cfg;

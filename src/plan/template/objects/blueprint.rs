@@ -1,0 +1,122 @@
+//! The input for the objects, and the form of one object.
+
+use k8s_openapi::{NamespaceResourceScope, Resource};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use zk_crd::ZkEnsemble;
+
+use super::labels;
+use crate::layout::Layout;
+use crate::membership::Membership;
+use crate::template::revision::Revision;
+
+/// Directory of a pod's `zoo.cfg`.
+pub(crate) const CONFIG_DIR: &str = "/etc/zookeeper";
+
+/// The input for the objects of one ensemble.
+#[derive(Clone, Debug)]
+pub struct Blueprint<'a> {
+    /// The resource that owns the objects.
+    pub ensemble: &'a ZkEnsemble,
+    /// Revision of the template for new pods.
+    pub revision: Revision,
+    /// The hosts and ports of the members.
+    pub layout: Layout,
+    /// The members that should have a pod.
+    pub members: Membership,
+    /// The membership as it was recorded, if it was.
+    pub record: Option<Record>,
+    /// Whether a member that runs, or that may be started from an earlier template, has a port for TLS with clients.
+    pub secure: bool,
+    /// Whether the cluster assigns the user ids of pods and refuses pods that set their own.
+    pub assigned_ids: bool,
+}
+
+/// A kind of object, with the names that API paths and manifests use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Kind {
+    /// The API group. Empty for the core group.
+    pub group: &'static str,
+    /// Version within the group.
+    pub version: &'static str,
+    /// The kind, for example `StatefulSet`.
+    pub kind: &'static str,
+    /// The plural, for example `statefulsets`.
+    pub plural: &'static str,
+}
+
+/// One object as it should be, for server-side apply.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Manifest {
+    /// Its kind.
+    pub kind: Kind,
+    /// Its name.
+    pub name: String,
+    /// The whole object.
+    pub body: Value,
+}
+
+/// The membership. The operator records it before it asks the first member to begin without data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The members.
+    pub members: Membership,
+    /// Whether a quorum has had a history. From then on, the operator asks no member to begin without data.
+    pub begun: bool,
+}
+
+impl Kind {
+    /// The kind of `K`.
+    #[must_use]
+    pub const fn of<K: Resource>() -> Self {
+        Self { group: K::GROUP, version: K::VERSION, kind: K::KIND, plural: K::URL_PATH_SEGMENT }
+    }
+
+    /// The group and version, for example `apps/v1`.
+    #[must_use]
+    pub fn api_version(&self) -> String {
+        if self.group.is_empty() {
+            self.version.to_owned()
+        } else {
+            format!("{}/{}", self.group, self.version)
+        }
+    }
+}
+
+impl Blueprint<'_> {
+    /// The headless Service that gives each member its name.
+    pub(crate) fn headless(&self) -> String {
+        format!("{}-headless", self.ensemble.name())
+    }
+
+    pub(super) fn manifest<K: Resource<Scope = NamespaceResourceScope>>(
+        &self,
+        name: &str,
+        body: Value,
+    ) -> Manifest {
+        self.manifest_of(Kind::of::<K>(), name, body)
+    }
+
+    /// An object called `name` that the resource owns. `body` has everything but the metadata.
+    pub(super) fn manifest_of(&self, kind: Kind, name: &str, mut body: Value) -> Manifest {
+        let owner = &self.ensemble.metadata;
+        body["apiVersion"] = kind.api_version().into();
+        body["kind"] = kind.kind.into();
+        body["metadata"]["name"] = name.into();
+        body["metadata"]["namespace"] = json!(owner.namespace);
+        body["metadata"]["ownerReferences"] = json!([{
+            "apiVersion": "zkensemble.dev/v1alpha1",
+            "kind": "ZkEnsemble",
+            "name": owner.name,
+            "uid": owner.uid,
+            "controller": true,
+            "blockOwnerDeletion": true,
+        }]);
+        let own = labels::common(self.ensemble.name());
+        match body["metadata"]["labels"].as_object_mut() {
+            Some(labels) => labels.extend(own),
+            None => body["metadata"]["labels"] = own.into(),
+        }
+        Manifest { kind, name: name.to_owned(), body }
+    }
+}

@@ -1,0 +1,88 @@
+//! The ensemble's ConfigMaps. There is an immutable one with the `zoo.cfg` of each revision, so that a pod with an old
+//! template finds the settings it was made with. Another one lists the members, and records that the ensemble has
+//! begun.
+
+use std::fmt::Write as _;
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use serde_json::{Value, json};
+
+use super::{Blueprint, CONFIG_DIR, Manifest, Record};
+use crate::template::quorum_tls::QuorumTls;
+use crate::template::revision::Revision;
+use crate::template::zoo_cfg::{pod_settings, server_lines};
+
+/// Label with the revision whose settings the ConfigMap has.
+const REVISION_LABEL: &str = "zkensemble.dev/revision";
+/// Key and file name of the settings.
+pub(super) const SETTINGS: &str = "zoo.cfg";
+/// Key and file name of the list of members, as upstream names it.
+pub(super) const MEMBERS: &str = "zoo.cfg.dynamic";
+/// Key of the record.
+const RECORD: &str = "record.json";
+
+/// Name of the ConfigMap with the settings of `revision`.
+pub(super) fn template_name(ensemble: &str, revision: &Revision) -> String {
+    format!("{ensemble}-{revision}")
+}
+
+/// Name of the ConfigMap with the members.
+pub(super) fn members_name(ensemble: &str) -> String {
+    format!("{ensemble}-members")
+}
+
+/// The ConfigMap with the settings of the present revision.
+pub(super) fn template(blueprint: &Blueprint<'_>) -> Manifest {
+    let revision = &blueprint.revision;
+    let body = json!({
+        "metadata": { "labels": { REVISION_LABEL: revision.as_str() } },
+        "immutable": true,
+        "data": { SETTINGS: pod_settings(blueprint.ensemble, QuorumTls::of(revision), CONFIG_DIR) },
+    });
+    blueprint.manifest::<ConfigMap>(&template_name(blueprint.ensemble.name(), revision), body)
+}
+
+/// The ConfigMap with the members, and with the record once there is one.
+///
+/// A member uses the newest configuration that it finds, either here or on its disk, where a reconfiguration writes it.
+/// A volume from before the ensemble was created again has an older version than this ConfigMap, so its list of members
+/// does not count.
+pub(super) fn members(blueprint: &Blueprint<'_>) -> Manifest {
+    let mut lines = server_lines(blueprint.ensemble.name(), &blueprint.members, &blueprint.layout);
+    if let Some(record) = &blueprint.record {
+        // Guests are listed, so that they find the members, but they are not members themselves. The version is one
+        // below the committed one. So members, which have the committed one on disk, ignore this list.
+        let guests = i64::from(!record.members.agrees_with(&blueprint.members));
+        let _ = writeln!(lines, "version={:x}", (record.members.version.0 - guests).max(0));
+    }
+    let mut data = json!({ MEMBERS: lines });
+    if let Some(record) = &blueprint.record {
+        // Serialising plain numbers cannot fail.
+        data[RECORD] = serde_json::to_string(record).unwrap_or_default().into();
+    }
+    blueprint.manifest::<ConfigMap>(&members_name(blueprint.ensemble.name()), json!({ "data": data }))
+}
+
+/// Reads the record back from the ConfigMap with the members.
+///
+/// # Errors
+/// The record exists and cannot be read. The ensemble must not be treated as a new one then.
+pub fn recorded(members: &ConfigMap) -> Result<Option<Record>, serde_json::Error> {
+    let text = members.data.as_ref().and_then(|data| data.get(RECORD));
+    text.map(|text| serde_json::from_str(text)).transpose()
+}
+
+/// The revision whose settings the ConfigMap has. None for the ConfigMap with the members.
+#[must_use]
+pub fn revision_of_config(config: &ConfigMap) -> Option<Revision> {
+    config.metadata.labels.as_ref()?.get(REVISION_LABEL).map(|text| Revision::recorded(text))
+}
+
+/// The volume with both files for a pod.
+pub(super) fn volume(ensemble: &str, revision: &Revision) -> Value {
+    let source = |name: String, key: &str| json!({ "configMap": { "name": name, "items": [{ "key": key, "path": key }] } });
+    json!({ "name": "config", "projected": { "sources": [
+        source(template_name(ensemble, revision), SETTINGS),
+        source(members_name(ensemble), MEMBERS),
+    ]}})
+}

@@ -1,0 +1,110 @@
+//! The labels that Kubernetes recommends, the selectors that use those of them that never change, and the names of
+//! StatefulSets and pods.
+
+use serde_json::{Map, Value};
+
+use crate::membership::{ID_BLOCK, MemberId, Membership, OBSERVER_BASE};
+
+/// Label with the ensemble's name.
+pub const INSTANCE: &str = "app.kubernetes.io/instance";
+/// Label with the name of the program that manages an object.
+pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+/// The value of [`MANAGED_BY`], and the field manager for server-side apply.
+pub const MANAGER: &str = "zk-operator";
+/// Label of a volume claim with the UID of its resource. A new resource may have the name of a deleted one, but never
+/// its UID.
+pub const OWNER_UID: &str = "zkensemble.dev/uid";
+pub(super) const NAME: &str = "app.kubernetes.io/name";
+const COMPONENT: &str = "app.kubernetes.io/component";
+/// The value is not `zookeeper`, because other charts use that, and the selectors must not match their pods.
+const PRODUCT: &str = "zkensemble";
+
+/// The two kinds of members. Each has its own StatefulSet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Component {
+    Voter,
+    Observer,
+}
+
+impl Component {
+    /// Both kinds.
+    pub const ALL: [Self; 2] = [Self::Voter, Self::Observer];
+
+    /// The value of the label.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Voter => "voter",
+            Self::Observer => "observer",
+        }
+    }
+
+    /// The id of the member in pod 0. `offset` is that of the ensemble's ids.
+    #[must_use]
+    pub fn first_id(self, offset: u64) -> MemberId {
+        match self {
+            Self::Voter => MemberId(offset + 1),
+            Self::Observer => MemberId(offset + OBSERVER_BASE + 1),
+        }
+    }
+
+    /// The kind of a member.
+    #[must_use]
+    pub fn of(id: MemberId) -> Self {
+        if id.ordinal().1 { Self::Observer } else { Self::Voter }
+    }
+
+    /// How many pods the StatefulSet needs for these members. Ordinals have no gaps, so the highest one decides.
+    #[must_use]
+    pub fn replicas(self, members: &Membership) -> u64 {
+        let ours = members.ids().filter(|id| Self::of(*id) == self);
+        ours.map(|id| id.ordinal().0 + 1).max().unwrap_or_default()
+    }
+}
+
+/// The labels of all objects of ensemble `name`.
+pub(super) fn common(name: &str) -> Map<String, Value> {
+    let mut labels = selector(name, None);
+    labels.insert(MANAGED_BY.to_owned(), MANAGER.into());
+    labels
+}
+
+/// The labels that select the members of ensemble `name`: all of them, or those of one kind.
+pub(super) fn selector(name: &str, component: Option<Component>) -> Map<String, Value> {
+    let mut labels = Map::new();
+    labels.insert(NAME.to_owned(), PRODUCT.into());
+    labels.insert(INSTANCE.to_owned(), name.into());
+    if let Some(component) = component {
+        labels.insert(COMPONENT.to_owned(), component.label().into());
+    }
+    labels
+}
+
+/// Name of the StatefulSet of ensemble `name` for this kind of member.
+#[must_use]
+pub fn stateful_set_name(name: &str, component: Component) -> String {
+    match component {
+        Component::Voter => name.to_owned(),
+        Component::Observer => format!("{name}-observer"),
+    }
+}
+
+/// The member in the pod called `pod`. None if the pod is not one of the ensemble with this name and offset of ids.
+#[must_use]
+pub fn member_of_pod((name, offset): (&str, u64), pod: &str) -> Option<MemberId> {
+    Component::ALL.into_iter().find_map(|component| {
+        let set = stateful_set_name(name, component);
+        let ordinal = pod.strip_prefix(&set)?.strip_prefix('-')?;
+        let plain = !ordinal.is_empty() && ordinal.bytes().all(|byte| byte.is_ascii_digit());
+        let ordinal: u64 = ordinal.parse().ok().filter(|ordinal| plain && *ordinal < ID_BLOCK)?;
+        Some(MemberId(component.first_id(offset).0 + ordinal))
+    })
+}
+
+/// The selector in the form that `kubectl -l` accepts.
+#[must_use]
+pub fn selector_text(name: &str, component: Option<Component>) -> String {
+    let labels = selector(name, component);
+    let pairs = labels.iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
+    pairs.collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,98 @@
+//! The Kubernetes objects of an ensemble, as data. There is one file for each kind, and no code here connects to a
+//! cluster.
+//!
+//! The bodies look like manifests. A test reads each one as the type of its kind, so it finds an unknown field without
+//! a cluster. The resource owns every object, and selectors use only labels that never change.
+//!
+//! The adapter for Kubernetes imports this folder, and so does the code that computes revisions.
+
+mod agent;
+mod blueprint;
+mod config_map;
+mod disruption_budget;
+mod labels;
+mod network_policy;
+mod normal;
+mod pod;
+mod pod_monitor;
+mod secret;
+mod service;
+mod service_account;
+mod stateful_set;
+#[cfg(test)]
+mod tests;
+
+use k8s_openapi::api::core::v1::{Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use serde_json::Value;
+use zk_crd::ZkEnsemble;
+
+pub use self::agent::{AGENT, agent, runs_agent};
+pub(crate) use self::blueprint::CONFIG_DIR;
+pub use self::blueprint::{Blueprint, Kind, Manifest, Record};
+pub use self::config_map::{recorded, revision_of_config};
+pub use self::labels::{
+    Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
+};
+pub use self::normal::normal;
+pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
+pub use self::pod_monitor::POD_MONITOR;
+pub use self::secret::{token_secret, token_secret_name};
+pub use self::service::has_secure_port;
+pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
+use super::quorum_tls::QuorumTls;
+use super::revision::Revision;
+use super::zoo_cfg::pod_settings;
+use crate::layout::Layout;
+pub use crate::layout::TOKEN_KEY;
+use crate::membership::Membership;
+
+/// What members of `ensemble` start with at `step`: the template for each kind of pod, and the settings.
+pub(crate) fn rendered(ensemble: &ZkEnsemble, step: QuorumTls) -> ([Value; 2], String) {
+    let blueprint = Blueprint {
+        ensemble,
+        revision: Revision::recorded(step.mark()),
+        layout: Layout::Cluster { namespace: String::new(), domain: String::new() },
+        members: Membership::default(),
+        record: None,
+        secure: false,
+        assigned_ids: false,
+    };
+    let pods = Component::ALL.map(|component| pod::template(&blueprint, component));
+    (pods, pod_settings(ensemble, step, CONFIG_DIR))
+}
+
+impl Blueprint<'_> {
+    /// All objects, with three exceptions: the StatefulSets, which depend on the template to hold, the Secret, which is
+    /// created only once, and the members' own Services, without which members still serve.
+    #[must_use]
+    pub fn manifests(&self) -> Vec<Manifest> {
+        let name = self.ensemble.name();
+        let mut all = vec![
+            self.manifest::<ServiceAccount>(name, service_account::body()),
+            self.manifest::<Service>(&self.headless(), service::headless(self)),
+            self.manifest::<Service>(name, service::client(self)),
+            config_map::template(self),
+            config_map::members(self),
+        ];
+        all.extend(
+            disruption_budget::body(self).map(|body| self.manifest::<PodDisruptionBudget>(name, body)),
+        );
+        all.extend(network_policy::body(self).map(|body| self.manifest::<NetworkPolicy>(name, body)));
+        all.extend(pod_monitor::body(self).map(|body| self.manifest_of(POD_MONITOR, name, body)));
+        all
+    }
+
+    /// A Service for each member, if the resource asks for them.
+    #[must_use]
+    pub fn member_services(&self) -> Vec<Manifest> {
+        service::per_member(self)
+    }
+
+    /// The ConfigMap with the members and the record.
+    #[must_use]
+    pub fn members_manifest(&self) -> Manifest {
+        config_map::members(self)
+    }
+}

@@ -1,0 +1,129 @@
+//! The Services of an ensemble: one gives each member a name, one accepts clients, and optionally there is one for each
+//! member, for clients outside of the cluster.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::{PodSpec, Service};
+use serde::Serialize;
+use serde_json::{Value, json};
+use zk_crd::{IpFamilies, IpFamilyPolicy, MEMBER_ID, MemberServiceSpec, ZkEnsemble};
+
+use super::{Blueprint, Manifest, labels};
+use crate::layout::{POD_ADMIN_PORT, POD_SECURE_PORT};
+use crate::membership::{MemberId, Membership};
+use crate::template::secrets::client_tls;
+
+/// The name and number of a port. Probes, monitors and policies use the name.
+type Port = (&'static str, u16);
+
+const CLIENT: Port = ("client", 2181);
+const SECURE_CLIENT: Port = ("secure-client", POD_SECURE_PORT);
+
+/// The ports of a member with the present template.
+pub(super) fn ports(ensemble: &ZkEnsemble) -> Vec<Port> {
+    of_members(client_tls(ensemble).is_some())
+}
+
+fn of_members(secure: bool) -> Vec<Port> {
+    let mut all = vec![CLIENT, ("quorum", 2888), ("election", 3888), ("admin", POD_ADMIN_PORT)];
+    all.extend(secure.then_some(SECURE_CLIENT));
+    all
+}
+
+/// The ports that any present member has. Members may not have restarted since the resource changed, so a port stays
+/// while a member still has it.
+fn present(blueprint: &Blueprint<'_>) -> Vec<Port> {
+    of_members(blueprint.secure || client_tls(blueprint.ensemble).is_some())
+}
+
+/// The ports for clients. If plain text is disabled, the first port accepts TLS too, as soon as its member was
+/// restarted.
+pub(super) fn client_ports(blueprint: &Blueprint<'_>) -> Vec<Port> {
+    present(blueprint).into_iter().filter(|port| [CLIENT, SECURE_CLIENT].contains(port)).collect()
+}
+
+/// Whether a pod has a port for TLS with clients.
+#[must_use]
+pub fn has_secure_port(pod: &PodSpec) -> bool {
+    let mut ports = pod.containers.iter().flat_map(|container| container.ports.iter().flatten());
+    ports.any(|port| port.name.as_deref() == Some(SECURE_CLIENT.0))
+}
+
+/// The headless Service. The names of the members must resolve before any member is ready. Otherwise no quorum could
+/// form.
+pub(super) fn headless(blueprint: &Blueprint<'_>) -> Value {
+    let mut spec = json!({
+        "clusterIP": "None",
+        "publishNotReadyAddresses": true,
+        "selector": labels::selector(blueprint.ensemble.name(), None),
+        "ports": served(present(blueprint)),
+    });
+    add(&mut spec, &families(blueprint));
+    json!({ "spec": spec })
+}
+
+/// The Service for clients. It sends them to every member that serves, observers included. The secure port is looked up
+/// by its name in each pod, so it leads only to members that have it.
+pub(super) fn client(blueprint: &Blueprint<'_>) -> Value {
+    let service = &blueprint.ensemble.spec.service;
+    let mut spec = json!({
+        "type": service.type_,
+        "selector": labels::selector(blueprint.ensemble.name(), None),
+        "ports": served(client_ports(blueprint)),
+    });
+    add(&mut spec, &families(blueprint));
+    add(&mut spec, &service.external);
+    json!({ "metadata": { "labels": service.labels, "annotations": service.annotations }, "spec": spec })
+}
+
+/// Creates a member's Service when the resource asks for the member, and keeps it until the member has left. So the
+/// address is known before the member joins. A member that leaves the configuration for some time keeps its address,
+/// which a load balancer may not assign again.
+pub(super) fn per_member(blueprint: &Blueprint<'_>) -> Vec<Manifest> {
+    let spec = &blueprint.ensemble.spec;
+    let Some(service) = &spec.service.per_member else { return Vec::new() };
+    let wanted = Membership::wanted(spec);
+    let members: BTreeSet<MemberId> = wanted.ids().chain(blueprint.members.ids()).collect();
+    members.into_iter().map(|id| of_member(blueprint, service, id)).collect()
+}
+
+fn of_member(blueprint: &Blueprint<'_>, service: &MemberServiceSpec, id: MemberId) -> Manifest {
+    let name = blueprint.ensemble.name();
+    let mut selector = labels::selector(name, None);
+    // The StatefulSet controller labels each pod with its name.
+    let pod = blueprint.layout.address(name, id).name;
+    selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), pod.into());
+    let mut spec =
+        json!({ "type": service.type_, "selector": selector, "ports": served(client_ports(blueprint)) });
+    add(&mut spec, &families(blueprint));
+    add(&mut spec, &service.external);
+    let own =
+        |(key, value): (&String, &String)| (key.clone(), value.replace(MEMBER_ID, &id.to_string()).into());
+    let annotations: serde_json::Map<String, Value> = service.annotations.iter().map(own).collect();
+    let body = json!({ "metadata": { "labels": service.labels, "annotations": annotations }, "spec": spec });
+    // The name differs from that of the pod, because another ensemble may have that name and a Service with it.
+    blueprint.manifest::<Service>(&format!("{name}-member-{id}"), body)
+}
+
+/// The IP families of all Services. If the list has one family, the policy is set too. Otherwise the API server keeps
+/// the earlier policy, and refuses the list if that policy was for two families.
+fn families(blueprint: &Blueprint<'_>) -> IpFamilies {
+    let mut families = blueprint.ensemble.spec.service.families.clone();
+    if families.ip_families.len() == 1 {
+        families.ip_family_policy.get_or_insert(IpFamilyPolicy::SingleStack);
+    }
+    families
+}
+
+/// Adds the fields that the resource shares with a Kubernetes Service.
+fn add(spec: &mut Value, fields: &impl Serialize) {
+    if let (Some(spec), Value::Object(fields)) = (spec.as_object_mut(), json!(fields)) {
+        spec.extend(fields);
+    }
+}
+
+fn served(ports: Vec<Port>) -> Vec<Value> {
+    let port =
+        |(name, number)| json!({ "name": name, "port": number, "targetPort": name, "protocol": "TCP" });
+    ports.into_iter().map(port).collect()
+}

@@ -1,0 +1,107 @@
+//! The StatefulSets of the voters and of the observers.
+//!
+//! `OnDelete`: Kubernetes replaces pods that are gone and restarts none by itself. It makes them from the template the
+//! set holds at that moment, which `plan::held_template` decides. `Parallel`: members need each other to become ready.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use serde_json::{Value, json};
+
+use super::labels::{self, OWNER_UID, stateful_set_name};
+use super::{Blueprint, Component, Manifest, pod};
+use crate::membership::MemberId;
+
+/// Annotation with the pending restarts: the stopped instances whose successors need the template that the set holds
+/// now.
+pub const PENDING_RESTARTS: &str = "zkensemble.dev/stakes";
+/// Name of the claim for the volume with the data. The name of the pod follows it.
+pub const DATA_CLAIM: &str = "data";
+/// Name of the claim for the separate volume for logs.
+pub const LOG_CLAIM: &str = "log";
+/// How many old templates Kubernetes keeps. That is enough to find the last completed one after several failed
+/// attempts.
+const HISTORY: u32 = 20;
+
+/// Members that were stopped for a restart and have no successor yet, each with the uid of the stopped instance.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PendingRestarts(pub BTreeMap<MemberId, String>);
+
+impl PendingRestarts {
+    /// Reads what [`std::fmt::Display`] wrote. Ignores entries in any other form, because the operator did not write them.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        let entry = |entry: &str| {
+            let (id, uid) = entry.split_once('=')?;
+            Some((MemberId(id.parse().ok()?), uid.to_owned()))
+        };
+        Self(text.split(',').filter_map(entry).collect())
+    }
+}
+
+impl std::fmt::Display for PendingRestarts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let entries: Vec<String> = self.0.iter().map(|(id, uid)| format!("{id}={uid}")).collect();
+        f.write_str(&entries.join(","))
+    }
+}
+
+/// The StatefulSet with `template`, or with the template that the resource asks for.
+#[must_use]
+pub fn stateful_set(
+    blueprint: &Blueprint<'_>,
+    component: Component,
+    template: Option<Value>,
+    pending: &PendingRestarts,
+) -> Manifest {
+    let ensemble = blueprint.ensemble;
+    let storage = &ensemble.spec.storage;
+    let mut claims =
+        vec![claim(blueprint, component, DATA_CLAIM, &storage.size, storage.storage_class_name.as_deref())];
+    if let Some(log) = &storage.log {
+        claims.push(claim(blueprint, component, LOG_CLAIM, &log.size, log.storage_class_name.as_deref()));
+    }
+    let mut body = json!({
+        "metadata": { "labels": labels::selector(ensemble.name(), Some(component)) },
+        "spec": {
+            "replicas": component.replicas(&blueprint.members),
+            "serviceName": blueprint.headless(),
+            "podManagementPolicy": "Parallel",
+            "updateStrategy": { "type": "OnDelete" },
+            "revisionHistoryLimit": HISTORY,
+            // The claims must outlive the set. `volumes::claim_owners` applies `storage.reclaimPolicy`.
+            "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
+            "selector": { "matchLabels": labels::selector(ensemble.name(), Some(component)) },
+            "template": template.unwrap_or_else(|| pod::template(blueprint, component)),
+            "volumeClaimTemplates": claims,
+        },
+    });
+    if !pending.0.is_empty() {
+        body["metadata"]["annotations"] = json!({ PENDING_RESTARTS: pending.to_string() });
+    }
+    blueprint.manifest::<StatefulSet>(&stateful_set_name(ensemble.name(), component), body)
+}
+
+/// A volume claim template.
+fn claim(
+    blueprint: &Blueprint<'_>,
+    component: Component,
+    name: &str,
+    size: &str,
+    class: Option<&str>,
+) -> Value {
+    let ensemble = blueprint.ensemble;
+    let mut labels = labels::common(ensemble.name());
+    labels.extend(labels::selector(ensemble.name(), Some(component)));
+    labels.insert(OWNER_UID.to_owned(), json!(ensemble.metadata.uid));
+    let mut claim = json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": { "name": name, "labels": labels },
+        "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } },
+    });
+    if let Some(class) = class {
+        claim["spec"]["storageClassName"] = class.into();
+    }
+    claim
+}

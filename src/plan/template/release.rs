@@ -1,0 +1,100 @@
+//! The part of every template that depends on the release of the operator.
+//!
+//! The resource defines what is particular to an ensemble. The operator adds probes, hooks, mounts, defaults and the
+//! version of zk-server. Revisions keep the two parts separate, so that a new operator need not restart all members of
+//! a cluster at once.
+
+use std::sync::LazyLock;
+
+use serde_json::json;
+use zk_crd::ZkEnsemble;
+
+use super::fnv::Fnv;
+use super::objects::rendered;
+use super::quorum_tls::QuorumTls;
+
+/// The operator's part of a template.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Release {
+    /// The version of zk-server for resources that name none.
+    pub(crate) version: String,
+    /// A hash of everything else. Empty for the first operators, which recorded none.
+    pub(crate) template: String,
+}
+
+/// The release of the first operators, which recorded none.
+const FIRST: &str = "0.1.0-";
+
+impl Release {
+    /// The release of this operator.
+    #[must_use]
+    pub fn own() -> &'static Self {
+        static OWN: LazyLock<Release> = LazyLock::new(|| Release {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            template: template().unwrap_or_default(),
+        });
+        &OWN
+    }
+
+    /// Reads a release from the text in a status.
+    #[must_use]
+    pub fn recorded(text: Option<&str>) -> Self {
+        let (version, template) = text.unwrap_or(FIRST).rsplit_once('-').unwrap_or_default();
+        Self { version: version.to_owned(), template: template.to_owned() }
+    }
+}
+
+impl std::fmt::Display for Release {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{}", self.version, self.template)
+    }
+}
+
+/// A hash of the templates of two sample ensembles: one with defaults only, and one that uses every part of the
+/// resource for which the operator renders something.
+fn template() -> Option<String> {
+    let all = json!({
+        "observers": 1,
+        "image": "image",
+        "storage": { "log": { "size": "1Gi" } },
+        "tls": { "client": { "secretName": "client" }, "quorum": { "secretName": "quorum" } },
+        "auth": { "secretName": "auth" },
+    });
+    let mut hash = Fnv::default();
+    for spec in [json!({ "image": "image" }), all] {
+        let ensemble: ZkEnsemble = serde_json::from_value(json!({
+            "apiVersion": "zkensemble.dev/v1alpha1",
+            "kind": "ZkEnsemble",
+            "metadata": { "name": "sample" },
+            "spec": spec,
+        }))
+        .ok()?;
+        for step in QuorumTls::ALL {
+            let (pods, settings) = rendered(&ensemble, step);
+            pods.iter().for_each(|pod| hash.value(pod));
+            hash.field(&settings);
+        }
+    }
+    Some(hash.text())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// If this fails, the next release of the operator restarts the members of every ensemble that names no version, a few
+    /// ensembles at a time. Change the text if that is what you want.
+    #[test]
+    fn the_template_changes_on_purpose_only() {
+        assert_eq!(Release::own().template, "287d86daca");
+    }
+
+    #[test]
+    fn a_release_is_read_as_it_was_written() {
+        for release in
+            [Release::own().clone(), Release::recorded(None), Release::recorded(Some("1.0-rc.1-0a"))]
+        {
+            assert_eq!(Release::recorded(Some(&release.to_string())), release);
+        }
+    }
+}

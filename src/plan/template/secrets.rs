@@ -1,0 +1,160 @@
+//! The Secrets whose files members read, and the settings that name those files.
+//!
+//! The operator does not read these Secrets. The platform provides their files to the members, and members reload
+//! changed certificates by themselves. So the content of a Secret is not part of the template.
+
+use std::collections::BTreeSet;
+
+use zk_crd::{AuthSpec, ClientAuth, ClientTlsSpec, OldEnsembleSpec, ZkEnsemble};
+
+use super::quorum_tls::{self, QuorumTls};
+use crate::layout::{Purpose, pod_secret};
+
+/// The files of a Secret of type `kubernetes.io/tls`, as cert-manager writes them.
+pub const CERTIFICATE: &str = "tls.crt";
+const KEY: &str = "tls.key";
+pub const AUTHORITY: &str = "ca.crt";
+/// The login configuration in the Secret of [`Purpose::Auth`].
+const LOGIN: &str = "jaas.conf";
+
+/// The TLS settings for clients, if the resource has some.
+pub(crate) fn client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
+    ensemble.spec.tls.as_ref()?.client.as_ref()
+}
+
+/// The Secrets that members at `step` need.
+pub(crate) fn needed(ensemble: &ZkEnsemble, step: QuorumTls) -> Vec<(Purpose, &str)> {
+    let client = client_tls(ensemble).map(|client| (Purpose::Client, client.secret_name.as_str()));
+    let quorum = quorum_secret(ensemble, step);
+    let auth = ensemble.spec.auth.as_ref().map(|auth| (Purpose::Auth, auth.secret_name.as_str()));
+    [client, quorum.map(|secret| (Purpose::Quorum, secret)), auth].into_iter().flatten().collect()
+}
+
+/// The Secrets that members need while they observe the old ensemble.
+pub(crate) fn for_migration(ensemble: &ZkEnsemble) -> Vec<(Purpose, &str)> {
+    let named = ensemble
+        .spec
+        .old_ensemble()
+        .into_iter()
+        .flat_map(|old| [(Purpose::OldTls, &old.tls), (Purpose::OldAuth, &old.auth)]);
+    named.filter_map(|(purpose, secret)| Some((purpose, secret.as_ref()?.secret_name.as_str()))).collect()
+}
+
+/// The settings with which pods connect to the old ensemble.
+pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<(String, String)> {
+    let mut all = match old.tls {
+        Some(_) => quorum(QuorumTls::Required, &pod_secret(Purpose::OldTls)),
+        None => vec![pair("sslQuorum", "false"), pair("portUnification", "false")],
+    };
+    if old.auth.is_some() {
+        all.extend(
+            ["enableSasl", "learnerRequireSasl", "serverRequireSasl"]
+                .map(|key| pair(&format!("quorum.auth.{key}"), "true")),
+        );
+        all.push(pair("quorum.auth.loginConfig", &format!("{}/{LOGIN}", pod_secret(Purpose::OldAuth))));
+    }
+    all
+}
+
+/// The Secret with the certificate for other members and for the admin port, if members have it at `step`.
+pub(crate) fn quorum_secret(ensemble: &ZkEnsemble, step: QuorumTls) -> Option<&str> {
+    quorum_tls::secret(ensemble).filter(|_| step != QuorumTls::Plain)
+}
+
+/// The Secrets that members need now, or will need on the way to what the resource asks for. A pod does not start while
+/// one of its Secrets is missing.
+#[must_use]
+pub fn secrets_of(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
+    let named = needed(ensemble, QuorumTls::Required).into_iter().map(|(_, secret)| secret);
+    let old = for_migration(ensemble).into_iter().filter(|_| !ensemble.has_begun()).map(|(_, secret)| secret);
+    named.chain(quorum_tls::remembered(ensemble)).chain(old).collect()
+}
+
+/// The first of the `absent` Secrets that members at `step` need in order to start.
+pub(crate) fn lacking<'a>(ensemble: &'a ZkEnsemble, step: QuorumTls, absent: &[String]) -> Option<&'a str> {
+    let mut needed = needed(ensemble, step).into_iter().map(|(_, secret)| secret);
+    needed.find(|secret| absent.iter().any(|absent| absent == secret))
+}
+
+/// The message about a missing Secret.
+pub(crate) fn missing(secret: &str) -> String {
+    format!("there is no Secret {secret}: create it, because members that need it cannot start")
+}
+
+/// The settings for all of these Secrets. `directory` returns the directory with the files of a Secret.
+///
+/// The revisions of all releases contain the result, so it must not change for a resource that exists.
+pub(crate) fn settings(
+    ensemble: &ZkEnsemble,
+    step: QuorumTls,
+    directory: impl Fn(Purpose, &str) -> String,
+) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for (purpose, secret) in needed(ensemble, step) {
+        let directory = directory(purpose, secret);
+        match purpose {
+            Purpose::Client => {
+                all.extend(client_tls(ensemble).into_iter().flat_map(|tls| client(tls, &directory)))
+            }
+            Purpose::Quorum => all.extend(quorum(step, &directory)),
+            Purpose::Auth => all.extend(ensemble.spec.auth.iter().flat_map(|auth| login(auth, &directory))),
+            Purpose::OldTls | Purpose::OldAuth => {}
+        }
+    }
+    all
+}
+
+fn client(tls: &ClientTlsSpec, directory: &str) -> Vec<(String, String)> {
+    let auth = match tls.client_auth {
+        ClientAuth::Need => "need",
+        ClientAuth::Want => "want",
+        ClientAuth::None => "none",
+    };
+    // Clients that read the ensemble's configuration find only the plain port in it, so that port has to accept TLS
+    // too.
+    let port = if tls.plaintext { "client.portUnification" } else { "client.forceTls" };
+    let mut all = vec![pair(port, "true"), pair("client.certReload", "true"), pair("ssl.clientAuth", auth)];
+    all.extend(stores("ssl.", directory, tls.client_auth != ClientAuth::None));
+    all
+}
+
+fn quorum(step: QuorumTls, directory: &str) -> Vec<(String, String)> {
+    let flag = |key: &str, on: bool| pair(key, if on { "true" } else { "false" });
+    let mut all = vec![
+        flag("sslQuorum", step >= QuorumTls::Preferred),
+        flag("portUnification", step < QuorumTls::Required),
+        flag("sslQuorumReloadCertFiles", true),
+        // A certificate of the same authority does not by itself make a server a member.
+        flag("ssl.quorum.hostnameVerification", true),
+    ];
+    all.extend(stores("ssl.quorum.", directory, true));
+    all
+}
+
+fn stores(prefix: &str, directory: &str, trust: bool) -> Vec<(String, String)> {
+    let mut files = vec![("keyStore.location", CERTIFICATE), ("keyStore.keyLocation", KEY)];
+    let mut kinds = vec!["keyStore.type"];
+    if trust {
+        files.push(("trustStore.location", AUTHORITY));
+        kinds.push("trustStore.type");
+    }
+    let files =
+        files.into_iter().map(|(key, file)| (format!("{prefix}{key}"), format!("{directory}/{file}")));
+    files.chain(kinds.into_iter().map(|key| (format!("{prefix}{key}"), "PEM".to_owned()))).collect()
+}
+
+fn login(auth: &AuthSpec, directory: &str) -> Vec<(String, String)> {
+    let required = if auth.required { "true" } else { "false" };
+    vec![
+        pair("authProvider.sasl", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
+        ("java.security.auth.login.config".to_owned(), format!("{directory}/{LOGIN}")),
+        // This is the default. But a section that is named explicitly must exist, so a file without users stops the
+        // rollout at the first member.
+        pair("sasl.serverconfig", "Server"),
+        pair("sessionRequireClientSASLAuth", required),
+    ]
+}
+
+fn pair(key: &str, value: &str) -> (String, String) {
+    (key.to_owned(), value.to_owned())
+}

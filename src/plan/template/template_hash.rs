@@ -1,0 +1,83 @@
+//! Computes the revision of a template from the resource and the release of the operator.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity as K8sQuantity;
+use zk_crd::{KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
+
+use super::fnv::Fnv;
+use super::objects::normal;
+use super::quorum_tls::QuorumTls;
+use super::release::Release;
+use super::revision::Revision;
+use super::secrets;
+use super::zoo_cfg::{first_settings, restored_defaults};
+
+impl Revision {
+    /// The revision of the template that `ensemble` asks for, after the last step of [`QuorumTls`].
+    #[must_use]
+    pub fn of(ensemble: &ZkEnsemble) -> Self {
+        Self::at(ensemble, QuorumTls::wanted(ensemble))
+    }
+
+    /// The revision of the template at this step.
+    #[must_use]
+    pub fn at(ensemble: &ZkEnsemble, step: QuorumTls) -> Self {
+        Self::by(Release::own(), ensemble, step)
+    }
+
+    /// The revision that an operator of `release` gives to the template.
+    #[must_use]
+    pub fn by(release: &Release, ensemble: &ZkEnsemble, step: QuorumTls) -> Self {
+        let mut hash = Fnv::default();
+        hash.field(&ensemble.spec.image_at(&release.version));
+        for (key, value) in first_settings(ensemble) {
+            hash.field(key);
+            hash.field(value);
+        }
+        // Only the names of the Secrets count, because the paths of their files depend on the platform.
+        for (key, value) in secrets::settings(ensemble, step, |_, secret| secret.to_owned()) {
+            hash.field(&key);
+            hash.field(&value);
+        }
+        // The same amount in another notation is not a change.
+        for (kind, amounts) in resources(ensemble) {
+            for (name, amount) in amounts.into_iter().flatten() {
+                hash.field(&format!("{kind} {name}"));
+                hash.field(&canonical(&amount.0));
+            }
+        }
+        // The first operators counted every other notation as a change, and ignored both what they rendered and the
+        // time for draining.
+        let first = release.template.is_empty();
+        let added = &ensemble.spec.pod_template;
+        let added = if first { added.clone() } else { normal(added) };
+        if added != PodTemplate::default() {
+            // Serialising plain data with string keys cannot fail. If it did, all such templates would have the same
+            // revision.
+            hash.field(&serde_json::to_string(&added).unwrap_or_default());
+        }
+        if let Some(old) = ensemble.spec.old_ensemble() {
+            hash.value(&serde_json::json!(old));
+        }
+        for key in [RESTARTED_AT, KUBECTL_RESTARTED_AT] {
+            hash.field(ensemble.annotation(key).unwrap_or_default());
+        }
+        if !first {
+            hash.field(&release.template);
+            restored_defaults(ensemble).for_each(|key| hash.field(key));
+            hash.field(&ensemble.spec.rollout.drain_seconds.to_string());
+            // An empty field means no requests. Without the field, the operator's defaults apply.
+            hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });
+        }
+        Self::recorded(&(hash.text() + step.mark()))
+    }
+}
+
+type Amounts<'a> = Option<&'a BTreeMap<String, K8sQuantity>>;
+
+fn resources(ensemble: &ZkEnsemble) -> [(&'static str, Amounts<'_>); 2] {
+    let resources = ensemble.spec.resources.as_ref();
+    let limits = resources.and_then(|resources| resources.limits.as_ref());
+    [("limit", limits), ("request", resources.and_then(|resources| resources.requests.as_ref()))]
+}

@@ -1,0 +1,85 @@
+//! Finds the claims of `spec.bootstrap.volumes`, and chooses the one whose data to keep.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
+use zk_crd::{OldVolumesSpec, Preset};
+use zk_member_api::Zxid;
+
+use crate::agent::{LOG_VOLUME, OldVolume, VOLUME};
+
+/// Each claim needs a pod.
+const CLAIMS_MAX: usize = 32;
+
+/// Claim and directory of the data, claim of the logs, and the owner of the files.
+const fn layout(preset: Preset) -> (&'static str, &'static str, Option<&'static str>, i64) {
+    match preset {
+        Preset::Bitnami => ("data", "data", Some("data-log"), 1001),
+        Preset::Strimzi => ("data", "data", None, 1001),
+        Preset::Pravega | Preset::Stackable => ("data", ".", None, 1000),
+        Preset::Official | Preset::Hosts => ("data", ".", Some("datalog"), 1000),
+        Preset::Confluent => ("datadir", ".", Some("datalogdir"), 1000),
+    }
+}
+
+/// The volumes of the old members among `claims`, the names of all claims of the namespace.
+///
+/// # Errors
+/// The field, the cause and the remedy.
+pub fn find(spec: &OldVolumesSpec, claims: &BTreeSet<String>) -> Result<Vec<OldVolume>, String> {
+    let (claim, data_dir, log_claim, owner) = layout(spec.preset);
+    let prefix = format!("{}-{}-", spec.data_claim.as_deref().unwrap_or(claim), spec.name);
+    let data_dir = spec.data_dir.as_deref().unwrap_or(data_dir);
+    let volume = |claim: &String| {
+        let number =
+            claim.strip_prefix(&prefix)?.parse().ok().filter(|number| !spec.skip.contains(number))?;
+        let log_claim =
+            spec.log_claim.as_deref().or(log_claim).map(|log| format!("{log}-{}-{number}", spec.name));
+        let log_claim = log_claim.filter(|name| spec.log_claim.is_some() || claims.contains(name));
+        let (log_volume, log_dir) = if log_claim.is_some() { (LOG_VOLUME, ".") } else { (VOLUME, data_dir) };
+        let log_dir = format!("{log_volume}/{}", spec.log_dir.as_deref().unwrap_or(log_dir));
+        Some(OldVolume {
+            number,
+            claim: claim.clone(),
+            log_claim,
+            data_dir: format!("{VOLUME}/{data_dir}"),
+            log_dir,
+            owner,
+        })
+    };
+    let found: Vec<OldVolume> = claims.iter().filter_map(volume).collect();
+    if (1..=CLAIMS_MAX).contains(&found.len()) {
+        return Ok(found);
+    }
+    Err(format!(
+        "spec.bootstrap.volumes: this namespace has {} claims called {prefix}N: correct name, preset or dataClaim",
+        found.len()
+    ))
+}
+
+/// Checks that `pod` has none of the old volumes. An old member that runs may still write.
+///
+/// # Errors
+/// The field, the cause and the remedy.
+pub fn check_unused(volumes: &[OldVolume], pod: &Pod) -> Result<(), String> {
+    let mounted = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    let mut used = mounted.filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name));
+    let Some(claim) = used.find(|claim| volumes.iter().any(|volume| volume.claim == **claim)) else {
+        return Ok(());
+    };
+    let pod = pod.metadata.name.as_deref().unwrap_or_default();
+    Err(format!("spec.bootstrap.volumes: pod {pod} uses the claim {claim}: scale the old ensemble to 0"))
+}
+
+/// The current epoch and the last zxid on a volume, or why they are not known yet.
+pub type Reading = Result<(u32, Zxid), String>;
+
+/// The volume whose member would win an election among all.
+///
+/// # Errors
+/// A volume was not read. It may have the newest data.
+pub fn newest<V>(read: Vec<(V, Reading)>) -> Result<V, String> {
+    let ranked = read.into_iter().map(|(volume, reading)| Ok((reading?, volume)));
+    let newest = ranked.collect::<Result<Vec<_>, String>>()?.into_iter().max_by_key(|(rank, _)| *rank);
+    newest.map(|(_, volume)| volume).ok_or_else(|| "there is no old volume".to_owned())
+}

@@ -1,0 +1,65 @@
+//! Connects to the admin server of one member: asks it for its facts, and sends requests that change it.
+
+mod acts;
+pub mod backoff;
+mod http;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod transfer;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::Method;
+use serde::de::DeserializeOwned;
+pub use zk_member_api::Act;
+use zk_plan::MemberFacts;
+
+pub use self::acts::{act, act_for};
+pub use self::http::ProbeError;
+use self::http::Question;
+pub use self::tls::{MemberTls, provider};
+pub use self::transfer::{AdminPort, Seed, download};
+
+/// Longest time for a member to send its facts. It is short compared to the two samples that a rollout waits for, and
+/// long enough for a busy server.
+pub const TIMEOUT: Duration = Duration::from_millis(1500);
+/// The path of the facts.
+const PATH: &str = "/commands/member";
+
+/// Asks the member whose admin server listens on `host:port` for its facts.
+///
+/// # Errors
+/// Why the member did not answer. For the planner, all of these errors mean that there are no facts.
+pub async fn member(host: &str, port: u16) -> Result<MemberFacts, ProbeError> {
+    get(host, port, PATH, TIMEOUT).await
+}
+
+/// Reads JSON from a path that needs no token.
+///
+/// # Errors
+/// There is no such answer within `limit`.
+pub async fn get<T: DeserializeOwned>(
+    host: &str,
+    port: u16,
+    path: &str,
+    limit: Duration,
+) -> Result<T, ProbeError> {
+    Question { host, port, tls: None, method: Method::GET, path, token: None, body: Bytes::new() }
+        .json(limit)
+        .await
+}
+
+/// 256 random bits in hexadecimal: the token for requests that change the members of an ensemble.
+///
+/// # Errors
+/// The system has no random data.
+pub fn token() -> Result<String, std::io::Error> {
+    let mut bytes = [0; 32];
+    provider()
+        .secure_random
+        .fill(&mut bytes)
+        .map_err(|_| std::io::Error::other("the system has no random data"))?;
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+}
