@@ -45,5 +45,5 @@ fn load(config: &StoreConfig) -> anyhow::Result<(u32, DataTree)> {
     ensure!(at.is_some() || from_the_start, "{} has no snapshot", config.data_dir.display());
     let mut tree = builder.restore(at, &log).map_err(|why| anyhow!(why)).context("the newest snapshot")?;
     log.iter().try_for_each(|txn| apply(&mut tree, txn)).map_err(|why| anyhow!(why))?;
-    Ok((report.current_epoch.unwrap_or(tree.last_processed().epoch().get()), tree.settled()))
+    Ok((report.current_epoch.unwrap_or(tree.last_processed().epoch().get()), tree.without_proof()))
 }

@@ -34,7 +34,7 @@ use crate::admin;
 use crate::admin::{Access, Report};
 use crate::args::RunArgs;
 use crate::kube::lease::Elector;
-use crate::kube::{Cache, Cluster, PAGE_SIZE, Turns, watch_nodes, words};
+use crate::kube::{Cache, Cluster, PAGE_SIZE, UpgradeSlots, api_message, watch_nodes};
 use crate::metrics::{Metrics, Name};
 
 /// Changes within this time lead to one pass. Each change starts the time anew, and a restart needs several passes.
@@ -140,7 +140,7 @@ async fn reach(client: &Client, namespaces: &[String]) {
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
                 warn!("the cluster has no definition of ZkEnsemble: kubectl apply -f crds/zkensembles.yaml");
             }
-            Ok(Err(error)) => warn!(error = words(&error), "the cluster cannot be reached"),
+            Ok(Err(error)) => warn!(error = api_message(&error), "the cluster cannot be reached"),
             Err(_) => warn!("the cluster does not answer"),
         }
         tokio::time::sleep(REACH_PAUSE).await;
@@ -154,7 +154,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         namespaces = if args.namespaces.is_empty() { "*".to_owned() } else { args.namespaces.join(",") },
         "looking after ensembles"
     );
-    let turns = Arc::new(Turns::new(args.max_concurrent_rollouts));
+    let upgrade_slots = Arc::new(UpgradeSlots::new(args.max_concurrent_rollouts));
     // An operator of some namespaces has no permission to read nodes.
     let watching = args
         .namespaces
@@ -163,7 +163,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
     join_all(scopes.into_iter().map(|scope| {
         let cache = Arc::new(Cache::default());
         let shared = Arc::new(Shared {
-            cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), turns.clone())
+            cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
                 .with_agent_image(args.agent_image.clone()),
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
@@ -211,7 +211,10 @@ async fn watch_scope(
             move |object, shared| {
                 // The first pass starts when all ensembles are known.
                 learned.call_once(|| {
-                    shared.cluster.turns.learn(known.state().iter().filter_map(|object| upgrading(object)));
+                    shared
+                        .cluster
+                        .upgrade_slots
+                        .learn(known.state().iter().filter_map(|object| upgrading(object)));
                 });
                 pass(object, shared)
             },

@@ -344,7 +344,7 @@ fn read_image(from: Incoming, mut builder: BoundedBuilder) -> Result<DataTree, S
     let zxid = tail.last_processed.ok_or(
         "the snapshot has no zxid: a server before 3.9 wrote it, or one with serializeLastProcessedZxid.enabled=false",
     )?;
-    builder.finish(tail, zxid).map(DataTree::settled)
+    builder.finish(tail, zxid).map(DataTree::without_proof)
 }
 
 /// The body of a request as a blocking reader.

@@ -368,7 +368,7 @@ impl Session<'_> {
             }
             self.conn.set_overloaded(self.port.is_overloaded());
             self.conn.drive(now, &mut self.input);
-            self.share.settle(&mut self.conn);
+            self.share.update(&mut self.conn);
             self.port.wake_waiting_connection();
             self.pass_commands();
             self.publish();

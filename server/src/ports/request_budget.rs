@@ -49,7 +49,7 @@ impl<'a> Share<'a> {
     }
 
     /// Takes back what `conn` no longer needs, and asks for what it wants.
-    pub(super) fn settle(&mut self, conn: &mut ClientConn) {
+    pub(super) fn update(&mut self, conn: &mut ClientConn) {
         if self.granted > 0 {
             let spare = conn.take_spare_credit();
             self.granted -= spare;

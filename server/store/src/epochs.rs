@@ -40,7 +40,7 @@ impl<D: Disk> Store<D> {
             Err(error) => Err(error),
         };
         let written = written.and_then(|()| self.write_epoch(ACCEPTED_EPOCH, epoch));
-        self.settle_small(written)?;
+        self.fail_unless_full(written)?;
         self.accepted = epoch;
         Ok(())
     }
@@ -56,7 +56,7 @@ impl<D: Disk> Store<D> {
         self.ready()?;
         self.require_current(epoch);
         let written = self.write_epoch(CURRENT_EPOCH, epoch);
-        self.settle_small(written)?;
+        self.fail_unless_full(written)?;
         self.current = epoch;
         Ok(())
     }

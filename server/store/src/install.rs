@@ -74,7 +74,7 @@ impl<D: Disk> Store<D> {
         self.generation += 1;
         (self.tail, self.appended_tail) = (None, None);
         let installed = self.install_ready(source, zxid, tail, current);
-        self.settle(installed)?;
+        self.fail_on_error(installed)?;
         self.current = current;
         self.last_appended = end;
         self.last_durable = end;
@@ -218,7 +218,7 @@ impl<D: Disk> Store<D> {
             return Ok(false);
         }
         let published = self.publish_ready(&snapshot);
-        self.settle(published)?;
+        self.fail_on_error(published)?;
         Ok(true)
     }
 

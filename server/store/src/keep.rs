@@ -30,7 +30,7 @@ impl<D: Disk> Store<D> {
         let kept = dirs.iter().map(|dir| self.keep_directory(dir, name)).collect::<Result<Vec<_>, _>>();
         // The copy has them now, and they do not belong to the history that comes next.
         let kept = kept.and_then(|kept| self.remove_cuts().map(|()| kept));
-        self.settle(kept)
+        self.fail_on_error(kept)
     }
 
     /// Stores `txns`, the end of the log. Returns the file, if there are any.
@@ -42,7 +42,7 @@ impl<D: Disk> Store<D> {
         let Some((first, _)) = txns.first() else { return Ok(None) };
         let path = self.layout.log_dir.join(format!("{CUT}{:x}", first.0));
         let kept = self.write_cut(&path, txns);
-        self.settle(kept).map(|()| Some(path))
+        self.fail_on_error(kept).map(|()| Some(path))
     }
 
     fn write_cut(&self, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {

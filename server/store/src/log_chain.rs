@@ -219,7 +219,7 @@ impl Walk<'_> {
             (self.visit)(path, offset, Seen::Again(txn))?;
             return Ok(true);
         }
-        self.settle_doubt(last, zxid)?;
+        self.resolve_doubt(last, zxid)?;
         if known && !zxid.follows(last) {
             return Err(StoreError::Gap { after: last, found: Some(zxid), file: path.to_owned() });
         }
@@ -230,7 +230,7 @@ impl Walk<'_> {
     }
 
     /// The record `zxid` comes behind whatever was damaged after `last`.
-    fn settle_doubt(&mut self, last: Zxid, zxid: Zxid) -> Result<(), StoreError> {
+    fn resolve_doubt(&mut self, last: Zxid, zxid: Zxid) -> Result<(), StoreError> {
         let Some(Doubt { file, offset, what, cut_short }) = self.doubt.take() else { return Ok(()) };
         if !nothing_lost(last, zxid, cut_short) {
             let what = format!("{what}; the logs continue with {zxid}, and what came after {last} is lost");

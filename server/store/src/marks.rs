@@ -26,7 +26,7 @@ impl<D: Disk> Store<D> {
     pub fn unfence(&mut self) -> Result<(), StoreError> {
         self.ready_for_marks()?;
         let removed = files::remove_durably(&self.disk, &self.fence_path());
-        self.settle(removed).map(drop)
+        self.fail_on_error(removed).map(drop)
     }
 
     /// Makes the next recovery accept an empty directory as an empty database (the file `initialize` of upstream).
@@ -52,6 +52,6 @@ impl<D: Disk> Store<D> {
 
     fn write_mark(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
         let written = self.write_reserved(path, content);
-        self.settle_small(written)
+        self.fail_unless_full(written)
     }
 }

@@ -212,7 +212,7 @@ impl<D: Disk> Store<D> {
         for Unneeded { path, .. } in unneeded.into_iter().take_while(|_| !enough()) {
             self.verified.remove(&path);
             match files::remove_durably(&self.disk, &path) {
-                Err(error @ StoreError::SyncFailed { .. }) => return self.settle(Err(error)),
+                Err(error @ StoreError::SyncFailed { .. }) => return self.fail_on_error(Err(error)),
                 other => other?,
             };
             removed.push(path);

@@ -55,7 +55,7 @@ impl<D: Disk> Store<D> {
             let member = self.cfg.my_id;
             self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
         });
-        self.settle_small(marked)
+        self.fail_unless_full(marked)
     }
 
     /// Removes the mark, when the new data is complete. From then on the member is like any other.
@@ -65,7 +65,7 @@ impl<D: Disk> Store<D> {
     pub fn end_resync(&mut self) -> Result<(), StoreError> {
         self.ready()?;
         let removed = files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC));
-        self.settle(removed).map(drop)
+        self.fail_on_error(removed).map(drop)
     }
 
     fn write_resync(&mut self, resync: &Resync) -> Result<(), StoreError> {

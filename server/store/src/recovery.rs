@@ -134,7 +134,7 @@ impl<D: Disk> Store<D> {
         self.verified.clear();
         self.rejected.clear();
         let recovered = self.recover_closed(hold, new_sink, open);
-        let recovered = self.settle(recovered).inspect_err(|error| {
+        let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
                 self.state = State::Unusable { why: error.to_string() };
             }

@@ -144,7 +144,7 @@ impl<D: Disk> Store<D> {
             return Err(StoreError::Gap { after: last, found: Some(zxid), file });
         }
         let appended = self.append_ready(zxid, body);
-        self.settle(appended)?;
+        self.fail_on_error(appended)?;
         self.last_appended = zxid;
         Ok(())
     }
@@ -172,7 +172,7 @@ impl<D: Disk> Store<D> {
     pub fn sync(&mut self) -> Result<(), StoreError> {
         self.ready()?;
         let synced = self.log.sync().and_then(|()| self.drop_initialize());
-        self.settle(synced)?;
+        self.fail_on_error(synced)?;
         self.last_durable = self.last_appended;
         self.tail.clone_from(&self.appended_tail);
         Ok(())
@@ -185,7 +185,7 @@ impl<D: Disk> Store<D> {
     pub fn roll(&mut self) -> Result<(), StoreError> {
         self.sync()?;
         let rolled = self.log.roll();
-        self.settle(rolled)
+        self.fail_on_error(rolled)
     }
 
     /// Writes the marker of an orderly stop: everything up to `zxid` is on disk and nothing follows. It is removed
@@ -205,11 +205,11 @@ impl<D: Disk> Store<D> {
             self.last_appended
         );
         let cut = self.log.cut_padding();
-        self.settle(cut)?;
+        self.fail_on_error(cut)?;
         let path = self.layout.in_snap_dir(CLEAN);
         self.clean_marker = true;
         let written = self.write_reserved(&path, &format!("{:x}", zxid.0));
-        self.settle_small(written)
+        self.fail_unless_full(written)
     }
 
     /// Notes that everything up to `zxid` is committed. On a full disk the older note stays, which is true too.
@@ -220,7 +220,7 @@ impl<D: Disk> Store<D> {
         self.ready()?;
         match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &format!("{:x}", zxid.0)) {
             Err(StoreError::NoSpace { .. }) => Ok(()),
-            written => self.settle(written),
+            written => self.fail_on_error(written),
         }
     }
 
@@ -240,7 +240,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Takes the store out of use if a change failed.
-    pub(crate) fn settle<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(crate) fn fail_on_error<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
             let why = error.to_string();
             self.state = match error {
@@ -251,11 +251,11 @@ impl<D: Disk> Store<D> {
         result
     }
 
-    /// [`Store::settle`] for a change of a small file, which a full disk leaves as it was.
-    pub(crate) fn settle_small<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+    /// [`Store::fail_on_error`] for a change of a small file, which a full disk leaves as it was.
+    pub(crate) fn fail_unless_full<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         match result {
             Err(StoreError::NoSpace { .. }) => result,
-            other => self.settle(other),
+            other => self.fail_on_error(other),
         }
     }
 

@@ -42,17 +42,17 @@ impl<D: Disk> Store<D> {
         self.generation += 1;
         (self.tail, self.appended_tail) = (None, None);
         let rolled = self.log.roll();
-        self.settle(rolled)?;
+        self.fail_on_error(rolled)?;
         self.last_durable = self.last_appended;
         if zxid == self.last_durable {
             return Ok(());
         }
         let cut = match self.plan_cut(zxid) {
             Err(error @ StoreError::TruncateImpossible { .. }) => return Err(error),
-            other => self.settle(other)?,
+            other => self.fail_on_error(other)?,
         };
         let done = self.cut(cut);
-        self.settle(done)?;
+        self.fail_on_error(done)?;
         self.last_appended = zxid;
         self.last_durable = zxid;
         Ok(())

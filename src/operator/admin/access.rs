@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::kube::words;
+use crate::kube::api_message;
 
 /// How long an answer of the API server is valid. Kubernetes' own components remember a token for about as long.
 const ALLOWED_FOR: Duration = Duration::from_secs(60);
@@ -100,7 +100,7 @@ impl Access {
             }
         };
         let verdict = match timeout(REVIEW_LIMIT, reviewed).await {
-            Ok(verdict) => verdict.map_err(|error| words(&error))?,
+            Ok(verdict) => verdict.map_err(|error| api_message(&error))?,
             Err(_) => return Err("it does not answer".to_owned()),
         };
         let time = if verdict == Verdict::Allowed { ALLOWED_FOR } else { REFUSED_FOR };

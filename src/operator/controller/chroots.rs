@@ -19,10 +19,10 @@ use zk_crd::ZkNode;
 use crate::kube::{Cluster, PAGE_SIZE};
 
 /// The operator watches neither Secrets nor znodes. It notices their changes after this time.
-const SETTLED: Duration = Duration::from_secs(10);
+const STEADY: Duration = Duration::from_secs(10);
 /// With many resources, the time is this much for each, so that the API server gets a bounded rate of requests.
 const PER_RESOURCE: Duration = Duration::from_millis(250);
-const UNSETTLED: Duration = Duration::from_secs(5);
+const CHANGING: Duration = Duration::from_secs(5);
 const PASS_LIMIT: Duration = Duration::from_secs(60);
 const WORKERS: u16 = 4;
 
@@ -67,10 +67,10 @@ async fn pass(object: Arc<Guarded>, context: Arc<(Cluster, Store<Guarded>)>) -> 
         let node = object.0.as_ref().map_err(|invalid| anyhow::anyhow!("{invalid}"))?;
         anyhow::Ok(timeout(PASS_LIMIT, context.0.pass_node(node, &others)).await??)
     };
-    let settled = passed.await.unwrap_or_else(|error| {
+    let done = passed.await.unwrap_or_else(|error| {
         warn!(namespace = object.namespace(), zknode = object.name_any(), %error, "pass failed");
         false
     });
     let shared = PER_RESOURCE.saturating_mul(u32::try_from(all.len()).unwrap_or(u32::MAX));
-    Ok(Action::requeue(if settled { SETTLED.max(shared) } else { UNSETTLED }))
+    Ok(Action::requeue(if done { STEADY.max(shared) } else { CHANGING }))
 }

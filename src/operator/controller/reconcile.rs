@@ -13,7 +13,7 @@ use zk_crd::ZkEnsemble;
 use zk_probe::backoff::Backoff;
 
 use super::shared::Shared;
-use crate::kube::{Error, Memory, Outlook};
+use crate::kube::{Error, Memory, PassResult};
 use crate::metrics::{Finding, Name};
 
 /// Pauses after failed passes.
@@ -47,10 +47,10 @@ pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Ac
     })
     .await;
     counted.ended(outcome.is_ok());
-    let outlook = outcome?;
+    let result = outcome?;
     known.failures.store(0, Ordering::Relaxed);
-    let wait = spread(outlook.again);
-    let Outlook { status, facts, steps, again } = outlook;
+    let wait = spread(result.again);
+    let PassResult { status, facts, steps, again } = result;
     let ensemble = ZkEnsemble { status: Some(status), ..ensemble.clone() };
     shared.metrics.found(Finding { ensemble, facts, steps, again });
     Ok(Action::requeue(wait))
@@ -103,7 +103,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::kube::{Cluster, Turns};
+    use crate::kube::{Cluster, UpgradeSlots};
 
     /// Fault: an API server that accepted requests and answered none blocked every worker forever.
     #[tokio::test]
@@ -116,7 +116,7 @@ mod tests {
             Client::try_from(config).expect("a client"),
             nodes,
             Arc::default(),
-            Arc::new(Turns::new(1)),
+            Arc::new(UpgradeSlots::new(1)),
         );
         let text = "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: { name: zoo }\nspec: {}";
         let ensemble = zk_crd::strict::read(text).expect("a valid ensemble");

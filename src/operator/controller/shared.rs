@@ -92,7 +92,7 @@ impl Shared {
     }
 
     pub(super) fn forget(&self, name: &Name) {
-        self.cluster.turns.forget(name);
+        self.cluster.upgrade_slots.forget(name);
         self.ensembles.lock().remove(name);
         self.metrics.forget(name);
     }

@@ -14,7 +14,7 @@ use zk_plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
 use zk_probe::Act;
 
 use super::context::{Outcome, PassContext};
-use super::events::Happening;
+use super::events::Event;
 use super::evict::{Stopped, delete, evict};
 use super::seen::Seen;
 use super::{Error, templates};
@@ -93,8 +93,8 @@ impl PassContext<'_> {
         let usual = warning && matches!(step, Step::Initialize { .. }) && seen.observed.membership.is_none();
         if self.retries.record(step.key(), &note, warning, Instant::now()) && !usual {
             let pod = step.member().and_then(|id| seen.pods.get(&id));
-            let happening = Happening { warning, reason, note: &sentence(&note), pod };
-            self.cluster.tell(self.ensemble, happening).await;
+            let event = Event { warning, reason, note: &sentence(&note), pod };
+            self.cluster.tell(self.ensemble, event).await;
         }
     }
 
@@ -138,8 +138,8 @@ impl PassContext<'_> {
             Stopped::Later(why) => return Ok(Outcome::Later(format!("member {member} must wait: {why}"))),
         }
         let note = format!("Restarting member {member} at revision {}: {reason}", plan.objects.revision);
-        let happening = Happening { warning: false, reason: "MemberRestarting", note: &note, pod: Some(pod) };
-        self.cluster.tell(self.ensemble, happening).await;
+        let event = Event { warning: false, reason: "MemberRestarting", note: &note, pod: Some(pod) };
+        self.cluster.tell(self.ensemble, event).await;
         Ok(Outcome::Done)
     }
 

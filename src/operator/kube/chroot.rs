@@ -17,7 +17,7 @@ use zk_probe::{AdminPort, ProbeError};
 
 use super::apply::controller;
 use super::seen::address;
-use super::{Cluster, Error, sparse, words};
+use super::{Cluster, Error, api_message, unwatched};
 
 /// Only a resource with `reclaimPolicy: Delete` has it.
 const FINALIZER: &str = "zkensemble.dev/delete-data";
@@ -44,7 +44,8 @@ impl Cluster {
         } else {
             return set_finalizer(&api, node, false).await.map(|()| true);
         };
-        let result = result.map_err(|error| error.downcast_ref().map_or_else(|| format!("{error:#}"), words));
+        let result =
+            result.map_err(|error| error.downcast_ref().map_or_else(|| format!("{error:#}"), api_message));
         let status = chroot::status(node, &result, Timestamp::now());
         if node.status.as_ref() != Some(&status) {
             let mut patch = json!({ "status": status });
@@ -215,7 +216,7 @@ impl Cluster {
             host: host.to_owned(),
             port: POD_ADMIN_PORT,
             tls,
-            token: sparse::token(&secret).unwrap_or_default(),
+            token: unwatched::token(&secret).unwrap_or_default(),
         })
     }
 }

@@ -14,9 +14,9 @@ const REFUSED: Duration = Duration::from_secs(600);
 /// Claims whose class did not allow them to grow, and when it refused. At most one entry for each claim of the
 /// ensemble.
 #[derive(Debug, Default)]
-pub(super) struct Rigid(BTreeMap<String, Instant>);
+pub(super) struct RefusedExpansions(BTreeMap<String, Instant>);
 
-impl Rigid {
+impl RefusedExpansions {
     /// Records that the class of `claim` has refused now.
     pub(super) fn record(&mut self, claim: &str) {
         self.0.insert(claim.to_owned(), Instant::now());

@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::cache::Cache;
 use super::name_locks::NameLocks;
-use super::turns::Turns;
+use super::upgrade_slots::UpgradeSlots;
 
 /// The connection to one cluster.
 #[derive(Clone)]
@@ -22,7 +22,7 @@ pub struct Cluster {
     pub(super) nodes: Store<Node>,
     pub(super) cache: Arc<Cache>,
     /// Which ensembles may get the template of a new operator.
-    pub turns: Arc<Turns>,
+    pub upgrade_slots: Arc<UpgradeSlots>,
     pub(super) assigned_ids: Arc<OnceCell<bool>>,
     pub(super) names: Arc<NameLocks>,
     /// The image of the agents.
@@ -31,15 +31,20 @@ pub struct Cluster {
 
 impl Cluster {
     /// Uses `client` for all requests. `nodes` has the cluster's nodes, and `cache` the objects of ensembles, if they
-    /// are watched. `turns` decides which ensembles may get the template of a new operator.
+    /// are watched. `upgrade_slots` decides which ensembles may get the template of a new operator.
     #[must_use]
-    pub fn new(client: Client, nodes: Store<Node>, cache: Arc<Cache>, turns: Arc<Turns>) -> Self {
+    pub fn new(
+        client: Client,
+        nodes: Store<Node>,
+        cache: Arc<Cache>,
+        upgrade_slots: Arc<UpgradeSlots>,
+    ) -> Self {
         Self {
             client,
             recorders: Arc::default(),
             nodes,
             cache,
-            turns,
+            upgrade_slots,
             assigned_ids: Arc::default(),
             names: Arc::default(),
             agent_image: String::new(),

@@ -4,7 +4,7 @@ use zk_crd::ZkEnsemble;
 
 use super::Cluster;
 use super::apply::Applied;
-use super::claims::Rigid;
+use super::claims::RefusedExpansions;
 use crate::retries::Retries;
 
 /// The context in which one pass applies objects and carries out steps.
@@ -12,7 +12,7 @@ pub(super) struct PassContext<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) ensemble: &'a ZkEnsemble,
     pub(super) applied: &'a mut Applied,
-    pub(super) rigid: &'a mut Rigid,
+    pub(super) refused_expansions: &'a mut RefusedExpansions,
     pub(super) retries: &'a mut Retries,
     pub(super) unsure: &'a mut bool,
 }

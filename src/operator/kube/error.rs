@@ -10,7 +10,7 @@ use super::taken::Taken;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused, or did not answer.
-    #[error("{}", words(.0))]
+    #[error("{}", api_message(.0))]
     Kube(#[from] kube::Error),
     /// The pass took too long and was cancelled.
     #[error("the pass took more than {} s: the API server does not answer", .0.as_secs())]
@@ -34,7 +34,7 @@ pub enum Error {
     #[error("member {member}: Secret {secret}, whose certificate it shows: {detail}")]
     Certificate { member: u64, secret: String, detail: String },
     /// A volume cannot be changed.
-    #[error("volume {name}: {}", words(source))]
+    #[error("volume {name}: {}", api_message(source))]
     Volume { name: String, source: kube::Error },
     /// The system has no random data for a token.
     #[error("no token for the members' acts: {0}")]
@@ -46,7 +46,7 @@ pub enum Error {
 
 /// The message of the API server, without the rest of its answer.
 #[must_use]
-pub fn words(error: &kube::Error) -> String {
+pub fn api_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
         other => other.to_string(),

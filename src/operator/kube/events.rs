@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use kube::Resource as _;
-use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::runtime::events::{self, EventType, Recorder, Reporter};
 use tracing::warn;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::MANAGER;
@@ -17,7 +17,7 @@ const MAX_NOTE: usize = 1000;
 const MAX_RECORDERS: usize = 1000;
 
 /// The content of an event.
-pub(super) struct Happening<'a> {
+pub(super) struct Event<'a> {
     /// Whether the user may have to act.
     pub(super) warning: bool,
     /// The reason, in PascalCase.
@@ -34,22 +34,21 @@ impl Cluster {
         let note = format!(
             "{pod} was killed before it had drained: the next start reads its log. spec.rollout.drainSeconds is {seconds}"
         );
-        self.tell(ensemble, Happening { warning: true, reason: "DrainOverran", note: &note, pod: None })
-            .await;
+        self.tell(ensemble, Event { warning: true, reason: "DrainOverran", note: &note, pod: None }).await;
     }
 
     /// Writes an event. If that fails, the operator continues without it.
-    pub(super) async fn tell(&self, ensemble: &ZkEnsemble, happening: Happening<'_>) {
-        let event = Event {
-            type_: if happening.warning { EventType::Warning } else { EventType::Normal },
-            reason: happening.reason.to_owned(),
-            note: Some(cut(happening.note).to_owned()),
-            action: happening.reason.to_owned(),
-            secondary: happening.pod.map(reference),
+    pub(super) async fn tell(&self, ensemble: &ZkEnsemble, event: Event<'_>) {
+        let recorded = events::Event {
+            type_: if event.warning { EventType::Warning } else { EventType::Normal },
+            reason: event.reason.to_owned(),
+            note: Some(cut(event.note).to_owned()),
+            action: event.reason.to_owned(),
+            secondary: event.pod.map(reference),
         };
-        let recorder = self.recorder(&happening);
-        if let Err(error) = recorder.publish(&event, &ensemble.object_ref(&())).await {
-            warn!(namespace = ensemble.metadata.namespace, ensemble = ensemble.name(), reason = happening.reason, %error, "cannot write an event");
+        let recorder = self.recorder(&event);
+        if let Err(error) = recorder.publish(&recorded, &ensemble.object_ref(&())).await {
+            warn!(namespace = ensemble.metadata.namespace, ensemble = ensemble.name(), reason = event.reason, %error, "cannot write an event");
         }
     }
 }
@@ -57,13 +56,13 @@ impl Cluster {
 impl Cluster {
     /// The recorder for this text. A recorder counts events as equal even if their texts differ, so there is one
     /// recorder for each text.
-    fn recorder(&self, happening: &Happening<'_>) -> Recorder {
+    fn recorder(&self, event: &Event<'_>) -> Recorder {
         let mut recorders = self.recorders.lock();
         if recorders.len() >= MAX_RECORDERS {
             recorders.clear();
         }
         let fresh = || Recorder::new(self.client.clone(), Reporter::from(MANAGER));
-        recorders.entry(happening.note.to_owned()).or_insert_with(fresh).clone()
+        recorders.entry(event.note.to_owned()).or_insert_with(fresh).clone()
     }
 }
 

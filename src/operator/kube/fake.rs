@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use zk_crd::ZkEnsemble;
 
-use super::{Cluster, Turns};
+use super::{Cluster, UpgradeSlots};
 
 /// Objects by their paths.
 type Objects = Arc<Mutex<BTreeMap<String, Value>>>;
@@ -29,7 +29,8 @@ impl FakeApi {
     pub(super) fn start() -> Self {
         let objects = Objects::default();
         let client = Client::new(Router::new().fallback(answer).with_state(objects.clone()), "n");
-        let cluster = Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(Turns::new(1)));
+        let cluster =
+            Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(UpgradeSlots::new(1)));
         Self { objects, cluster }
     }
 

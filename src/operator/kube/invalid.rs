@@ -123,7 +123,7 @@ mod tests {
     use parking_lot::Mutex;
     use serde_json::Value;
 
-    use super::super::Turns;
+    use super::super::UpgradeSlots;
     use super::*;
 
     const PATH: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/prod/zkensembles/zoo";
@@ -153,7 +153,7 @@ mod tests {
         let stored = Stored::new(Mutex::new((object.clone(), 0)));
         let routes = Router::new().route(PATH, get(read)).route(&format!("{PATH}/status"), patch(write));
         let client = Client::new(routes.with_state(stored.clone()), "prod");
-        (Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(Turns::new(1))), stored)
+        (Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(UpgradeSlots::new(1))), stored)
     }
 
     fn object() -> Value {

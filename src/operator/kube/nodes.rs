@@ -22,7 +22,7 @@ use zk_plan::{Process, Timestamp};
 use super::claims::claims_of;
 use super::pods::{unplaced, waits_for_volume};
 use super::seen::Seen;
-use super::{Cluster, words};
+use super::{Cluster, api_message};
 use crate::watches::Watches;
 
 /// Seconds after its deadline within which a pod should be gone.
@@ -101,7 +101,7 @@ impl Cluster {
                 Err(error) => {
                     warn!(
                         node = name,
-                        error = words(&error),
+                        error = api_message(&error),
                         "cannot read the node of a pod that does not stop"
                     );
                     overdue >= LONG_OVERDUE
@@ -122,7 +122,7 @@ impl Cluster {
                 (Ok(Some(needs)), process) => *process = Process::Stranded { needs },
                 (Err(error), Process::Failed { detail }) if waits_for_volume(pod) => {
                     let (name, why) =
-                        (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), words(&error));
+                        (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), api_message(&error));
                     *detail = format!(
                         "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk replace {name} {id}`; {detail}"
                     );

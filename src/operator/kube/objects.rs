@@ -17,7 +17,7 @@ use zk_plan::{HeldTemplate, Plan, QuorumTls, Revision};
 
 use super::apply::{Applier, missing};
 use super::context::PassContext;
-use super::events::Happening;
+use super::events::Event;
 use super::seen::Seen;
 use super::{Cluster, Error, templates};
 
@@ -143,8 +143,8 @@ impl PassContext<'_> {
             Err(Error::Kube(error)) if missing(&error) => {
                 if !std::mem::replace(&mut self.applied.no_monitors, true) {
                     let note = "spec.metrics.podMonitor has no effect: the cluster has no kind PodMonitor";
-                    let happening = Happening { warning: true, reason: "NoPodMonitors", note, pod: None };
-                    self.cluster.tell(self.ensemble, happening).await;
+                    let event = Event { warning: true, reason: "NoPodMonitors", note, pod: None };
+                    self.cluster.tell(self.ensemble, event).await;
                 }
                 Ok(())
             }

@@ -23,7 +23,7 @@ use zk_plan::{History, Layout, MemberId, Observed, Process, Timestamp};
 use super::apply::{Applied, Mark, Marks, controller};
 use super::cache::Objects;
 use super::seen::{Seen, address};
-use super::sparse::Sparse;
+use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, nodes, pods};
 
 /// Lists the objects of one ensemble.
@@ -69,7 +69,7 @@ impl Cluster {
         &self,
         ensemble: &ZkEnsemble,
         history: History,
-        (applied, sparse): (&Applied, &mut Option<Sparse>),
+        (applied, unwatched): (&Applied, &mut Option<UnwatchedObjects>),
         fresh: bool,
         now: Timestamp,
     ) -> Result<Seen, Error> {
@@ -82,10 +82,10 @@ impl Cluster {
             Some(known) if !fresh => known,
             known => self.ask(ensemble, known).await?,
         };
-        let current = sparse.take().filter(|sparse| !fresh && sparse.is_current(ensemble, applied));
-        let sparse = sparse.insert(match current {
+        let current = unwatched.take().filter(|unwatched| !fresh && unwatched.is_current(ensemble, applied));
+        let unwatched = unwatched.insert(match current {
             Some(current) => current,
-            None => self.ask_sparsely(ensemble, applied).await?,
+            None => self.read_unwatched(ensemble, applied).await?,
         });
         let owner = ensemble.metadata.uid.as_deref().unwrap_or_default();
         let mut marks = Marks::new();
@@ -95,7 +95,7 @@ impl Cluster {
         mark(&mut marks, &accounts, owner);
         mark(&mut marks, &budgets, owner);
         mark(&mut marks, &policies, owner);
-        marks.extend(sparse.monitor.clone().map(|mark| ((POD_MONITOR, name.to_owned()), mark)));
+        marks.extend(unwatched.monitor.clone().map(|mark| ((POD_MONITOR, name.to_owned()), mark)));
         let pods: BTreeMap<MemberId, Pod> = pods
             .into_iter()
             .filter_map(|pod| {
@@ -113,7 +113,7 @@ impl Cluster {
                 membership: members(true),
                 first_members: members(false),
                 history,
-                missing_secrets: sparse.missing_secrets.clone(),
+                missing_secrets: unwatched.missing_secrets.clone(),
                 ..Observed::new(layout)
             },
             record,
@@ -122,7 +122,7 @@ impl Cluster {
             sets: own_sets(&sets, name, owner),
             configs,
             claims,
-            token: sparse.token.clone(),
+            token: unwatched.token.clone(),
             marks,
             fresh,
             assigned_ids: self.assigned_ids().await?,

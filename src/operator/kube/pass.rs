@@ -10,12 +10,12 @@ use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan
 
 use super::agents::{Agents, Deployed};
 use super::apply::Applied;
-use super::claims::Rigid;
+use super::claims::RefusedExpansions;
 use super::context::{Outcome, PassContext};
-use super::events::Happening;
+use super::events::Event;
 use super::publish::Published;
 use super::seen::Seen;
-use super::sparse::Sparse;
+use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error};
 use crate::retries::Retries;
 
@@ -26,10 +26,10 @@ const PROMOTION_SECONDS: i64 = 60;
 /// Until the next pass after a step, or while a step waits for something that takes only a moment.
 const SOON: Duration = Duration::from_secs(1);
 /// Until the next pass while the ensemble is not in its wanted state.
-const UNSETTLED: Duration = Duration::from_secs(2);
+const CHANGING: Duration = Duration::from_secs(2);
 /// Until the next pass over an ensemble in its wanted state. Changes that only members know of are seen after this time
 /// at the latest.
-const SETTLED: Duration = Duration::from_secs(10);
+const STEADY: Duration = Duration::from_secs(10);
 
 /// Longest time until the next pass over an ensemble that cannot begin.
 const LONGEST_PATIENCE: Duration = Duration::from_secs(60);
@@ -44,9 +44,9 @@ pub struct Memory {
     published: Option<Published>,
     applied: Applied,
     deployed: Deployed,
-    rigid: Rigid,
+    refused_expansions: RefusedExpansions,
     retries: Retries,
-    sparse: Option<Sparse>,
+    unwatched: Option<UnwatchedObjects>,
     /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
     /// from the API server.
     unsure: bool,
@@ -54,7 +54,7 @@ pub struct Memory {
 
 /// The result of a pass, for metrics, and the time until the next one.
 #[derive(Debug)]
-pub struct Outlook {
+pub struct PassResult {
     /// The status, whether or not it was published.
     pub status: ZkEnsembleStatus,
     /// The facts that members reported.
@@ -70,7 +70,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The API server or a member refused. The status is published all the same, if possible.
-    pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<Outlook, Error> {
+    pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
         let mut ensemble = ensemble.clone();
         match &memory.status {
@@ -85,8 +85,9 @@ impl Cluster {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
         let mut steps = Vec::new();
-        let Memory { applied, rigid, retries, unsure, .. } = &mut *memory;
-        let mut context = PassContext { cluster: self, ensemble: &ensemble, applied, rigid, retries, unsure };
+        let Memory { applied, refused_expansions, retries, unsure, .. } = &mut *memory;
+        let mut context =
+            PassContext { cluster: self, ensemble: &ensemble, applied, refused_expansions, retries, unsure };
         let owned = context.own_claims(&seen).await;
         let acted = match ensemble.reconciliation_paused() {
             true => Ok(None),
@@ -119,7 +120,7 @@ impl Cluster {
         published?;
         let again = pause(&ensemble, &plan, why.is_some(), now);
         let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
-        Ok(Outlook { status: plan.status, facts, steps, again })
+        Ok(PassResult { status: plan.status, facts, steps, again })
     }
 
     /// Observes `ensemble`, and computes the plan.
@@ -130,13 +131,14 @@ impl Cluster {
         fresh: bool,
         now: Timestamp,
     ) -> Result<(Seen, Plan), Error> {
-        let known = (&memory.applied, &mut memory.sparse);
+        let known = (&memory.applied, &mut memory.unwatched);
         let mut seen = self.observe(ensemble, memory.history.clone(), known, fresh, now).await?;
-        let volumes = |template| memory.rigid.volumes(ensemble.numbering(), template, &seen.claims);
+        let volumes =
+            |template| memory.refused_expansions.volumes(ensemble.numbering(), template, &seen.claims);
         (seen.observed.volumes, seen.observed.log_volumes) = (volumes(DATA_CLAIM), volumes(LOG_CLAIM));
         let name = (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned());
         let due = upgrade(ensemble, &seen.observed);
-        seen.observed.hold = self.turns.hold(name, ensemble, due, memory.status.is_some());
+        seen.observed.hold = self.upgrade_slots.hold(name, ensemble, due, memory.status.is_some());
         seen.observed.note(ensemble, now);
         memory.history = seen.observed.history.clone();
         let plan = plan(ensemble, &seen.observed, now);
@@ -201,7 +203,7 @@ impl Cluster {
             let name = kind.to_string();
             let reason = if now.reason == "AsExpected" { &name } else { &now.reason };
             let note = if now.message.is_empty() { reason } else { &now.message };
-            self.tell(ensemble, Happening { warning: !good, reason, note, pod: None }).await;
+            self.tell(ensemble, Event { warning: !good, reason, note, pod: None }).await;
         }
     }
 }
@@ -218,11 +220,11 @@ fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Dur
         _ if takes_over(ensemble, status, now) => AT_ONCE,
         _ if status.migration.is_some() && ensemble.wants_promotion() => SOON / 2,
         // No watch shows the progress of a restore or a migration.
-        _ if begins && ensemble.spec.bootstrap.is_some() => UNSETTLED,
+        _ if begins && ensemble.spec.bootstrap.is_some() => CHANGING,
         (false, _) if begins => patience(ensemble, now),
         (true, _) => SOON,
-        (false, true) => SETTLED,
-        (false, false) => UNSETTLED,
+        (false, true) => STEADY,
+        (false, false) => CHANGING,
     }
 }
 
@@ -319,9 +321,15 @@ mod tests {
             plan.steps =
                 vec![Step::Record { members: plan.membership.clone(), begun: false, reason: String::new() }];
             seen.at -= Duration::from_secs(age);
-            let Memory { applied, rigid, retries, unsure, .. } = &mut memory;
-            let mut context =
-                PassContext { cluster: &api.cluster, ensemble: &zoo, applied, rigid, retries, unsure };
+            let Memory { applied, refused_expansions, retries, unsure, .. } = &mut memory;
+            let mut context = PassContext {
+                cluster: &api.cluster,
+                ensemble: &zoo,
+                applied,
+                refused_expansions,
+                retries,
+                unsure,
+            };
             let waits = context.carry_out(&plan, &seen, &mut Vec::new()).await.expect("a pass");
             assert_eq!(waits.as_deref().and_then(|why| why.split(':').next()), expected);
         }

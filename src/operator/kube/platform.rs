@@ -27,7 +27,7 @@ mod tests {
     use kube::runtime::reflector;
     use serde_json::json;
 
-    use super::super::Turns;
+    use super::super::UpgradeSlots;
     use super::*;
 
     /// A cluster with this API group.
@@ -35,7 +35,7 @@ mod tests {
         let version = json!({ "groupVersion": format!("{group}/v1"), "version": "v1" });
         let groups = json!({ "groups": [{ "name": group, "versions": [version] }] });
         let client = Client::new(Router::new().route("/apis", get(async move || Json(groups))), "n");
-        Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(Turns::new(1)))
+        Cluster::new(client, reflector::store().0, Arc::default(), Arc::new(UpgradeSlots::new(1)))
     }
 
     #[tokio::test]

@@ -9,7 +9,7 @@ use zk_plan::template::objects::AGENT;
 use zk_plan::volumes::old_volumes;
 
 use super::agents::Agents;
-use super::{PAGE_SIZE, words};
+use super::{PAGE_SIZE, api_message};
 
 impl Agents<'_> {
     /// # Errors
@@ -64,7 +64,7 @@ impl Agents<'_> {
             .await;
         let volumes = old_volumes::find(
             spec,
-            &claims.map_err(|error| words(&error))?.iter().map(|claim| claim.name_any()).collect(),
+            &claims.map_err(|error| api_message(&error))?.iter().map(|claim| claim.name_any()).collect(),
         )?;
         let mut page = ListParams::default()
             .labels(&format!("!{AGENT}"))
@@ -74,7 +74,7 @@ impl Agents<'_> {
             let pods = Api::<Pod>::namespaced(client.clone(), &namespace)
                 .list(&page)
                 .await
-                .map_err(|error| words(&error))?;
+                .map_err(|error| api_message(&error))?;
             pods.iter().try_for_each(|pod| old_volumes::check_unused(&volumes, pod))?;
             match pods.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => page = page.continue_token(&token),

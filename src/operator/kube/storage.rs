@@ -21,7 +21,7 @@ use super::Error;
 use super::apply::delete_only;
 use super::claims::{bytes, claims_of, member_of_claim, requested, size, template_of};
 use super::context::{Outcome, PassContext};
-use super::events::Happening;
+use super::events::Event;
 use super::seen::Seen;
 
 /// Why such a volume does not grow.
@@ -42,7 +42,7 @@ impl PassContext<'_> {
             }
             if self.is_in_vain(claim, seen) {
                 self.withdraw(claim, seen).await?;
-            } else if template_of(name) == LOG_CLAIM && !self.rigid.refuses(name) {
+            } else if template_of(name) == LOG_CLAIM && !self.refused_expansions.refuses(name) {
                 self.log_volume(name, seen).await?;
             }
         }
@@ -66,7 +66,7 @@ impl PassContext<'_> {
             true => ("VolumeGrowing", format!("Growing volume {claim} to {}", in_words(wanted))),
             false => ("VolumeNotGrown", format!("Volume {claim} should grow, and {RIGID}")),
         };
-        self.cluster.tell(self.ensemble, Happening { warning: !grows, reason, note: &note, pod: None }).await;
+        self.cluster.tell(self.ensemble, Event { warning: !grows, reason, note: &note, pod: None }).await;
         Ok(())
     }
 
@@ -116,8 +116,8 @@ impl PassContext<'_> {
             delete_only(&pods, name, uid, DeleteParams::default()).await?;
         }
         let note = format!("Creating volume {name} again: it never got the size that it asked for");
-        let happening = Happening { warning: false, reason: "VolumeWithdrawn", note: &note, pod };
-        self.cluster.tell(self.ensemble, happening).await;
+        let event = Event { warning: false, reason: "VolumeWithdrawn", note: &note, pod };
+        self.cluster.tell(self.ensemble, event).await;
         Ok(())
     }
 
@@ -178,8 +178,8 @@ impl PassContext<'_> {
     async fn grow(&mut self, claim: &str, bytes: u64) -> Result<bool, Error> {
         let change = json!({ "spec": { "resources": { "requests": { "storage": in_words(bytes) } } } });
         match self.patch(claim, &change).await {
-            Err(Error::Volume { source: kube::Error::Api(status), .. }) if rigid(&status) => {
-                self.rigid.record(claim);
+            Err(Error::Volume { source: kube::Error::Api(status), .. }) if refused_expansions(&status) => {
+                self.refused_expansions.record(claim);
                 Ok(false)
             }
             other => other.map(|()| true),
@@ -228,7 +228,7 @@ impl PassContext<'_> {
 }
 
 /// Whether the admission plugin `PersistentVolumeClaimResize` refused, and not a missing permission.
-fn rigid(status: &kube::core::Status) -> bool {
+fn refused_expansions(status: &kube::core::Status) -> bool {
     status.is_forbidden() && status.message.contains("must support resize")
 }
 
@@ -255,7 +255,7 @@ fn adoption(claim: &PersistentVolumeClaim, owner: &str) -> Option<Value> {
 mod tests {
     use zk_plan::Volume;
 
-    use super::super::claims::Rigid;
+    use super::super::claims::RefusedExpansions;
     use super::super::fake::FakeApi;
     use super::super::pass::Memory;
     use super::*;
@@ -299,15 +299,15 @@ mod tests {
             claim("log-zoo-0", "1Gi", "1Gi", "u"),
             claim("data-zoo-two-0", "1Gi", "1Gi", "u"),
         ];
-        let mut rigid = Rigid::default();
-        rigid.record("data-zoo-0");
+        let mut refused_expansions = RefusedExpansions::default();
+        refused_expansions.record("data-zoo-0");
         let gib = 1 << 30;
         let first = Volume { requested: gib, capacity: gib, expandable: Some(false), ..Volume::default() };
         let second = Volume { requested: 2 * gib, capacity: gib, ..Volume::default() };
         let expected = [(MemberId(1), first), (MemberId(102), second)];
-        assert_eq!(rigid.volumes(("zoo", 0), DATA_CLAIM, &claims), expected.into());
+        assert_eq!(refused_expansions.volumes(("zoo", 0), DATA_CLAIM, &claims), expected.into());
         let log = Volume { requested: gib, capacity: gib, ..Volume::default() };
-        assert_eq!(rigid.volumes(("zoo", 0), LOG_CLAIM, &claims), [(MemberId(1), log)].into());
+        assert_eq!(refused_expansions.volumes(("zoo", 0), LOG_CLAIM, &claims), [(MemberId(1), log)].into());
     }
 
     /// Fault: a claim without a volume cannot be changed, so an ensemble with a typing error in its size never started.

@@ -219,7 +219,7 @@ pub(crate) fn consistent(found: &Consistency) -> Result<(), Closed> {
     let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect();
     if found.undecided.is_some() {
         Err(Closed::Undecided)
-    } else if found.unsettled.is_some() {
+    } else if found.unconfirmed.is_some() {
         Err(Closed::Unconfirmed)
     } else if !found.divergent.is_empty() {
         Err(Closed::Divergent(ids(&found.divergent)))

@@ -141,7 +141,7 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
         ResyncPolicy::Automatic if scene.found.undecided.is_some() => {
             Turn::closed(id, WHAT, &Closed::Undecided)
         }
-        ResyncPolicy::Automatic if scene.found.unsettled.is_some() => {
+        ResyncPolicy::Automatic if scene.found.unconfirmed.is_some() => {
             Turn::closed(id, WHAT, &Closed::Unconfirmed)
         }
         ResyncPolicy::Automatic => begin(scene, id),

@@ -17,7 +17,7 @@ use crate::membership::MemberId;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Consistency {
     /// Members whose data differs from that of a majority of the voters at the same zxid. Empty while `undecided` or
-    /// `unsettled` is set.
+    /// `unconfirmed` is set.
     pub divergent: BTreeSet<MemberId>,
     /// Members that received other digests from a leader than their own, and have not agreed with a majority since.
     pub reporters: BTreeSet<MemberId>,
@@ -25,7 +25,7 @@ pub struct Consistency {
     pub undecided: Option<Zxid>,
     /// The highest zxid at which members differ and the digests of others are still missing. While clients write,
     /// members report digests of different zxids. They share one again a moment later.
-    pub unsettled: Option<Zxid>,
+    pub unconfirmed: Option<Zxid>,
     /// For each member, the highest zxid at which it has the digest of a majority of the voters.
     agreed: BTreeMap<MemberId, Zxid>,
 }
@@ -81,22 +81,22 @@ impl Consistency {
             majority(by_digest).is_none() && others.count() > 1
         };
         let taking_part = view.synced_voters();
-        let may_settle = |by_digest: &ByDigest<'_>| {
+        let may_be_decided = |by_digest: &ByDigest<'_>| {
             let told: BTreeSet<MemberId> = by_digest.values().flatten().copied().collect();
             let most =
                 by_digest.values().map(|ids| ids.intersection(voters).count()).max().unwrap_or_default();
             most + taking_part.difference(&told).count() >= view.membership.quorum()
         };
-        let highest = |settles: bool| {
-            let wanted = |group: &ByDigest<'_>| open(group) && may_settle(group) == settles;
+        let highest = |decidable: bool| {
+            let wanted = |group: &ByDigest<'_>| open(group) && may_be_decided(group) == decidable;
             groups.iter().rfind(|(_, group)| wanted(group)).map(|((zxid, _), _)| *zxid)
         };
-        (found.undecided, found.unsettled) = (highest(false), highest(true));
+        (found.undecided, found.unconfirmed) = (highest(false), highest(true));
         // If majorities at different zxids contradict each other, no majority is right at all of them.
         if voters.difference(&found.divergent).count() < view.membership.quorum() {
             found.undecided = found.undecided.or_else(|| groups.keys().next_back().map(|(zxid, _)| *zxid));
         }
-        if found.undecided.or(found.unsettled).is_some() {
+        if found.undecided.or(found.unconfirmed).is_some() {
             found.divergent.clear();
         }
         found
@@ -110,7 +110,9 @@ impl Consistency {
     /// Whether no difference and no mismatch is known.
     #[must_use]
     pub fn holds(&self) -> bool {
-        self.divergent.is_empty() && self.reporters.is_empty() && self.undecided.or(self.unsettled).is_none()
+        self.divergent.is_empty()
+            && self.reporters.is_empty()
+            && self.undecided.or(self.unconfirmed).is_none()
     }
 
     /// A message about what was found and how it ends. None if nothing was found.
@@ -123,7 +125,7 @@ impl Consistency {
                 "members differ at {zxid} and no majority agrees: a person must decide whose data is right, have that member lead, and have each of the others take its data over (annotation {RESYNC}: ID@TIME)"
             ));
         }
-        if let Some(zxid) = self.unsettled {
+        if let Some(zxid) = self.unconfirmed {
             parts.push(format!("members differ at {zxid}, and the others have yet to say who is right"));
         }
         if !self.divergent.is_empty() {

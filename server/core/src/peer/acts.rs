@@ -226,7 +226,7 @@ impl Peer {
             }
             RoleState::Fenced | RoleState::Unusable(_) => self.finish_act(parts, Ok(Done::Fenced)),
             // These look at the fence before they begin the next role.
-            RoleState::Loading | RoleState::Settling | RoleState::Resting(_) => {}
+            RoleState::Loading | RoleState::AwaitingDisk | RoleState::Resting(_) => {}
             _ => self.leave(parts, "fenced"),
         }
     }

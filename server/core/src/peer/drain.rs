@@ -33,7 +33,7 @@ impl Peer {
                 self.halt(parts, HaltReason::CorruptData(why));
             }
             // These write the marker before they would begin the next role.
-            RoleState::Loading | RoleState::Settling | RoleState::Stopping | RoleState::Halted => {}
+            RoleState::Loading | RoleState::AwaitingDisk | RoleState::Stopping | RoleState::Halted => {}
         }
     }
 

@@ -57,7 +57,7 @@ impl Peer {
             RoleState::Halted => Role::Halted,
             _ if self.drain.is_some() => Role::Draining,
             RoleState::Loading | RoleState::Resting(_) => Role::Loading,
-            RoleState::Settling | RoleState::Pausing(_) | RoleState::Looking(_) | RoleState::Stopping => {
+            RoleState::AwaitingDisk | RoleState::Pausing(_) | RoleState::Looking(_) | RoleState::Stopping => {
                 Role::Looking
             }
             RoleState::Leading(_) => Role::Leading,

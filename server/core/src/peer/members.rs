@@ -97,7 +97,7 @@ impl Peer {
         let begun = parts.ctx(&mut self.base).commit_members(Arc::new(told));
         if begun {
             self.designated = None;
-            self.role = RoleState::Settling;
+            self.role = RoleState::AwaitingDisk;
         }
         begun
     }

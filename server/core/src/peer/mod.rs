@@ -1,7 +1,7 @@
 //! One member: its role, and the rules for changing it. This folder starts and ends the roles of [`crate::zab`]; only
 //! the crate root and the adapters import it.
 //!
-//! Between two roles the member is in [`RoleState::Settling`]: the disk operations of the old role complete before the
+//! Between two roles the member is in [`RoleState::AwaitingDisk`]: the disk operations of the old role complete before the
 //! member votes (ZOOKEEPER-4541, 4712), and memory that may differ from disk is read again (ZOOKEEPER-5094, 2845).
 
 mod acts;
@@ -55,7 +55,7 @@ enum RoleState {
     /// The disk failed a write; waiting before it is read again.
     Resting(Instant),
     /// Waiting for the old role's disk operations.
-    Settling,
+    AwaitingDisk,
     /// The last attempts to learn from a leader failed; waiting before the next election.
     Pausing(Instant),
     Looking(Box<Election>),
@@ -213,7 +213,7 @@ impl Peer {
             }
             RoleState::Standalone(standalone) => standalone.next_deadline(),
             RoleState::Loading
-            | RoleState::Settling
+            | RoleState::AwaitingDisk
             | RoleState::Fenced
             | RoleState::Unusable(_)
             | RoleState::Stopping
@@ -260,7 +260,7 @@ impl Peer {
                 return;
             }
             RoleState::Loading
-            | RoleState::Settling
+            | RoleState::AwaitingDisk
             | RoleState::Fenced
             | RoleState::Unusable(_)
             | RoleState::Stopping
@@ -314,7 +314,7 @@ impl Peer {
         let flow = match &mut self.role {
             RoleState::Leading(leader) => leader.link(&mut ctx, link, event),
             RoleState::Learning(learner) => learner.link(&mut ctx, link, event),
-            RoleState::Loading | RoleState::Settling | RoleState::Pausing(_) | RoleState::Looking(_) => {
+            RoleState::Loading | RoleState::AwaitingDisk | RoleState::Pausing(_) | RoleState::Looking(_) => {
                 self.waiting.hold(ctx.now.mono, link, event, ctx.out);
                 Ok(())
             }
@@ -339,7 +339,7 @@ impl Peer {
         let designated = end.successor.map(|leader| self.designated(leader));
         self.end_role(parts, &end.why);
         self.designated = designated;
-        self.settle(parts);
+        self.await_disk(parts);
     }
 
     fn halt(&mut self, parts: &mut CtxParts<'_>, reason: HaltReason) {

@@ -46,7 +46,7 @@ impl Peer {
         }
         self.act_persisted(parts, io);
         self.act_reconfigured(parts, false);
-        self.settle(parts);
+        self.await_disk(parts);
     }
 
     fn role_completed(&mut self, parts: &mut CtxParts<'_>, kind: &IoKind, last_append: bool) {
@@ -68,7 +68,7 @@ impl Peer {
             | RoleState::Standalone(_)
             | RoleState::Loading
             | RoleState::Resting(_)
-            | RoleState::Settling
+            | RoleState::AwaitingDisk
             | RoleState::Pausing(_)
             | RoleState::Looking(_)
             | RoleState::Fenced

@@ -25,7 +25,7 @@ impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.
     pub(super) fn leave(&mut self, parts: &mut CtxParts<'_>, why: &str) {
         self.end_role(parts, why);
-        self.settle(parts);
+        self.await_disk(parts);
     }
 
     /// Closes links and clients. Nothing is sent any more when disk operations of this role complete (invariant 5).
@@ -44,7 +44,7 @@ impl Peer {
             RoleState::Standalone(_) | RoleState::Looking(_) => {}
             RoleState::Loading
             | RoleState::Resting(_)
-            | RoleState::Settling
+            | RoleState::AwaitingDisk
             | RoleState::Fenced
             | RoleState::Unusable(_)
             | RoleState::Pausing(_)
@@ -63,7 +63,7 @@ impl Peer {
         self.base.lose_held();
         self.vote = None;
         self.designated = None;
-        self.role = RoleState::Settling;
+        self.role = RoleState::AwaitingDisk;
         if let Some(successor_vote) =
             successor_vote.filter(|_| self.drain.is_some() || self.base.fence().is_some())
         {
@@ -89,8 +89,8 @@ impl Peer {
     }
 
     /// Once the disk has nothing left to do: read it again if memory may differ, or look for a leader, or stop.
-    pub(super) fn settle(&mut self, parts: &mut CtxParts<'_>) {
-        if !matches!(self.role, RoleState::Settling) || !self.base.io.is_drained() {
+    pub(super) fn await_disk(&mut self, parts: &mut CtxParts<'_>) {
+        if !matches!(self.role, RoleState::AwaitingDisk) || !self.base.io.is_drained() {
             return;
         }
         if self.base.journal.is_dirty() && !mutant!("keep_memory_after_failed_sync") {

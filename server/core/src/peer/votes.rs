@@ -57,7 +57,7 @@ impl Peer {
             RoleState::Leading(_) => PeerState::Leading,
             RoleState::Learning(learner) if learner.observer => PeerState::Observing,
             RoleState::Learning(_) => PeerState::Following,
-            RoleState::Loading | RoleState::Resting(_) | RoleState::Settling | RoleState::Pausing(_) => {
+            RoleState::Loading | RoleState::Resting(_) | RoleState::AwaitingDisk | RoleState::Pausing(_) => {
                 self.keep(from, notification);
                 return;
             }

@@ -74,7 +74,7 @@ impl DataTree {
             },
         };
         self.last_processed = zxid;
-        let digest_mismatch = self.settle_digest(logged);
+        let digest_mismatch = self.compare_digest(logged);
         Applied { err, response, events, digest_mismatch, session }
     }
 
@@ -113,7 +113,7 @@ impl DataTree {
     }
 
     /// Logs the digest after a transaction and compares it with what its leader predicted.
-    fn settle_digest(&mut self, logged: &LoggedTxn) -> Option<(i64, i64)> {
+    fn compare_digest(&mut self, logged: &LoggedTxn) -> Option<(i64, i64)> {
         let (zxid, actual) = (logged.header.zxid, self.digest());
         let expected = logged.digest.filter(|digest| digest.version == DIGEST_VERSION).map(|d| d.tree_digest);
         if let Some(AwaitedDigest { at, digest, .. }) = self.awaited_digest {

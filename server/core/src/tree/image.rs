@@ -52,7 +52,7 @@ impl DataTree {
     /// a Java server wrote during writes holds some of the transactions after its zxid. Every member that gets the
     /// image from here holds the same.
     #[must_use]
-    pub fn settled(mut self) -> Self {
+    pub fn without_proof(mut self) -> Self {
         self.awaited_digest = None;
         self
     }

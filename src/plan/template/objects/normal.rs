@@ -25,21 +25,21 @@ pub fn normal(template: &PodTemplate) -> PodTemplate {
         return template.clone();
     }
     let mut value = json!(template);
-    settle("podTemplate", &mut value);
+    normalize("podTemplate", &mut value);
     serde_json::from_value(value).unwrap_or_else(|_| template.clone())
 }
 
 /// Brings the value of `field` into its normal form. The types of the template bound the depth.
-fn settle(field: &str, value: &mut Value) {
+fn normalize(field: &str, value: &mut Value) {
     match value {
         Value::Object(amounts) if AMOUNTS.contains(&field) => {
-            amounts.values_mut().for_each(|amount| settle("amount", amount));
+            amounts.values_mut().for_each(|amount| normalize("amount", amount));
         }
         // Its fields replace those of the operator, so a default of Kubernetes has an effect there.
         Value::Object(_) if field == "containerSecurityContext" => {}
         Value::Object(_) if KEYED.contains(&field) => {}
         Value::Object(fields) => {
-            fields.iter_mut().for_each(|(name, value)| settle(name, value));
+            fields.iter_mut().for_each(|(name, value)| normalize(name, value));
             let pulled = usual_pull_policy(fields);
             fields.retain(|name, value| !says_nothing(name, value));
             if fields.get("imagePullPolicy").is_some_and(|policy| *policy == pulled) {
@@ -47,7 +47,7 @@ fn settle(field: &str, value: &mut Value) {
             }
             drop_repeated_requests(fields);
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| settle(field, item)),
+        Value::Array(items) => items.iter_mut().for_each(|item| normalize(field, item)),
         Value::String(text) if matches!(field, "amount" | "divisor" | "sizeLimit") => *text = shortest(text),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }

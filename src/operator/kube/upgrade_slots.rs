@@ -12,13 +12,13 @@ type Name = (String, String);
 
 /// The ensembles that are getting the new template now.
 #[derive(Debug)]
-pub struct Turns {
+pub struct UpgradeSlots {
     max: usize,
     /// At most `max` entries, and those that an earlier process began with.
     going: Mutex<BTreeSet<Name>>,
 }
 
-impl Turns {
+impl UpgradeSlots {
     /// Allows `max` ensembles at a time.
     #[must_use]
     pub fn new(max: u16) -> Self {
@@ -98,8 +98,9 @@ mod tests {
 
     #[test]
     fn one_ensemble_is_changed_at_a_time_and_the_next_when_it_is_ready() {
-        let (turns, ready, broken) = (Turns::new(1), ensemble(true, "{}"), ensemble(false, "{}"));
-        let ask = |of: &str, ensemble, upgrade| turns.hold(name(of), ensemble, upgrade, true);
+        let (upgrade_slots, ready, broken) =
+            (UpgradeSlots::new(1), ensemble(true, "{}"), ensemble(false, "{}"));
+        let ask = |of: &str, ensemble, upgrade| upgrade_slots.hold(name(of), ensemble, upgrade, true);
         assert_eq!(ask("a", &broken, Upgrade::Due), Some(Hold::Unhealthy));
         assert_eq!(ask("a", &ready, Upgrade::Due), None);
         let after_a = Some(Hold::After { other: name("a") });
@@ -109,15 +110,15 @@ mod tests {
         assert_eq!(ask("b", &ready, Upgrade::Due), after_a, "the first one got worse");
         assert_eq!(ask("a", &ready, Upgrade::None), None);
         assert_eq!(ask("b", &ready, Upgrade::Due), None);
-        turns.forget(&name("b"));
+        upgrade_slots.forget(&name("b"));
         assert_eq!(ask("c", &ready, Upgrade::Due), None, "the other one was deleted");
     }
 
     #[test]
     fn a_new_process_looks_at_an_ensemble_first_and_learns_what_the_last_one_began() {
-        let (turns, ready) = (Turns::new(1), ensemble(true, "{}"));
-        turns.learn([name("z")]);
-        let ask = |of: &str, looked| turns.hold(name(of), &ready, Upgrade::Due, looked);
+        let (upgrade_slots, ready) = (UpgradeSlots::new(1), ensemble(true, "{}"));
+        upgrade_slots.learn([name("z")]);
+        let ask = |of: &str, looked| upgrade_slots.hold(name(of), &ready, Upgrade::Due, looked);
         assert_eq!(ask("a", false), Some(Hold::Starting));
         assert_eq!(ask("a", true), Some(Hold::After { other: name("z") }));
         assert_eq!(ask("z", true), None);
@@ -125,8 +126,8 @@ mod tests {
 
     #[test]
     fn an_ensemble_that_names_its_version_is_left_alone() {
-        let (turns, pinned) = (Turns::new(1), ensemble(true, "{ version: 0.1.0 }"));
-        assert_eq!(turns.hold(name("a"), &pinned, Upgrade::Due, true), Some(Hold::Pinned));
-        assert_eq!(turns.hold(name("b"), &ensemble(true, "{}"), Upgrade::Due, true), None);
+        let (upgrade_slots, pinned) = (UpgradeSlots::new(1), ensemble(true, "{ version: 0.1.0 }"));
+        assert_eq!(upgrade_slots.hold(name("a"), &pinned, Upgrade::Due, true), Some(Hold::Pinned));
+        assert_eq!(upgrade_slots.hold(name("b"), &ensemble(true, "{}"), Upgrade::Due, true), None);
     }
 }

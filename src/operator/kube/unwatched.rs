@@ -17,7 +17,7 @@ const CURRENT: Duration = Duration::from_secs(600);
 
 /// The result, and when it was read.
 #[derive(Debug)]
-pub(super) struct Sparse {
+pub(super) struct UnwatchedObjects {
     /// The token for requests that change a member. None before it was created.
     pub(super) token: Option<String>,
     /// Secrets that members need and that do not exist.
@@ -28,7 +28,7 @@ pub(super) struct Sparse {
     at: Instant,
 }
 
-impl Sparse {
+impl UnwatchedObjects {
     /// Whether the result can still be used if the operator does nothing.
     pub(super) fn is_current(&self, ensemble: &ZkEnsemble, applied: &Applied) -> bool {
         self.token.is_some()
@@ -44,18 +44,18 @@ impl Cluster {
     ///
     /// # Errors
     /// The API server refused, or did not answer.
-    pub(super) async fn ask_sparsely(
+    pub(super) async fn read_unwatched(
         &self,
         ensemble: &ZkEnsemble,
         applied: &Applied,
-    ) -> Result<Sparse, Error> {
+    ) -> Result<UnwatchedObjects, Error> {
         let (name, namespace) = (ensemble.name(), ensemble.metadata.namespace.as_deref().unwrap_or_default());
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
         let monitor = match ensemble.spec.metrics.pod_monitor || applied.may_have(POD_MONITOR) {
             true => self.applier(ensemble).mark(POD_MONITOR, name).await?,
             false => None,
         };
-        Ok(Sparse {
+        Ok(UnwatchedObjects {
             token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
             missing_secrets: missing_secrets(&secrets, ensemble).await?,
             monitor,
