@@ -6,6 +6,7 @@
 
 mod backup;
 mod bootstrap;
+mod conditions;
 mod config_keys;
 mod config_refusals;
 mod config_values;
@@ -23,9 +24,11 @@ pub mod strict;
 mod surroundings;
 pub mod validate;
 mod violation;
+mod words;
 
 pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
 pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};
+pub use conditions::{ConditionExt, ConditionType, Reason};
 pub use config_keys::{CONFIG_KEYS, ConfigKey};
 pub use config_values::ValueKind;
 pub use data_status::{BackupStatus, MigrationStatus, RestoreStatus, TreeStatus};
@@ -43,10 +46,11 @@ pub use spec::{
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    ConditionType, ConfigurationStatus, HandoverStatus, MemberStatus, Reason, RequestState, RequestStatus,
-    RolloutStatus, VolumesStatus, ZkEnsembleStatus,
+    ConfigurationStatus, HandoverStatus, MemberStatus, RequestState, RequestStatus, RolloutStatus,
+    VolumesStatus, ZkEnsembleStatus,
 };
 pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec};
+pub use words::{MemberState, Phase, RequestKind, Word};
 
 /// Annotation that makes the operator restart all members, one by one, when its value changes.
 pub const RESTARTED_AT: &str = "zkensemble.dev/restartedAt";

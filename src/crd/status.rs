@@ -5,8 +5,11 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use zk_member_api::Role;
 
+use super::conditions::{ConditionExt as _, ConditionType, Reason};
 use super::data_status::{BackupStatus, MigrationStatus, RestoreStatus};
+use super::words::{MemberState, Phase, RequestKind, Word};
 
 /// What the operator found.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -130,7 +133,8 @@ pub struct HandoverStatus {
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestStatus {
     /// The annotation, without its prefix.
-    pub name: String,
+    #[schemars(with = "String")]
+    pub name: Word<RequestKind>,
     /// Its value.
     pub value: String,
     /// The state of the request.
@@ -158,7 +162,8 @@ pub enum RequestState {
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStatus {
     /// The phase of the rollout, in one word.
-    pub phase: String,
+    #[schemars(with = "String")]
+    pub phase: Word<Phase>,
     /// Revision of the current template.
     pub revision: String,
     /// When every member first took part with `revision`. A hint: it distinguishes a stalled rollout from a member that
@@ -204,9 +209,11 @@ pub struct MemberStatus {
     /// The member's name.
     pub name: String,
     /// Its role: leader, follower, observer, looking, .... Empty while it does not answer.
-    pub role: String,
+    #[schemars(with = "String")]
+    pub role: Word<Role>,
     /// What it is doing, in words.
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: Word<MemberState>,
     /// Whether it takes part in the ensemble, has caught up and has healthy epoch files.
     pub joined: bool,
     /// Revision of its template.
@@ -245,132 +252,22 @@ pub struct MemberStatus {
     pub oom_killed_at: Option<Time>,
 }
 
-/// The conditions of an ensemble. `True` is the healthy state for all but `Progressing`, `Degraded` and
-/// `ReconciliationPaused`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ConditionType {
-    /// The ensemble is in the state that the spec asks for: it has the right members, each takes part, and each runs
-    /// the current template.
-    Ready,
-    /// A leader serves with a synced quorum.
-    Available,
-    /// Members are being updated to the current template.
-    Progressing,
-    /// The user should look at the ensemble, although it may serve.
-    Degraded,
-    /// Every voter is synced with the leader.
-    QuorumSynced,
-    /// No members have different data at the same zxid, and none saw a digest that differs from its own. Unknown while
-    /// a member does not answer, unless another member shows a difference.
-    MembersConsistent,
-    /// No member's disk is nearly full. Unknown while a member does not answer, unless another member's disk is nearly
-    /// full.
-    StorageHealthy,
-    /// The data fits into the memory of the members, and none was killed for lack of memory in the last hour. Unknown while
-    /// a member does not answer, unless one of these is false.
-    MemoryHealthy,
-    /// Members can use their data, and their epoch files are readable and match the values in memory. Unknown while a
-    /// member does not answer, unless another member has a fault.
-    EpochFilesHealthy,
-    /// The members are those that the spec asks for, or the operator is changing them.
-    ScaleAllowed,
-    /// A user stopped the operator's steps for this ensemble.
-    ReconciliationPaused,
-    /// The backups are current and verified. Only ensembles with `spec.backup` have it.
-    BackupHealthy,
-    /// False if `spec.bootstrap` asks for a restore and the members already had data. No other ensemble has it.
-    Restored,
-}
-
-/// The reason of a condition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    ApprovalNeeded,
-    AsExpected,
-    BackupDamaged,
-    BackupFailed,
-    BackupPending,
-    BackupStale,
-    Bootstrapping,
-    ClockWrong,
-    DataUnusable,
-    /// The leader refuses writes that add data, because its disk is full.
-    DiskFull,
-    DiskPressure,
-    EpochFileUnhealthy,
-    ExpansionNotSupported,
-    ForeignLeader,
-    GateClosed,
-    /// This version of the operator cannot read the resource.
-    Invalid,
-    InvalidSize,
-    ManyLeaders,
-    MemberDown,
-    /// A member has joined, and Kubernetes sends it no clients.
-    MemberNotReady,
-    MembersDivergent,
-    MembersOutdated,
-    /// The leader refuses writes that add data, because the members have no memory for more.
-    MemoryFull,
-    /// The members observe the old ensemble, or take over from it.
-    Migrating,
-    MismatchSeen,
-    /// Another object has a name that the ensemble needs.
-    NameTaken,
-    NoFacts,
-    NoLeader,
-    NoMajority,
-    /// A member was asked to stop, and its node does not answer.
-    NodeLost,
-    NotPaused,
-    /// A restore found data on the volumes, and left it there.
-    OldDataFound,
-    /// A member was killed for lack of memory.
-    OutOfMemory,
-    PausedByAnnotation,
-    QuorumLost,
-    QuorumServing,
-    ResyncFailed,
-    Resyncing,
-    RetentionFailed,
-    RollingOut,
-    RolloutComplete,
-    RolloutPaused,
-    RolloutStalled,
-    Scaling,
-    SecretMissing,
-    SelfCheckFailed,
-    /// A volume should grow and does not.
-    VolumeNotGrown,
-    VotersNotSynced,
-}
-
-impl std::fmt::Display for ConditionType {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The name of the variant is the name of the condition.
-        write!(f, "{self:?}")
-    }
-}
-
-impl std::fmt::Display for Reason {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The name of the variant is the name of the reason.
-        write!(f, "{self:?}")
-    }
-}
-
 impl ZkEnsembleStatus {
     /// The condition of this type, if it was computed.
     #[must_use]
     pub fn condition(&self, wanted: ConditionType) -> Option<&Condition> {
-        let name = wanted.to_string();
-        self.conditions.iter().find(|condition| condition.type_ == name)
+        self.conditions.iter().find(|condition| condition.is(wanted))
+    }
+
+    /// Whether the condition of this type has this reason.
+    #[must_use]
+    pub fn has_reason(&self, wanted: ConditionType, reason: Reason) -> bool {
+        self.condition(wanted).is_some_and(|condition| condition.because(reason))
     }
 
     /// Adds `why` to the message of a condition.
     pub fn explain(&mut self, wanted: ConditionType, why: &str) {
-        let name = wanted.to_string();
-        if let Some(condition) = self.conditions.iter_mut().find(|condition| condition.type_ == name) {
+        if let Some(condition) = self.conditions.iter_mut().find(|condition| condition.is(wanted)) {
             condition.message = format!("{}; {why}", condition.message);
         }
     }
@@ -416,6 +313,6 @@ impl ZkEnsembleStatus {
     /// Whether the condition of this type is `True`.
     #[must_use]
     pub fn is_true(&self, wanted: ConditionType) -> bool {
-        self.condition(wanted).is_some_and(|condition| condition.status == "True")
+        self.condition(wanted).is_some_and(|condition| condition.holds() == Some(true))
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_backup::Listing;
-use zk_crd::{BACKUP, BackupStatus, ConditionType, DRILL, ZkEnsemble};
+use zk_crd::{BACKUP, BackupStatus, ConditionExt as _, ConditionType, DRILL, ZkEnsemble};
 use zk_plain::Plain;
 use zk_plan::Timestamp;
 use zk_plan::agent::{PORT, backup_deployment, request};
@@ -44,7 +44,8 @@ pub(super) async fn wait(
             return Ok(Some(backup.clone()));
         }
         let health = status.condition(ConditionType::BackupHealthy);
-        if let Some(failure) = health.filter(|health| health.status == "False" && health.message != told) {
+        if let Some(failure) = health.filter(|health| health.holds() == Some(false) && health.message != told)
+        {
             told.clone_from(&failure.message);
             eprintln!("{}", Plain(&told));
         }

@@ -112,7 +112,7 @@ async fn from_cluster(words: &[String], asked: &Next) -> Option<Vec<Candidate>> 
         Next::Ensemble => Some(cluster.list(false).await.ok()?.iter().map(word).collect()),
         Next::Member(name) => {
             let members = cluster.get(name).await.ok()?.status?.members;
-            Some(members.into_iter().map(|member| (member.name, member.state)).collect())
+            Some(members.into_iter().map(|member| (member.name, member.state.to_string())).collect())
         }
     }
 }

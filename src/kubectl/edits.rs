@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
-use zk_crd::{APPROVE, FENCE, MemberStatus, PAUSE, PROMOTE, REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble};
+use zk_crd::{
+    APPROVE, FENCE, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble,
+};
 use zk_plan::Timestamp;
 
 /// A change of one annotation.
@@ -51,7 +53,7 @@ pub(super) fn pause(on: bool) -> Edit {
 /// Allows a supervised rollout to restart the leader.
 pub(super) fn approve(ensemble: &ZkEnsemble) -> anyhow::Result<Edit> {
     let rollout = ensemble.status.as_ref().map(|status| &status.rollout);
-    let waiting = rollout.filter(|rollout| rollout.phase == "AwaitingApproval");
+    let waiting = rollout.filter(|rollout| rollout.phase == Phase::AwaitingApproval);
     let revision =
         waiting.with_context(|| format!("no rollout of {} waits for it", ensemble.name()))?.revision.clone();
     let told = format!("the leader may be brought to revision {revision}");

@@ -69,14 +69,14 @@ fn row(member: &MemberStatus) -> [String; 10] {
     [
         member.name.clone(),
         member.id.to_string(),
-        shown(Some(member.role.as_str()).filter(|role| !role.is_empty())),
+        shown(Some(&member.role).filter(|role| !role.is_empty())),
         shown(member.epoch),
         shown(member.zxid.as_ref()),
         shown(member.lag),
         shown(member.disk.as_ref()),
         member.revision.clone(),
         member.restarts.to_string(),
-        member.state.clone(),
+        member.state.to_string(),
     ]
 }
 
@@ -212,7 +212,7 @@ zoo-2   3   leader  4      0x400000001  0    41%   abc       0         in sync
         let status = forged.status.as_mut().expect("a status");
         let bad = "x\x1b[2J\nzoo-9  9  leader";
         (status.leader, status.rollout.last_step) = (Some(bad.to_owned()), Some(bad.to_owned()));
-        (status.members[0].state, status.conditions[1].message) = (bad.to_owned(), bad.to_owned());
+        (status.members[0].state, status.conditions[1].message) = (bad.to_owned().into(), bad.to_owned());
         let shown = text(&forged);
         assert_eq!(shown.lines().count(), expected.lines().count(), "{shown}");
         assert!(!shown.contains('\x1b') && shown.matches("x\\u{1b}[2J\\nzoo-9").count() == 4, "{shown}");

@@ -11,9 +11,10 @@ use k8s_openapi::api::core::v1::Secret;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio_util::io::ReaderStream;
+use zk_crd::MemberState;
 use zk_plain::Plain;
-use zk_plan::POD_ADMIN_PORT;
 use zk_plan::template::objects::{TOKEN_KEY, token_secret_name};
+use zk_plan::{POD_ADMIN_PORT, Role};
 use zk_probe::{AdminPort, Seed};
 use zk_store::{NullSink, read_snapshot};
 
@@ -32,7 +33,8 @@ pub(super) async fn export(cluster: &Cluster, scope: &Scope, name: &str, file: &
         .with_context(|| format!("cannot write {}", file.display()))?;
     let members = cluster.get(name).await?.status.unwrap_or_default().members;
     // Only the leader has every write that was acknowledged before this command.
-    let leader = members.iter().find(|member| member.role == "leader" && member.state != "divergent");
+    let leader =
+        members.iter().find(|member| member.role == Role::Leader && member.state != MemberState::Divergent);
     let leader =
         leader.with_context(|| format!("{name} has no sound leader: see `kubectl zk status {name}`"))?;
     let (_forward, port) = connect(cluster, scope, name, &leader.name).await?;

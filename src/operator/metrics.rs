@@ -21,7 +21,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
-use zk_crd::{BackupStatus, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{BackupStatus, ConditionExt as _, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::{DiskState, MemberFacts, MemberId, Phase};
 
 pub use self::labels::Name;
@@ -398,25 +398,14 @@ fn member(id: MemberId) -> Labels {
 }
 
 fn conditions(known: &Known) -> Samples {
-    let value = |status: &str| match status {
-        "True" => 1.0,
-        "False" => 0.0,
-        _ => -1.0,
-    };
+    let value = |holds: Option<bool>| holds.map_or(-1.0, f64::from);
     let conditions = known.status.conditions.iter();
-    conditions.map(|condition| (vec![("type", condition.type_.clone())], value(&condition.status))).collect()
+    conditions.map(|condition| (vec![("type", condition.type_.clone())], value(condition.holds()))).collect()
 }
 
 fn phases(known: &Known) -> Samples {
     let present = &known.status.rollout.phase;
-    Phase::ALL
-        .iter()
-        .map(ToString::to_string)
-        .map(|phase| {
-            let value = f64::from(phase == *present);
-            (vec![("phase", phase)], value)
-        })
-        .collect()
+    Phase::ALL.map(|phase| (vec![("phase", phase.to_string())], f64::from(*present == phase))).into()
 }
 
 /// One sample for each member that should exist. A member without a pod counts as one that does not answer.

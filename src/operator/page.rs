@@ -5,6 +5,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zk_crd::{MemberStatus, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::Role;
 use zk_plan::status::summary;
 use zk_plan::status::summary::Mood;
 
@@ -116,12 +117,12 @@ fn members(status: &ZkEnsembleStatus) -> Markup {
 
 fn row(member: &MemberStatus, target: &str) -> Markup {
     let mood = summary::of_member(member);
-    let role = if member.role.is_empty() { "–" } else { &member.role };
+    let role = shown(Some(&member.role).filter(|role| !role.is_empty()));
     html! {
         tr {
             th scope="row" { (member.name) }
             td { (member.id) }
-            td { @if role == "leader" { b { "leader" } } @else { (role) } }
+            td { @if member.role == Role::Leader { b { (role) } } @else { (role) } }
             td .state .(class(mood)) { (member.state) }
             td { (shown(member.epoch)) }
             td { (shown(member.zxid.as_ref())) }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
-use zk_crd::{ZkEnsemble, ZkNode, ZkNodeStatus};
+use zk_crd::{ConditionExt as _, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant};
 
 use super::layout::POD_SECURE_PORT;
@@ -125,7 +125,7 @@ pub fn warning(node: &ZkNode, state: &ChrootState) -> Option<(&'static str, Stri
             format!("{path} was gone with its data, and the operator created it again"),
         ));
     }
-    let known = node.condition(ADOPTED).is_some_and(|condition| condition.status == "True");
+    let known = node.condition(ADOPTED).is_some_and(|condition| condition.holds() == Some(true));
     (state.adopted && !known).then(|| ("PathAdopted", adoption(path)))
 }
 

@@ -26,6 +26,7 @@ pub mod volumes;
 use std::collections::BTreeSet;
 
 pub use k8s_openapi::jiff::Timestamp;
+pub use zk_crd::Phase;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 pub use zk_member_api::{
     Digest, DiskState, MemoryFacts, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid,
@@ -35,7 +36,7 @@ pub use self::held_template::HeldTemplate;
 pub use self::layout::{Address, Layout, MAX_BASE_PORT, POD_ADMIN_PORT};
 pub use self::step::{Change, Step, StepKey};
 pub use crate::concerns::gate::Closed;
-pub use crate::concerns::rollout_state::{Phase, Rollout};
+pub use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
 use crate::concerns::{agenda, rollout, scaling, storage};
@@ -157,7 +158,7 @@ pub fn plan(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan 
     let planned = decide(ensemble, observed, now);
     let rollout = &planned.status.rollout;
     let arrived = QuorumTls::of(&planned.objects.revision) == QuorumTls::wanted(ensemble);
-    if rollout.phase != Phase::Complete.to_string() || arrived {
+    if rollout.phase != Phase::Complete || arrived {
         return planned;
     }
     // The members are ready for the next step towards the wanted TLS. So the planner does not report this rollout as

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zk_crd::{ConditionType, RECOVER};
+use zk_crd::{ConditionType, Phase, RECOVER};
 use zk_plan::{MemberId, Plan, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
@@ -25,7 +25,7 @@ fn a_rollout_goes_on_without_the_member_of_a_lost_node() {
                   gone for good";
     assert_eq!(reason(&planned, ConditionType::Ready), ("NodeLost", remedy));
     assert_eq!(reason(&planned, ConditionType::Degraded), ("NodeLost", remedy));
-    assert_eq!(planned.status.members[3].state, "node node-4 is lost");
+    assert_eq!(planned.status.members[3].state.to_string(), "node node-4 is lost");
     // Its pod goes with the node object, and the member comes back elsewhere.
     fake.delete(MemberId(4));
     fake.run(50);
@@ -55,9 +55,9 @@ fn a_rollout_that_waits_for_a_lost_node_is_stalled_after_its_deadline() {
     fake.spec().rollout.progress_deadline_seconds = 120;
     fake.edit(2000, Quality::Good);
     let planned = fake.run(40);
-    assert_eq!(planned.status.rollout.phase, "Waiting", "{}", planned.summary);
+    assert_eq!(planned.status.rollout.phase, Phase::Waiting, "{}", planned.summary);
     let planned = fake.run(40);
-    assert_eq!(planned.status.rollout.phase, "Stalled", "{}", planned.summary);
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled, "{}", planned.summary);
     assert!(planned.summary.contains("without member 2 only 1 voters are synced"), "{}", planned.summary);
     assert_eq!(fake.restarted(), Vec::<u64>::new());
     fake.delete(MemberId(3));
@@ -98,7 +98,7 @@ fn a_leader_leaves_a_node_in_trouble_before_it_has_to() {
     let planned = fake.run(10);
     assert_eq!(fake.leader, Some(MemberId(2)), "{}", planned.summary);
     assert_eq!(fake.acts(), ["hand over from member 1 to member 2"]);
-    assert_eq!(planned.status.members[0].state, "in sync, node node-1 is short of memory");
+    assert_eq!(planned.status.members[0].state.to_string(), "in sync, node node-1 is short of memory");
     // With every node in trouble no leader is better off.
     fake.member(2).node_trouble = Some("is cordoned");
     fake.run(10);

@@ -40,7 +40,7 @@ fn a_member_whose_node_was_deleted_gets_a_new_volume_once_a_person_asks() {
             "the volume of member 2 needs a node with host=node-2, and the cluster has none: run `kubectl zk replace zoo 2` to give the member a new volume"
         )
     );
-    assert_eq!(planned.status.members[1].state, "its volume is lost: no node has host=node-2");
+    assert_eq!(planned.status.members[1].state.to_string(), "its volume is lost: no node has host=node-2");
     ask(&mut fake, 2);
     let planned = fake.run(2);
     assert_eq!(answer(&planned), (RequestState::UnderWay, "member 2 has yet to join with its new volume"));

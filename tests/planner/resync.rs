@@ -1,6 +1,6 @@
 //! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
-use zk_crd::{ConditionType, RECOVER, RESYNC, RequestState, ResyncPolicy};
+use zk_crd::{ConditionType, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
 use zk_plan::{MemberId, Plan, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, Store, ensemble};
@@ -212,7 +212,8 @@ fn a_member_whose_data_is_of_no_use_gets_the_leaders() {
         assert_eq!((status, reason), ("False", "DataUnusable"));
         assert!(message.starts_with("member 2: its data cannot be used: history has a gap"), "{message}");
         assert!(
-            planned.status.is_true(ConditionType::Degraded) && planned.status.rollout.phase == "Complete"
+            planned.status.is_true(ConditionType::Degraded)
+                && planned.status.rollout.phase == Phase::Complete
         );
         fake.run(60);
         assert_eq!(fake.acts(), ["fence member 2", "resync member 2"]);

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use k8s_openapi::jiff::SignedDuration;
-use zk_crd::{APPROVE, ConditionType, PAUSE, RESTARTED_AT, ZkEnsemble};
+use zk_crd::{APPROVE, ConditionType, PAUSE, Phase, RESTARTED_AT, ZkEnsemble};
 use zk_plan::{MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Step, plan};
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
@@ -17,7 +17,7 @@ fn an_unchanged_ensemble_is_left_alone() {
     let mut fake = Fake::settled(ensemble(3, 1));
     let planned = fake.run(50);
     assert_eq!(fake.log, Vec::<String>::new());
-    assert_eq!(planned.status.rollout.phase, "Complete");
+    assert_eq!(planned.status.rollout.phase, Phase::Complete);
     assert!(planned.status.is_true(ConditionType::Ready));
     assert_eq!((planned.status.replicas, planned.status.ready_replicas, planned.status.synced), (3, 4, 3));
     assert_eq!(planned.status.leader.as_deref(), Some("zoo-1"));
@@ -86,7 +86,7 @@ fn a_template_that_crashes_stops_at_the_first_member_and_a_corrected_one_goes_on
     fake.edit(2001, Quality::Crashes);
     let planned = fake.run(100);
     assert_eq!(fake.restarted(), [2], "no second member gets a template that failed");
-    assert_eq!(planned.status.rollout.phase, "Stalled");
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled);
     assert_eq!(reason(&planned, ConditionType::Progressing), "RolloutStalled");
     assert!(planned.status.is_true(ConditionType::Available), "the others serve on");
     fake.edit(2002, Quality::Good);
@@ -102,9 +102,9 @@ fn a_template_that_never_answers_stalls_after_the_deadline_and_going_back_heals(
     let before = fake.spec().config.clone();
     fake.edit(2001, Quality::Hangs);
     let planned = fake.run(40);
-    assert_eq!(planned.status.rollout.phase, "Waiting");
+    assert_eq!(planned.status.rollout.phase, Phase::Waiting);
     let planned = fake.run(60);
-    assert_eq!(planned.status.rollout.phase, "Stalled");
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled);
     fake.spec().config = before;
     fake.run(60);
     assert!(fake.done());
@@ -123,7 +123,7 @@ fn a_restart_that_the_platform_refuses_stalls_after_the_deadline_and_is_still_tr
         let planned = plan(&fake.ensemble, &observed, fake.now);
         fake.ensemble.status = Some(planned.status.clone());
         assert!(matches!(planned.steps[..], [Step::Restart { .. }]), "{}", planned.summary);
-        planned.status.rollout.phase
+        planned.status.rollout.phase.to_string()
     };
     assert_eq!(
         [0, 60, 59, 3, 2].map(&mut refused),
@@ -196,7 +196,7 @@ fn a_supervised_rollout_stops_before_the_leader_until_its_revision_is_approved()
     let revision = fake.edit(2000, Quality::Good);
     let planned = fake.run(100);
     assert_eq!(fake.restarted(), [2, 3]);
-    assert_eq!(planned.status.rollout.phase, "AwaitingApproval");
+    assert_eq!(planned.status.rollout.phase, Phase::AwaitingApproval);
     approve(&mut fake, "an older revision");
     fake.run(20);
     assert_eq!(fake.restarted(), [2, 3]);
@@ -220,7 +220,7 @@ fn a_paused_rollout_restarts_no_member_and_starts_who_is_missing_as_it_was() {
     let planned = fake.run(40);
     let reason = "it does not exist, and the rollout is paused";
     assert_eq!(fake.log, [format!("start member 3 at revision {before}: {reason}")]);
-    assert_eq!(planned.status.rollout.phase, "Paused");
+    assert_eq!(planned.status.rollout.phase, Phase::Paused);
     assert_eq!(fake.synced(), 3);
 }
 

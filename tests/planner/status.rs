@@ -15,8 +15,8 @@ fn message(planned: &Plan, kind: ConditionType) -> &str {
     &planned.status.condition(kind).expect("every condition is computed").message
 }
 
-fn states(planned: &Plan) -> Vec<&str> {
-    planned.status.members.iter().map(|member| member.state.as_str()).collect()
+fn states(planned: &Plan) -> Vec<String> {
+    planned.status.members.iter().map(|member| member.state.to_string()).collect()
 }
 
 /// Fault: members that saw a mismatch were named divergent although the leader was the wrong one, so that every member
@@ -57,7 +57,7 @@ fn a_majority_of_those_that_answer_is_no_majority_of_the_voters() {
     let planned = fake.pass();
     assert_eq!(planned.status.divergent, 0);
     assert_eq!(told(&planned, ConditionType::MembersConsistent), ("False", "NoMajority"));
-    assert!(!states(&planned).contains(&"divergent"));
+    assert!(!states(&planned).iter().any(|state| state == "divergent"));
     // Observers' digests are compared, and lend no vote.
     let mut fake = Fake::settled(ensemble(3, 2));
     fake.member(3).unreachable = 9;

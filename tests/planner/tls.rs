@@ -1,7 +1,7 @@
 //! A running ensemble moves from plain connections between its members to TLS, and back. At every tick, `fake` asserts that the
 //! members can connect to one another while the ensemble has a leader.
 
-use zk_crd::ConditionType;
+use zk_crd::{ConditionType, Phase};
 use zk_plan::{MemberId, QuorumTls, Revision};
 
 use crate::fake::{Fake, Quality, ensemble, quorum_tls};
@@ -81,7 +81,7 @@ fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
     fake.quality.insert(dials.clone(), Quality::Loner);
     fake.spec().rollout.progress_deadline_seconds = 60;
     let planned = fake.run(200);
-    assert_eq!(planned.status.rollout.phase, "Stalled", "{}", planned.summary);
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled, "{}", planned.summary);
     assert_eq!(fake.members.values().filter(|member| member.revision == dials).count(), 1);
     assert_eq!(fake.synced(), 2);
     // Another one that is lost comes back as it was.
@@ -183,7 +183,7 @@ fn a_secret_that_vanishes_is_told_of_before_a_member_needs_it() {
     let mut fake = protected();
     fake.missing_secrets = vec!["a".to_owned()];
     let planned = fake.run(1);
-    assert_eq!(planned.status.rollout.phase, "Complete");
+    assert_eq!(planned.status.rollout.phase, Phase::Complete);
     let degraded = planned.status.condition(ConditionType::Degraded).expect("it is told");
     assert_eq!((degraded.status.as_str(), degraded.reason.as_str()), ("True", "SecretMissing"));
     assert!(degraded.message.contains("there is no Secret a"), "{}", degraded.message);

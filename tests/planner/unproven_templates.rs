@@ -1,7 +1,7 @@
 //! Tests unproven templates, with which no member has joined yet: only one member gets such a template, whatever happens to
 //! the others.
 
-use zk_crd::ConditionType;
+use zk_crd::{ConditionType, Phase};
 use zk_plan::{MemberId, Revision};
 
 use crate::fake::{Fake, Quality, State, ensemble};
@@ -98,11 +98,11 @@ fn a_member_lost_while_the_rollout_is_stalled_starts_from_the_last_completed_tem
     let before = Revision::of(&fake.ensemble);
     fake.edit(2001, Quality::Crashes);
     let planned = fake.run(60);
-    assert_eq!(planned.status.rollout.phase, "Stalled");
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled);
     assert_eq!(planned.status.rollout.last_completed.as_deref(), Some(before.as_str()));
     fake.delete(MemberId(3));
     let planned = fake.pass();
-    assert_eq!(planned.status.rollout.phase, "Stalled", "{}", planned.summary);
+    assert_eq!(planned.status.rollout.phase, Phase::Stalled, "{}", planned.summary);
     fake.run(60);
     assert_eq!(fake.members[&MemberId(3)].revision, before);
     assert_eq!(fake.synced(), 2);
@@ -165,7 +165,7 @@ fn a_member_that_joins_and_gets_no_clients_is_the_only_one_with_its_template() {
     assert_eq!(planned.status.ready_replicas, 2);
     // Past the deadline the rollout stalls, and a member that is lost meanwhile comes back as it was.
     let planned = fake.run(400);
-    assert_eq!((planned.status.rollout.phase.as_str(), fake.restarted()), ("Stalled", vec![2]));
+    assert_eq!((planned.status.rollout.phase == Phase::Stalled, fake.restarted()), (true, vec![2]));
     assert!(planned.summary.contains("ImagePullBackOff"), "{}", planned.summary);
     fake.delete(MemberId(3));
     fake.run(40);

@@ -76,7 +76,7 @@ fn a_server_with_another_id_is_not_the_member_it_was_asked_as() {
     });
     let planned = fake.pass();
     assert_eq!(planned.status.leader.as_deref(), Some("zoo-1"), "one leader, not two");
-    assert_eq!(planned.status.members[1].state, "another server answers");
+    assert_eq!(planned.status.members[1].state.to_string(), "another server answers");
     assert!(!planned.status.members[1].joined);
     // With the true leader gone from sight, the other one must not take its place either.
     fake.member(1).unreachable = 9;

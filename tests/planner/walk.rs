@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use zk_crd::{AutoExpandSpec, ConditionType, FENCE, REPLACE, RESYNC, ResyncPolicy};
+use zk_crd::{AutoExpandSpec, ConditionType, FENCE, Phase, REPLACE, RESYNC, ResyncPolicy};
 use zk_plan::{History, MemberId, Membership, Volume};
 
 use crate::beginnings::{begin, new_ensemble, recover};
@@ -206,7 +206,7 @@ fn walk(seed: u64) -> usize {
         let planned = fake.pass();
         fake.tick();
         if fake.done()
-            && planned.status.rollout.phase == "Complete"
+            && planned.status.rollout.phase == Phase::Complete
             && planned.status.is_true(ConditionType::Ready)
         {
             return fake.log.len();

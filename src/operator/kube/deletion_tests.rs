@@ -147,6 +147,6 @@ async fn a_volume_is_lost_only_by_the_affinity_of_its_persistent_volume() {
         "the operator cannot tell whether its volume is lost",
     ];
     for (member, expected) in passed.status.members.iter().zip(expected) {
-        assert!(member.state.starts_with(expected), "{}", member.state);
+        assert!(member.state.to_string().starts_with(expected), "{}", member.state);
     }
 }

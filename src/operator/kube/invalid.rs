@@ -6,7 +6,7 @@ use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
 use kube::core::error_boundary::InvalidObject;
 use serde_json::json;
 use tracing::warn;
-use zk_crd::{ConditionType, Reason, ZkEnsemble};
+use zk_crd::{ConditionExt as _, ConditionType, Reason, ZkEnsemble};
 use zk_plan::Timestamp;
 
 use super::{Cluster, Error};
@@ -52,7 +52,7 @@ impl Found {
 
     /// The wanted condition Ready. Its transition time stays while its status does.
     fn wanted(&self, words: &str, now: Timestamp) -> Condition {
-        let before = self.ready.as_ref().filter(|before| before.status == "False");
+        let before = self.ready.as_ref().filter(|before| before.holds() == Some(false));
         Condition {
             last_transition_time: before.map_or(Time(now), |before| before.last_transition_time.clone()),
             message: words.to_owned(),

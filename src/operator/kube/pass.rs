@@ -3,10 +3,9 @@
 use std::time::{Duration, Instant};
 
 use tracing::{debug, info};
-use zk_crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{ConditionExt as _, ConditionType, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
-use zk_plan::upgrade;
-use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan};
+use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan, upgrade};
 
 use super::agents::{Agents, Deployed};
 use super::apply::Applied;
@@ -181,27 +180,27 @@ impl Cluster {
             ConditionType::ScaleAllowed,
         ];
         /// Reasons of a rollout that does not continue until the user acts.
-        const BAD: [&str; 2] = ["RolloutStalled", "NameTaken"];
+        const BAD: [Reason; 2] = [Reason::RolloutStalled, Reason::NameTaken];
         let last_kill = |status: &ZkEnsembleStatus| {
             status.members.iter().filter_map(|row| Some(row.oom_killed_at.as_ref()?.0)).max()
         };
         let killed = last_kill(status) > ensemble.status.as_ref().and_then(last_kill);
         for kind in TOLD {
-            let Some(now) = status.condition(kind).filter(|now| now.status != "Unknown") else { continue };
+            let Some(now) = status.condition(kind).filter(|now| now.holds().is_some()) else { continue };
             let before = ensemble.status.as_ref().and_then(|status| status.condition(kind));
             let same =
                 before.is_some_and(|before| before.reason == now.reason && before.status == now.status);
-            let again = killed && kind == ConditionType::MemoryHealthy && now.status == "False";
+            let again = killed && kind == ConditionType::MemoryHealthy && now.holds() == Some(false);
             if same && !again {
                 continue;
             }
-            let good = now.status == "True"
-                || kind == ConditionType::Progressing && !BAD.contains(&now.reason.as_str());
+            let good = now.holds() == Some(true)
+                || kind == ConditionType::Progressing && !BAD.iter().any(|reason| now.because(*reason));
             if before.is_none() && good {
                 continue;
             }
             let name = kind.to_string();
-            let reason = if now.reason == "AsExpected" { &name } else { &now.reason };
+            let reason = if now.because(Reason::AsExpected) { &name } else { &now.reason };
             let note = if now.message.is_empty() { reason } else { &now.message };
             self.tell(ensemble, Event { warning: !good, reason, note, pod: None }).await;
         }
@@ -212,10 +211,10 @@ impl Cluster {
 fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Duration {
     let status = &plan.status;
     let backup_starts =
-        status.condition(ConditionType::BackupHealthy).is_some_and(|found| found.status == "Unknown");
+        status.condition(ConditionType::BackupHealthy).is_some_and(|found| found.holds().is_none());
     let well =
         status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded) && !backup_starts;
-    let begins = status.rollout.phase == Phase::Bootstrapping.to_string();
+    let begins = status.rollout.phase == Phase::Bootstrapping;
     match (waits || !plan.steps.is_empty(), well) {
         _ if takes_over(ensemble, status, now) => AT_ONCE,
         _ if status.migration.is_some() && ensemble.wants_promotion() => SOON / 2,
@@ -230,7 +229,8 @@ fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Dur
 
 /// Whether writes wait for the promotion.
 fn takes_over(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
-    let outage = status.condition(ConditionType::Available).filter(|available| available.status == "False");
+    let outage =
+        status.condition(ConditionType::Available).filter(|available| available.holds() == Some(false));
     let recent = outage.is_some_and(|outage| {
         now.duration_since(outage.last_transition_time.0).as_secs() < PROMOTION_SECONDS
     });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use zk_crd::{ConditionType, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{ConditionType, Phase, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::{
     History, Layout, MemberFacts, MemberId, Membership, Observed, ObservedMember, Plan, Revision, Step,
     Timestamp, plan, secrets_of,
@@ -179,10 +179,10 @@ impl Machine {
     fn tell(&mut self, plan: Plan) {
         self.printer.table(&plan.status);
         if plan.steps.is_empty() {
-            self.printer.once(&plan.status.rollout.phase.to_lowercase(), &plan.summary);
+            self.printer.once(&plan.status.rollout.phase.to_string().to_lowercase(), &plan.summary);
         }
         self.publish(&plan.status);
-        let ready = plan.status.is_true(ConditionType::Ready) && plan.status.rollout.phase == "Complete";
+        let ready = plan.status.is_true(ConditionType::Ready) && plan.status.rollout.phase == Phase::Complete;
         self.source.ensemble_mut().status = Some(plan.status);
         let members = plan.objects.members.len();
         if ready && self.welcomed != members {

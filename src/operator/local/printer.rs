@@ -66,7 +66,7 @@ pub(super) fn print(text: &str) {
 }
 
 fn key(member: &MemberStatus) -> [String; 4] {
-    [member.role.clone(), shown(member.epoch), member.revision.clone(), member.state.clone()]
+    [member.role.to_string(), shown(member.epoch), member.revision.clone(), member.state.to_string()]
 }
 
 fn shown<T: ToString>(value: Option<T>) -> String {
@@ -76,7 +76,7 @@ fn shown<T: ToString>(value: Option<T>) -> String {
 fn table(status: &ZkEnsembleStatus) -> String {
     let mut lines = vec![HEADER.map(str::to_owned)];
     lines.extend(status.members.iter().map(|member| {
-        let role = if member.role.is_empty() { "-".to_owned() } else { member.role.clone() };
+        let role = if member.role.is_empty() { "-".to_owned() } else { member.role.to_string() };
         [
             member.id.to_string(),
             role,
@@ -85,7 +85,7 @@ fn table(status: &ZkEnsembleStatus) -> String {
             shown(member.lag),
             shown(member.disk.as_ref()),
             member.revision.clone(),
-            member.state.clone(),
+            member.state.to_string(),
         ]
     }));
     table::aligned(lines.into_iter()).lines().map(|line| format!("    {line}\n")).collect()

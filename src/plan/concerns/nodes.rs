@@ -3,8 +3,9 @@
 //! A kubelet that runs out of memory or disk evicts pods without time to drain. A node is cordoned before it is
 //! drained.
 
+use zk_crd::Phase;
+
 use super::fencing::leader_first;
-use super::rollout_state::Phase;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;

@@ -19,9 +19,6 @@ use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::view::{Leadership, Seat, Standing};
 use crate::step::Step;
 
-/// Name of the request in the status.
-pub(crate) const REQUEST: &str = "recover";
-
 /// Epoch and last transaction of a member with a history.
 fn history(facts: &MemberFacts) -> Option<(i64, Zxid)> {
     (!facts.no_history && facts.zxid_logged > Zxid(0)).then_some((facts.current_epoch, facts.zxid_logged))

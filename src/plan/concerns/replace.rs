@@ -8,7 +8,7 @@
 //! A request is about the failure that the user saw. So it expires, and a refusal is final: neither may delete the
 //! volume at a later failure.
 
-use zk_crd::RequestState;
+use zk_crd::{RequestKind, RequestState};
 use zk_member_api::Past;
 
 use super::gate::{self, Closed};
@@ -22,8 +22,6 @@ use crate::step::Step;
 
 /// What a member waits for, in messages.
 const WHAT: &str = "for a new volume";
-/// Name of the request in the status.
-pub(crate) const REQUEST: &str = "replace";
 /// Seconds after its time at which a request expires.
 const VALID_SECONDS: i64 = 3600;
 /// Seconds by which the user's clock may be ahead of the operator's.
@@ -63,7 +61,7 @@ fn overdue(scene: &Scene<'_>) -> Turn {
 
 /// The state of a request. None while it is valid and the operator has done nothing for it.
 pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Replace) -> Option<(RequestState, String)> {
-    let before = scene.request(REQUEST, &request.value);
+    let before = scene.request(RequestKind::Replace, &request.value);
     if let Some(ended) =
         before.filter(|before| matches!(before.state, RequestState::Done | RequestState::Refused))
     {

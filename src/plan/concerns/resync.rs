@@ -6,7 +6,7 @@
 //! with the fence, and copies the leader's data. The fence's reason contains the time at which it was set. So an
 //! operator that starts in the middle knows the purpose of the fence, and whether a reported resync came after it.
 
-use zk_crd::{RequestState, ResyncPolicy};
+use zk_crd::{RequestKind, RequestState, ResyncPolicy};
 use zk_member_api::ResyncPhase;
 
 use super::fencing::leader_first;
@@ -25,8 +25,6 @@ use crate::step::Step;
 const AGAIN_MS: u64 = 60_000;
 /// What a member waits for, in messages.
 const WHAT: &str = "to take over the leader's data";
-/// Name of the request in the status.
-pub(crate) const REQUEST: &str = "resync";
 
 /// Why the resync of the member failed. None if it has joined all the same.
 pub(crate) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
@@ -84,7 +82,7 @@ pub(crate) fn requested(scene: &Scene<'_>) -> Option<Result<MemberId, String>> {
         Ok(request) => request,
         Err(why) => return Some(Err(why)),
     };
-    let before = scene.request(REQUEST, &request.value).map(|before| before.state);
+    let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
     let taken = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
     (!taken).then_some(Ok(request.member))
 }
@@ -92,7 +90,7 @@ pub(crate) fn requested(scene: &Scene<'_>) -> Option<Result<MemberId, String>> {
 /// The state of a request. None while the operator has done nothing for it. A request that has begun keeps that state
 /// even if the member does not answer. Otherwise a missing answer would start the resync again.
 pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<(RequestState, String)> {
-    let before = scene.request(REQUEST, &request.value).map(|before| before.state);
+    let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
     let seat = scene.view.all().find(|seat| seat.id == request.member);
     let begun = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {

@@ -10,14 +10,14 @@
 //! and leaves a member whose process ended to the platform, which restarts it.
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{APPROVE, PAUSE, ZkEnsemble};
+use zk_crd::{APPROVE, PAUSE, Phase, ZkEnsemble};
 use zk_member_api::Role;
 
 use super::bootstrap::Bootstrap;
 use super::gate::{self, Closed};
 use super::handover::{Handover, hand_over};
 use super::migration;
-use super::rollout_state::{Phase, Rollout};
+use super::rollout_state::Rollout;
 use super::turn::Concern;
 use crate::membership::MemberId;
 use crate::observation::observed::{Hold, Observed, Process};

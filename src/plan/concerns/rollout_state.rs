@@ -1,30 +1,10 @@
 //! The state of the rollout, and the steps that it wants to take.
 
-use zk_crd::RolloutStatus;
+use zk_crd::{Phase, RolloutStatus};
 
 use super::turn::{Concern, Turn};
 use crate::membership::MemberId;
 use crate::step::Step;
-
-/// Where the rollout stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// The ensemble has no data yet.
-    Bootstrapping,
-    /// Every member runs the template.
-    Complete,
-    /// A step was just decided.
-    Progressing,
-    /// The next step waits for its gate.
-    Waiting,
-    /// `spec.rollout.paused` or the pause annotation is set.
-    Paused,
-    /// A member fails at the target revision, so no other member gets it. Or the rollout has made no progress within its
-    /// deadline.
-    Stalled,
-    /// A supervised rollout waits for approval before it restarts the leader.
-    AwaitingApproval,
-}
 
 /// The decision about the rollout.
 #[derive(Clone, Debug)]
@@ -39,26 +19,6 @@ pub struct Rollout {
     pub current: Option<MemberId>,
     /// The concern that the steps belong to.
     pub(crate) concern: Concern,
-}
-
-impl Phase {
-    /// Every phase.
-    pub const ALL: [Self; 7] = [
-        Self::Bootstrapping,
-        Self::Complete,
-        Self::Progressing,
-        Self::Waiting,
-        Self::Paused,
-        Self::Stalled,
-        Self::AwaitingApproval,
-    ];
-}
-
-impl std::fmt::Display for Phase {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The variant's name is the phase's name.
-        write!(f, "{self:?}")
-    }
 }
 
 impl Rollout {
@@ -79,7 +39,7 @@ impl Rollout {
     /// so such a step is no progress until the member has the new revision.
     pub(crate) fn retries(&self, before: &RolloutStatus) -> bool {
         matches!(self.steps[..], [Step::Restart { .. }, ..])
-            && [Phase::Progressing, Phase::Stalled].iter().any(|phase| before.phase == phase.to_string())
+            && [Phase::Progressing, Phase::Stalled].iter().any(|phase| before.phase == *phase)
     }
 
     /// Replaces the steps by a message if the planner decided for `other`.

@@ -10,14 +10,13 @@
 
 use std::collections::BTreeSet;
 
-use zk_crd::{MAX_VOTERS, ODD_MESSAGE};
+use zk_crd::{MAX_VOTERS, ODD_MESSAGE, Phase};
 
 use super::fencing::leader_first;
 use super::gate::{self, Closed};
 use super::reconfigure::{change_part, reconfigure};
 use super::resync;
 use super::rollout::for_lost;
-use super::rollout_state::Phase;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::{MemberId, Membership};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{RequestStatus, ZkEnsemble};
+use zk_crd::{RequestKind, RequestStatus, ZkEnsemble};
 
 use super::rollout_state::Rollout;
 use crate::membership::MemberId;
@@ -62,7 +62,7 @@ impl<'a> Scene<'a> {
     }
 
     /// The request `name` in the last status, if its value is still `value`.
-    pub(crate) fn request(&self, name: &str, value: &str) -> Option<&'a RequestStatus> {
+    pub(crate) fn request(&self, name: RequestKind, value: &str) -> Option<&'a RequestStatus> {
         let requests = &self.ensemble.status.as_ref()?.requests;
         requests.iter().find(|request| request.name == name && request.value == value)
     }

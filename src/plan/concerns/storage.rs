@@ -4,12 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_crd::{AutoExpandSpec, MemberStatus, Quantity, Reason, VolumesStatus, in_words};
+use zk_crd::{AutoExpandSpec, MemberStatus, Phase, Quantity, Reason, VolumesStatus, in_words};
 use zk_member_api::DiskState;
 
 use super::fencing::leader_first;
 use super::gate;
-use super::rollout_state::Phase;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;

@@ -2,11 +2,11 @@
 //! outlasts its cause. Only the transition times come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, PAUSE, Reason, ZkEnsembleStatus};
+use zk_crd::{ConditionType, PAUSE, Phase, Reason, ZkEnsembleStatus};
 
 use super::memory;
 use crate::concerns::agenda::Decision;
-use crate::concerns::rollout_state::{Phase, Rollout};
+use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
 use crate::concerns::{bootstrap, resync, scaling, storage};

@@ -21,7 +21,7 @@ pub(crate) fn describe(scene: &Scene<'_>, status: &mut ZkEnsembleStatus) {
         if facts.following == Some(true) {
             (row.voter, row.lag) = (false, newest.map(|newest| lag(newest, facts)));
             if has_leader(facts) {
-                "follows the old ensemble".clone_into(&mut row.state);
+                row.state = "follows the old ensemble".to_owned().into();
             }
         }
     }

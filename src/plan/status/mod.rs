@@ -11,13 +11,12 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{
-    ConfigurationStatus, FENCE, MemberStatus, RECOVER, REPLACE, RESYNC, RequestState, RequestStatus,
-    RolloutStatus, ZkEnsembleStatus,
+    ConfigurationStatus, FENCE, MemberState, MemberStatus, Phase, RECOVER, REPLACE, RESYNC, RequestKind,
+    RequestState, RequestStatus, RolloutStatus, Word, ZkEnsembleStatus,
 };
 
 use self::conditions::set_conditions;
 use crate::concerns::agenda::Decision;
-use crate::concerns::rollout_state::Phase;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
 use crate::concerns::{handover, recovery, replace, requests, resync, storage};
@@ -122,8 +121,8 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
     MemberStatus {
         id: seat.id.0,
         name: scene.observed.layout.address(scene.ensemble.name(), seat.id).name,
-        role: facts.map(|facts| facts.role.to_string()).unwrap_or_default(),
-        state: state(scene, seat),
+        role: facts.map(|facts| Word::Known(facts.role)).unwrap_or_default(),
+        state: state(scene, seat).into(),
         joined: seat.standing == Standing::Joined,
         revision: seat.observed.map(|member| member.revision.to_string()).unwrap_or_default(),
         version: facts.map(|facts| facts.version.clone()),
@@ -164,11 +163,12 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
             format!("in sync, not ready: {}", seat.unready().unwrap_or_default())
         }
         (Standing::Joined, _) => {
-            let state = if scene.settled(seat.id) { "in sync" } else { "settling" };
+            let state =
+                if scene.settled(seat.id) { MemberState::InSync.to_string() } else { "settling".to_owned() };
             let node = seat.observed.and_then(|member| member.node.as_ref());
             let trouble =
                 node.and_then(|node| Some(format!("{state}, node {} {}", node.name, node.trouble?)));
-            trouble.unwrap_or_else(|| state.to_owned())
+            trouble.unwrap_or(state)
         }
     }
 }
@@ -182,7 +182,7 @@ fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<
     } else if let Some(why) = &facts.data_error {
         Some(format!("data cannot be used: {why}"))
     } else if scene.found.divergent.contains(&seat.id) {
-        Some("divergent".to_owned())
+        Some(MemberState::Divergent.to_string())
     } else if scene.found.reporters.contains(&seat.id) {
         Some("saw a digest mismatch".to_owned())
     } else if facts.no_history {
@@ -206,7 +206,7 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
         if done { upgrade::release_of(ensemble, &view.target, release) } else { release.map(str::to_owned) };
     let moved = !rollout.steps.is_empty() && !rollout.retries(before) || updated != before.updated;
     RolloutStatus {
-        phase: rollout.phase.to_string(),
+        phase: Word::Known(rollout.phase),
         completed_at: before_of(&before.completed_at).or_else(|| done.then_some(Time(now))),
         last_completed: done.then_some(&view.target).or(view.completed.as_ref()).map(ToString::to_string),
         last_completed_release: release,
@@ -222,9 +222,9 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
 
 /// The state of the requests that users made by annotation.
 fn requests_status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus> {
-    let one = |name: &str, key, (state, message): (RequestState, String)| {
+    let one = |name, key, (state, message): (RequestState, String)| {
         let value = scene.ensemble.annotation(key)?.to_owned();
-        Some(RequestStatus { name: name.to_owned(), value, state, message })
+        Some(RequestStatus { name: Word::Known(name), value, state, message })
     };
     // A step may fail. So a request counts as done only when the members' answers show it.
     let waits = |concern| {
@@ -256,10 +256,10 @@ fn requests_status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus>
         _ => waits(Concern::Recovery),
     };
     let all = [
-        one("fence", FENCE, fence),
-        resync.and_then(|resync| one(resync::REQUEST, RESYNC, resync)),
-        replace.and_then(|replace| one(replace::REQUEST, REPLACE, replace)),
-        one(recovery::REQUEST, RECOVER, recover),
+        one(RequestKind::Fence, FENCE, fence),
+        resync.and_then(|resync| one(RequestKind::Resync, RESYNC, resync)),
+        replace.and_then(|replace| one(RequestKind::Replace, REPLACE, replace)),
+        one(RequestKind::Recover, RECOVER, recover),
     ];
     all.into_iter().flatten().collect()
 }

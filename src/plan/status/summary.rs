@@ -1,7 +1,10 @@
 //! Summarises an ensemble's status in a few words. The status page and `kubectl zk` show the same ones.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use zk_crd::{ConditionType, MemberStatus, Reason, RequestState, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{
+    ConditionExt as _, ConditionType, MemberState, MemberStatus, Phase, Reason, RequestKind, RequestState,
+    ZkEnsemble, ZkEnsembleStatus,
+};
 use zk_plain::Plain;
 
 /// How urgent a state is. Where it is shown as a colour, words say the same.
@@ -19,21 +22,20 @@ pub enum Mood {
 #[must_use]
 pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     let Some(status) = &ensemble.status else { return (Mood::Busy, "not looked at yet") };
-    if status.condition(ConditionType::Ready).is_some_and(is_invalid) {
+    if status.has_reason(ConditionType::Ready, Reason::Invalid) {
         return (Mood::Bad, "invalid");
     }
     if !status.is_true(ConditionType::Available) {
-        let refused = status.condition(ConditionType::Progressing).is_some_and(|c| c.reason == "NameTaken");
-        return match status.rollout.phase.as_str() {
-            "Bootstrapping" if refused => (Mood::Bad, "cannot start"),
-            "Bootstrapping" => (Mood::Busy, "starting"),
-            _ => (Mood::Bad, "not serving"),
+        return match status.rollout.phase == Phase::Bootstrapping {
+            true if status.has_reason(ConditionType::Progressing, Reason::NameTaken) => {
+                (Mood::Bad, "cannot start")
+            }
+            true => (Mood::Busy, "starting"),
+            false => (Mood::Bad, "not serving"),
         };
     }
-    let has =
-        |kind, reason: Reason| status.condition(kind).is_some_and(|found| found.reason == reason.to_string());
-    if has(ConditionType::MemoryHealthy, Reason::MemoryFull)
-        || has(ConditionType::StorageHealthy, Reason::DiskFull)
+    if status.has_reason(ConditionType::MemoryHealthy, Reason::MemoryFull)
+        || status.has_reason(ConditionType::StorageHealthy, Reason::DiskFull)
     {
         return (Mood::Bad, "serving, refuses new data");
     }
@@ -43,7 +45,7 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     if status.migration.is_some() {
         return (Mood::Busy, "serving, migrating");
     }
-    if status.condition(ConditionType::Restored).is_some_and(|restored| restored.status == "False") {
+    if status.condition(ConditionType::Restored).is_some_and(|restored| restored.holds() == Some(false)) {
         return (Mood::Busy, "serving, not restored");
     }
     match (status.is_true(ConditionType::Degraded), status.is_true(ConditionType::Ready)) {
@@ -98,9 +100,9 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
 /// The state of a member.
 #[must_use]
 pub fn of_member(member: &MemberStatus) -> Mood {
-    match (member.joined, member.state.as_str()) {
-        (_, "divergent") => Mood::Bad,
-        (true, "in sync") => Mood::Good,
+    match member.joined {
+        _ if member.state == MemberState::Divergent => Mood::Bad,
+        true if member.state == MemberState::InSync => Mood::Good,
         _ if member.role.is_empty() => Mood::Bad,
         _ => Mood::Busy,
     }
@@ -131,8 +133,10 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
 /// The requests that are open or were refused.
 fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
     // A request to recover stays in its annotation after the recovery, and expires there.
-    let relevant =
-        status.requests.iter().filter(|request| request.name != "recover" || status.leader.is_none());
+    let relevant = status
+        .requests
+        .iter()
+        .filter(|request| request.name != RequestKind::Recover || status.leader.is_none());
     relevant.filter_map(|request| {
         let (mood, state) = match request.state {
             RequestState::Done => return None,
@@ -147,39 +151,34 @@ fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
     })
 }
 
-/// Whether the condition says that the operator cannot read the resource.
-fn is_invalid(ready: &Condition) -> bool {
-    ready.reason == Reason::Invalid.to_string()
-}
-
 /// `Degraded` and `Ready`, if they report a cause. The table of the members shows which are down or outdated.
 fn summaries(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, &Condition)> {
-    let degraded = status.condition(ConditionType::Degraded).filter(|degraded| degraded.status == "True");
-    let ready = status.condition(ConditionType::Ready).filter(|ready| ready.status != "True");
-    let ready = ready.map(|ready| (if is_invalid(ready) { Mood::Bad } else { Mood::Busy }, ready));
-    let in_table = [Reason::MemberDown, Reason::MembersOutdated].map(|reason| reason.to_string());
+    let degraded =
+        status.condition(ConditionType::Degraded).filter(|degraded| degraded.holds() == Some(true));
+    let ready = status.condition(ConditionType::Ready).filter(|ready| ready.holds() != Some(true));
+    let ready =
+        ready.map(|ready| (if ready.because(Reason::Invalid) { Mood::Bad } else { Mood::Busy }, ready));
+    let in_table = [Reason::MemberDown, Reason::MembersOutdated];
     let all = degraded.map(|degraded| (Mood::Bad, degraded)).into_iter().chain(ready);
-    all.filter(move |(_, summary)| !in_table.contains(&summary.reason))
+    all.filter(move |(_, summary)| !in_table.iter().any(|reason| summary.because(*reason)))
 }
 
 /// How urgent a condition is. None if there is nothing to report, or if it is one of the [`summaries`].
 fn concern(condition: &Condition) -> Option<Mood> {
-    let is = |kind: ConditionType| condition.type_ == kind.to_string();
-    let status = condition.status.as_str();
-    if is(ConditionType::Ready) || is(ConditionType::Degraded) {
+    let holds = condition.holds();
+    if condition.is(ConditionType::Ready) || condition.is(ConditionType::Degraded) {
         return None;
     }
-    if is(ConditionType::Progressing) {
-        let told = status == "True" || condition.reason != "RolloutComplete";
-        return told.then_some(Mood::Busy);
+    if condition.is(ConditionType::Progressing) {
+        return (holds == Some(true) || !condition.because(Reason::RolloutComplete)).then_some(Mood::Busy);
     }
-    if is(ConditionType::ReconciliationPaused) {
-        return (status == "True").then_some(Mood::Busy);
+    if condition.is(ConditionType::ReconciliationPaused) {
+        return (holds == Some(true)).then_some(Mood::Busy);
     }
-    match status {
-        "False" => Some(Mood::Bad),
-        "Unknown" => Some(Mood::Busy),
-        _ => None,
+    match holds {
+        Some(true) => None,
+        Some(false) => Some(Mood::Bad),
+        None => Some(Mood::Busy),
     }
 }
 
