@@ -1,7 +1,7 @@
 //! The guard for memory: under one leader, the znodes never grow beyond the room of a voter that it has synchronized.
 
 use zk_core::facts::{Facts, Role};
-use zk_core::tree::DataTree;
+use zk_core::tree::{CONFIG_NODE, DataTree};
 
 use super::violation::Violation;
 use crate::options::Options;
@@ -11,6 +11,8 @@ use crate::options::Options;
 pub struct Guarded {
     /// The room that counts for every transaction in flight, and the counted bytes of the znodes.
     seen: Option<(usize, usize)>,
+    /// The bytes of the configuration in the tree.
+    configuration: usize,
 }
 
 impl Guarded {
@@ -28,7 +30,10 @@ impl Guarded {
         }
         let size = tree.footprint_without_sessions();
         let (mut room, before) = self.seen.unwrap_or((options.memory(id).data, size));
-        if size > before && size > room {
+        // The guard never refuses a change of the members, which may be what brings more memory.
+        let configuration = tree.node(CONFIG_NODE).map_or(0, |node| node.data_len());
+        let reconfigured = std::mem::replace(&mut self.configuration, configuration) != configuration;
+        if size > before && size > room && !reconfigured {
             return Err(Violation::new(
                 "DataFitsMemory",
                 format!("{id} let the data grow to {size} bytes, beyond {room}"),
