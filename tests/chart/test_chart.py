@@ -93,3 +93,9 @@ def test_a_value_that_means_nothing_is_refused_by_name(setting, named):
 def test_several_replicas_without_a_lease_are_refused():
     run = helm("template", "zk-operator", CHART, "--set", "replicas=2,leaderElection.enabled=false")
     assert run.returncode != 0 and "leaderElection" in run.stderr, run.stderr
+
+
+def test_no_argument_is_empty_with_the_values_of_the_first_release():
+    """Fault: after `helm upgrade --reuse-values`, the operator got `--max-concurrent-rollouts=` and did not start."""
+    (deployment,) = (found for found in objects("--set", "maxConcurrentRollouts=null,metrics.authentication=null") if found["kind"] == "Deployment")
+    assert not [argument for argument in deployment["spec"]["template"]["spec"]["containers"][0]["args"] if argument.endswith("=")]

@@ -45,7 +45,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
     assert not any(release(ensemble) for ensemble in changed)
 
     with writing(changed[0].address(), 1) as writers, writing(pinned.address(), 1) as others:
-        Release(namespace, watch).put(CHART)
+        Release(namespace, "image.tag=").put(CHART, "--reuse-values")
         wait_until(lambda: all(release(ensemble) for ensemble in changed), 300, "both have the new template", pause_s=0.5)
         for ensemble in changed:
             ensemble.wait_rolled_out()

@@ -49,7 +49,7 @@ spec:
             - --leader-elect={{ .Values.leaderElection.enabled }}
             - --lease-name={{ include "zk-operator.fullname" . }}
             - --concurrency={{ .Values.concurrency }}
-            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts }}
+            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts | default 1 }}
             - --log-format={{ .Values.logFormat }}
             {{- range .Values.watchNamespaces }}
             - --namespace={{ . }}

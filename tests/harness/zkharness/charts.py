@@ -23,9 +23,9 @@ class Release:
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S + 10)
         assert done.returncode == 0, f"helm {verb}: {done.stdout}{done.stderr}"
 
-    def put(self, chart):
+    def put(self, chart, *options):
         """Installs it, or upgrades what there is, and waits until it is ready."""
-        self.helm("upgrade", chart, "--install", "--take-ownership", "--force-conflicts", "--wait", f"--timeout={TIMEOUT_S}s", *self.values)
+        self.helm("upgrade", chart, "--install", "--take-ownership", "--force-conflicts", "--wait", f"--timeout={TIMEOUT_S}s", *self.values, *options)
 
     def remove(self):
         self.helm("uninstall", "--wait", f"--timeout={TIMEOUT_S}s")
