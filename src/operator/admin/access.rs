@@ -25,6 +25,7 @@ use tracing::warn;
 
 use crate::kube::api_message;
 
+const METRICS: &str = "/metrics";
 /// How long an answer of the API server is valid. Kubernetes' own components remember a token for about as long.
 const ALLOWED_FOR: Duration = Duration::from_secs(60);
 const REFUSED_FOR: Duration = Duration::from_secs(10);
@@ -153,13 +154,20 @@ impl Access {
     }
 }
 
-/// Passes a request on if its user may see the path.
+/// Passes a request on if its user may see the path and the metrics.
 pub(super) async fn check(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
-    let (verb, path) = (request.method().as_str().to_ascii_lowercase(), request.uri().path().to_owned());
-    let verdict = match token(request.headers()) {
-        Some(token) => access.verdict(Question { token, verb: verb.clone(), path: path.clone() }).await,
+    let (verb, mut path) = (request.method().as_str().to_ascii_lowercase(), request.uri().path().to_owned());
+    let token = token(request.headers());
+    let ask = async |path: &str| match token.clone() {
+        Some(token) => access.verdict(Question { token, verb: verb.clone(), path: path.to_owned() }).await,
         None => Ok(Verdict::Stranger),
     };
+    let mut verdict = ask(&path).await;
+    // OpenShift lets every user get `/`.
+    if verdict == Ok(Verdict::Allowed) && path != METRICS {
+        METRICS.clone_into(&mut path);
+        verdict = ask(&path).await;
+    }
     match verdict {
         Ok(Verdict::Allowed) => next.run(request).await,
         Ok(Verdict::Stranger) => {
@@ -212,7 +220,10 @@ mod tests {
                 "user": "prometheus", "groups": ["g"],
                 "nonResourceAttributes": { "path": "/metrics", "verb": "get" },
             });
-            review["status"] = json!({ "allowed": review["spec"] == right });
+            // As on OpenShift, every user may get `/`.
+            let root =
+                review["spec"]["user"] == "guest" && review["spec"]["nonResourceAttributes"]["path"] == "/";
+            review["status"] = json!({ "allowed": root || review["spec"] == right });
             Json(review)
         };
         Router::new()
@@ -242,6 +253,16 @@ mod tests {
         let basic = format!("Basic {}", STANDARD.encode("any:prometheus"));
         assert_eq!(ask(&mut port, &basic).await, (200, 0), "as browsers send it");
         assert_eq!(asked.load(Ordering::Relaxed), 3, "answers are remembered");
+    }
+
+    /// Fault: on OpenShift, the token of any pod showed the page.
+    #[tokio::test]
+    async fn the_right_to_get_the_root_does_not_show_the_page() {
+        let access = Arc::new(Access::new(Client::new(server(Arc::default()), "default")));
+        let layer = axum::middleware::from_fn_with_state(access, check);
+        let mut port = Router::new().route("/", get(|| async { "text" })).route_layer(layer);
+        let request = Request::get("/").header(AUTHORIZATION, "Bearer guest").body(Body::empty());
+        assert_eq!(port.call(request.expect("a request")).await.expect("an answer").status(), 403);
     }
 
     #[tokio::test]
