@@ -9,7 +9,7 @@ pub enum ConditionType {
     /// The ensemble is in the state that the spec asks for: it has the right members, each takes part, and each runs
     /// the current template.
     Ready,
-    /// A leader serves with a synced quorum.
+    /// A leader serves with a synced quorum. Unknown if that depends on members that the operator cannot reach.
     Available,
     /// Members are being updated to the current template.
     Progressing,
@@ -37,6 +37,13 @@ pub enum ConditionType {
     BackupHealthy,
     /// False if `spec.bootstrap` asks for a restore and the members already had data. No other ensemble has it.
     Restored,
+    /// The operator reaches every member that the platform reports as ready.
+    MembersReachable,
+    /// The loss of one node, or of one zone among three or more, leaves a quorum. Only ensembles with several voters on a
+    /// cluster have it.
+    VotersSpread,
+    /// False while the API server refuses a pod or a claim of a member. Otherwise it is absent.
+    PodsAdmitted,
 }
 
 /// The reason of a condition.
@@ -67,6 +74,7 @@ pub enum Reason {
     MemberNotReady,
     MembersDivergent,
     MembersOutdated,
+    MembersUnreachable,
     /// The leader refuses writes that add data, because the members have no memory for more.
     MemoryFull,
     /// The members observe the old ensemble, or take over from it.
@@ -85,6 +93,7 @@ pub enum Reason {
     /// A member was killed for lack of memory.
     OutOfMemory,
     PausedByAnnotation,
+    PodRefused,
     QuorumLost,
     QuorumServing,
     ResyncFailed,
@@ -97,9 +106,13 @@ pub enum Reason {
     Scaling,
     SecretMissing,
     SelfCheckFailed,
+    /// Voters share a node, and no other node can run one.
+    TooFewNodes,
     /// A volume should grow and does not.
     VolumeNotGrown,
     VotersNotSynced,
+    VotersShareNode,
+    VotersShareZone,
 }
 
 impl std::fmt::Display for ConditionType {

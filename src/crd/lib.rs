@@ -36,10 +36,10 @@ pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
 pub use own_secrets::ACTS_SUFFIX;
 pub use pod_template::{PodTemplate, PodVolume};
 pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, QuorumTlsSpec, TlsSpec};
-pub use quantity::{Quantity, canonical, in_words, shortest};
+pub use quantity::{Quantity, canonical, in_words, shortest, thousandths};
 pub use service::{
     ExternalAccess, ExternalTrafficPolicy, IpFamilies, IpFamily, IpFamilyPolicy, MEMBER_ID,
-    MemberServiceSpec, MemberServiceType, ServiceSpec, ServiceType,
+    MemberServiceSpec, MemberServiceType, ServiceSpec, ServiceType, TrafficDistribution,
 };
 pub use spec::{
     AutoExpandSpec, LogStorageSpec, MAX_OBSERVERS, MAX_VOTERS, ODD_MESSAGE, ReclaimPolicy, ResyncPolicy,
@@ -69,6 +69,12 @@ pub const RESYNC: &str = "zkensemble.dev/resync";
 /// Annotation `ID@TIME` that asks once for a new volume for a member whose volume is lost. The time is the present one,
 /// in RFC 3339. The request expires an hour after that time.
 pub const REPLACE: &str = "zkensemble.dev/replace";
+/// Annotation `ID@TIME` that asks once to give a healthy member a new volume on another node. It expires as [`REPLACE`].
+pub const MOVE: &str = "zkensemble.dev/move";
+/// Annotation `ID@TIME` that asks once to make a voter the leader. It expires as [`REPLACE`].
+pub const LEAD: &str = "zkensemble.dev/lead";
+/// Annotation that turns off the dry runs of pods while its value is `"true"`.
+pub const SKIP_DRY_RUN: &str = "zkensemble.dev/skip-dry-run";
 /// Annotation `SURVIVING-ID@EXPIRY` that allows an ensemble that lost its majority to continue with one member's data,
 /// until the given time in RFC 3339.
 pub const RECOVER: &str = "zkensemble.dev/recover";

@@ -89,7 +89,8 @@ pub fn shortest(text: &str) -> String {
 
 /// Whether the amount is negative, and its size in thousandths. As Kubernetes documents, a more precise amount is
 /// rounded up, and a larger one becomes the largest amount.
-fn thousandths(text: &str) -> Option<(bool, u128)> {
+#[must_use]
+pub fn thousandths(text: &str) -> Option<(bool, u128)> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let end = unsigned.find(|c: char| c != '.' && !c.is_ascii_digit()).unwrap_or(unsigned.len());
     let (number, suffix) = unsigned.split_at(end);

@@ -79,6 +79,9 @@ pub struct ServiceSpec {
     /// The IP families of all Services.
     #[serde(flatten)]
     pub families: IpFamilies,
+    /// With `PreferClose`, a client connects to a member in its own zone, if one there is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traffic_distribution: Option<TrafficDistribution>,
     /// A Service for each member, beside the one for all members. With it, clients outside of the cluster can list every member in
     /// their connect string. The Service of member 1 is NAME-member-1. The field describes one Service, and each member gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -143,6 +146,15 @@ pub struct IpFamilies {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2))]
     pub ip_families: Vec<IpFamily>,
+}
+
+/// Which members a Service prefers.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrafficDistribution {
+    /// Those in the client's zone.
+    PreferClose,
+    /// The name of `PreferClose` since Kubernetes 1.34.
+    PreferSameZone,
 }
 
 /// How clients reach a Service.

@@ -67,11 +67,15 @@ pub struct ZkEnsembleStatus {
     /// Members that were allowed to vote without data in order to recover a lost majority, since there last was a
     /// leader. A hint: they must stay fewer than a quorum.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<i64>")]
     pub begun_empty: Vec<u64>,
     /// The state of requests that were made by annotation. A hint: it distinguishes a completed request from a new one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub requests: Vec<RequestStatus>,
+    /// Why the operator could not carry out a step or apply an object in its last pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
     /// What the backups hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
@@ -110,8 +114,10 @@ pub struct ConfigurationStatus {
     /// The version of the configuration, which is a zxid.
     pub version: String,
     /// Ids of the voters.
+    #[schemars(with = "Vec<i64>")]
     pub voters: Vec<u64>,
     /// Ids of the observers.
+    #[schemars(with = "Vec<i64>")]
     pub observers: Vec<u64>,
 }
 
@@ -120,6 +126,7 @@ pub struct ConfigurationStatus {
 #[serde(rename_all = "camelCase", default)]
 pub struct HandoverStatus {
     /// The leader's id.
+    #[schemars(with = "i64")]
     pub member: u64,
     /// How often it was asked.
     pub times: i32,
@@ -141,6 +148,9 @@ pub struct RequestStatus {
     pub state: RequestState,
     /// Why the request waits or was refused.
     pub message: String,
+    /// The node that a member has to leave. A hint: its next pod avoids that node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 /// The state of a request.
@@ -197,6 +207,12 @@ pub struct RolloutStatus {
     /// The last step, with its reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_step: Option<String>,
+    /// Why the members wait for the template of a new operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<String>,
+    /// When `kubectl rollout restart` last ran on a StatefulSet of the members. A hint: it is a part of `revision`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restarted_at: Option<Time>,
 }
 
 /// The state of one member.
@@ -250,6 +266,12 @@ pub struct MemberStatus {
     /// When its process last ended, if it was killed for lack of memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oom_killed_at: Option<Time>,
+    /// When and how its process last ended without a request, in its present pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_end: Option<String>,
+    /// The node that it runs on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 impl ZkEnsembleStatus {

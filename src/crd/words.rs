@@ -121,6 +121,10 @@ pub enum RequestKind {
     Resync,
     Replace,
     Recover,
+    Move,
+    Lead,
+    Backup,
+    Drill,
 }
 
 impl Display for RequestKind {

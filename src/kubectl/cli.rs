@@ -98,14 +98,13 @@ pub(super) enum Command {
     /// Give a member a new volume after its node or its disk was lost. The member copies the leader's data.
     ///
     /// The request expires after an hour. The operator refuses it if the member runs on its volume.
-    Replace {
-        name: String,
-        #[arg(required_unless_present = "cancel")]
-        member: Option<String>,
-        /// Withdraw the request.
-        #[arg(long, conflicts_with = "member")]
-        cancel: bool,
-    },
+    Replace(MemberRequest),
+    /// Give a healthy member a new volume on another node. The member copies the leader's data.
+    ///
+    /// The operator waits until all members are in sync and a node without a voter is free. The request expires after an hour.
+    Move(MemberRequest),
+    /// Make a voter the leader, once.
+    Lead(MemberRequest),
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
     Drain { name: String, member: String },
     /// Verify the files of a member: continuity, epochs, checksums, digests.
@@ -158,6 +157,17 @@ pub(super) enum Command {
     /// For `kubectl zk`, create a link to this program with the name that kubectl looks for:
     /// ln -s "$(command -v kubectl-zk)" /usr/local/bin/kubectl_complete-zk
     Completion { shell: clap_complete::Shell },
+}
+
+/// Arguments of a request about one member.
+#[derive(Debug, Args)]
+pub(super) struct MemberRequest {
+    pub(super) name: String,
+    #[arg(required_unless_present = "cancel")]
+    pub(super) member: Option<String>,
+    /// Withdraw the request.
+    #[arg(long, conflicts_with = "member")]
+    cancel: bool,
 }
 
 /// Arguments of `recover`.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_crd::{
-    APPROVE, FENCE, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble,
+    APPROVE, FENCE, LEAD, MOVE, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT, RESYNC,
+    ZkEnsemble,
 };
 use zk_plan::Timestamp;
 
@@ -151,11 +152,34 @@ pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyh
     Ok(Edit { annotation: REPLACE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 
-/// Withdraws the request for a new volume.
-pub(super) fn cancel_replace(ensemble: &ZkEnsemble) -> anyhow::Result<Edit> {
-    ensure!(ensemble.annotation(REPLACE).is_some(), "it has no request for a new volume");
-    let told = "the request is withdrawn; a volume that the operator has already deleted stays deleted";
-    Ok(Edit { annotation: REPLACE, value: None, told: told.to_owned() })
+/// Asks for a new volume on another node for a healthy member.
+pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
+    let (member, name) = (member(ensemble, word)?, ensemble.name());
+    ensure!(
+        !member.voter || ensemble.spec.replicas > 1,
+        "{} is the only voter: no other member has its data",
+        member.name
+    );
+    let told = format!(
+        "{} gets a new volume on another node as soon as all members are in sync; see: kubectl zk status {name} --watch",
+        member.name
+    );
+    Ok(Edit { annotation: MOVE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
+}
+
+/// Asks for another leader.
+pub(super) fn lead(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
+    let member = member(ensemble, word)?;
+    ensure!(member.voter, "{} has no vote, so it cannot lead", member.name);
+    let told = format!("the leader hands over to {} as soon as that member is in sync", member.name);
+    Ok(Edit { annotation: LEAD, value: Some(format!("{}@{}", member.id, seconds(now))), told })
+}
+
+/// Withdraws the request in `annotation`.
+pub(super) fn cancel(ensemble: &ZkEnsemble, annotation: &'static str) -> anyhow::Result<Edit> {
+    ensure!(ensemble.annotation(annotation).is_some(), "it has no annotation {annotation}");
+    let told = "the request is withdrawn; what the operator has already done stays as it is";
+    Ok(Edit { annotation, value: None, told: told.to_owned() })
 }
 
 /// RFC 3339 without fractions of a second, as kubectl writes times.
@@ -219,10 +243,10 @@ mod tests {
     #[test]
     fn a_member_that_takes_part_keeps_its_volume_and_a_request_can_be_withdrawn() {
         let mut zoo = ensemble("", "");
-        assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_ok() && cancel_replace(&zoo).is_err());
+        assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_ok() && cancel(&zoo, REPLACE).is_err());
         zoo.status.as_mut().expect("a status").members[0].joined = true;
         assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_err());
-        let edit = cancel_replace(&ensemble("zkensemble.dev/replace: x", "")).expect("an edit");
+        let edit = cancel(&ensemble("zkensemble.dev/replace: x", ""), REPLACE).expect("an edit");
         assert_eq!((edit.annotation, edit.value), (REPLACE, None));
     }
 

@@ -22,11 +22,11 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{CommandFactory as _, Parser as _};
 use zk_agent::destination;
-use zk_crd::{BACKUP, DRILL, ZkEnsemble};
+use zk_crd::{BACKUP, DRILL, LEAD, MOVE, REPLACE, ZkEnsemble};
 use zk_plain::Plain;
 use zk_plan::Timestamp;
 
-use self::cli::{Cli, Command, Output, Scope};
+use self::cli::{Cli, Command, MemberRequest, Output, Scope};
 use self::cluster::Cluster;
 use self::edits::Edit;
 
@@ -87,10 +87,9 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Resync { name, member } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::resync(ensemble, &member, now)).await?;
         }
-        Command::Replace { name, member: Some(member), .. } => {
-            ask(&cluster, &name, scope.output, |ensemble| edits::replace(ensemble, &member, now)).await?;
-        }
-        Command::Replace { name, .. } => ask(&cluster, &name, scope.output, edits::cancel_replace).await?,
+        Command::Replace(args) => request(&cluster, &args, scope.output, REPLACE, edits::replace).await?,
+        Command::Move(args) => request(&cluster, &args, scope.output, MOVE, edits::relocate).await?,
+        Command::Lead(args) => request(&cluster, &args, scope.output, LEAD, edits::lead).await?,
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
             recover::confirm(&ensemble, &args)?;
@@ -135,6 +134,21 @@ async fn drill(cluster: &Cluster, scope: &Scope, name: Option<String>, seconds: 
         }
         None => Ok(()),
     }
+}
+
+/// Makes a request about a member, or withdraws the one in `annotation`.
+async fn request(
+    cluster: &Cluster,
+    args: &MemberRequest,
+    output: Option<Output>,
+    annotation: &'static str,
+    edit: fn(&ZkEnsemble, &str, Timestamp) -> anyhow::Result<Edit>,
+) -> anyhow::Result<()> {
+    let edit = |ensemble: &ZkEnsemble| match &args.member {
+        Some(member) => edit(ensemble, member, Timestamp::now()),
+        None => edits::cancel(ensemble, annotation),
+    };
+    ask(cluster, &args.name, output, edit).await
 }
 
 /// Makes the change that `edit` computes, and tells the user about its effect.

@@ -54,7 +54,8 @@ pub(super) async fn restore(cluster: &Cluster, scope: &Scope, name: &str, file: 
     read_snapshot(open()?, file, &mut NullSink)
         .context("this is no whole, uncompressed snapshot: use a file of `kubectl zk export`")?;
     for left in (0..START_SECONDS).rev() {
-        let ensemble = cluster.get(name).await?;
+        let ensemble =
+            cluster.get(name).await.context("first create the ensemble with spec.bootstrap.file: true")?;
         let waits =
             !ensemble.has_begun() && ensemble.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.file);
         ensure!(waits, "{name} waits for no file: create a new ensemble with spec.bootstrap.file: true");

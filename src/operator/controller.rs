@@ -130,18 +130,24 @@ fn scopes(namespaces: &[String]) -> Vec<Option<&str>> {
     }
 }
 
-/// Waits until the API server answers and has the definition of the resource.
+/// Waits until the API server lists the resource in one scope. The others may have been deleted with their roles.
 async fn reach(client: &Client, namespaces: &[String]) {
     loop {
-        let first = scopes(namespaces).first().copied().flatten();
-        let (api, one) = (api::<Guarded>(client, first), ListParams::default().limit(1));
-        match tokio::time::timeout(REQUEST_LIMIT, api.list(&one)).await {
-            Ok(Ok(_)) => return,
-            Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
-                warn!("the cluster has no definition of ZkEnsemble: kubectl apply -f crds/zkensembles.yaml");
+        for scope in scopes(namespaces) {
+            let (api, one) = (api::<Guarded>(client, scope), ListParams::default().limit(1));
+            match tokio::time::timeout(REQUEST_LIMIT, api.list(&one)).await {
+                Ok(Ok(_)) => return,
+                Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
+                    warn!(
+                        "the cluster has no definition of ZkEnsemble: kubectl apply -f crds/zkensembles.yaml"
+                    );
+                }
+                Ok(Err(kube::Error::Api(status))) if status.is_forbidden() => {
+                    warn!(namespace = scope, error = status.message, "the operator has no role here");
+                }
+                Ok(Err(error)) => warn!(error = api_message(&error), "the cluster cannot be reached"),
+                Err(_) => warn!("the cluster does not answer"),
             }
-            Ok(Err(error)) => warn!(error = api_message(&error), "the cluster cannot be reached"),
-            Err(_) => warn!("the cluster does not answer"),
         }
         tokio::time::sleep(REACH_PAUSE).await;
     }
@@ -168,7 +174,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
         });
-        let chroots = chroots::run(api(client, scope), shared.cluster.clone(), stop.clone());
+        let chroots = chroots::run(api(client, scope), shared.clone(), stop.clone());
         join(watch_scope(client, scope, args.concurrency, shared, cache, stop.clone()), chroots)
     }))
     .await;

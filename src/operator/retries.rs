@@ -41,9 +41,9 @@ impl Retries {
         steps.iter().any(|step| self.waits(step.key(), now).is_none())
     }
 
-    /// Whether the last attempt at `step` was refused.
-    pub(crate) fn refused(&self, step: StepKey) -> bool {
-        self.0.get(&step).is_some_and(|last| last.refusals > 0)
+    /// How many of the last attempts at `step` were refused.
+    pub(crate) fn refusals(&self, step: StepKey) -> u32 {
+        self.0.get(&step).map_or(0, |last| last.refusals)
     }
 
     /// Records the result of `step`. Returns whether the result differs from the last one and has to be reported.
@@ -91,8 +91,8 @@ mod tests {
             pauses.push(now.duration_since(before).as_secs());
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
-        assert!(retries.refused(purge(1)));
+        assert_eq!(retries.refusals(purge(1)), 7);
         retries.record(purge(1), "done", false, now);
-        assert_eq!((retries.waits(purge(1), now), retries.refused(purge(1))), (None, false));
+        assert_eq!((retries.waits(purge(1), now), retries.refusals(purge(1))), (None, 0));
     }
 }

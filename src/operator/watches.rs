@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::RETRY_AFTER;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config, Resource};
 use parking_lot::Mutex;
@@ -23,6 +24,8 @@ use tower::layer::layer_fn;
 const GRACE: Duration = Duration::from_secs(60);
 /// How long an answer may take.
 const ANSWER: Duration = Duration::from_secs(5);
+/// The longest pause that the API server can ask for.
+const RETRY_AFTER_MAX: u64 = 60;
 /// The maximum number of watches that `/ready` names.
 const MAX_NAMED: usize = 10;
 
@@ -41,6 +44,8 @@ struct State {
     all: BTreeMap<String, Watch>,
     /// Whether the last answer of `/ready` was yes.
     ready: bool,
+    /// Until when the API server has asked for a pause.
+    retry_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -51,6 +56,8 @@ struct Watch {
     optional: bool,
     /// Whether the watch was ever up to date.
     begun: bool,
+    /// Whether the API server refused the last request for lack of a role.
+    forbidden: bool,
     /// When the first request was sent that has failed since the last successful one.
     list_fails_since: Option<Instant>,
     watch_fails_since: Option<Instant>,
@@ -103,6 +110,7 @@ impl State {
             self.silent_since = None;
         }
         let Some(watch) = self.all.get_mut(&asked.path).filter(|_| asked.reads) else { return };
+        watch.forbidden = status == StatusCode::FORBIDDEN;
         if status.is_success() {
             watch.list_fails_since = None;
             // A watch continues where its list ended. So a list alone does not make the watch up to date.
@@ -111,6 +119,14 @@ impl State {
             }
         } else if status == StatusCode::FORBIDDEN && watch.optional {
             self.all.remove(&asked.path);
+        }
+    }
+
+    /// The refusal of a disruption budget has the same header, and concerns only that pod.
+    fn note_pause(&mut self, asked: &Asked, headers: &HeaderMap, now: Instant) {
+        let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+        if let Some(seconds) = seconds.filter(|_| !asked.path.ends_with("/eviction")) {
+            self.retry_at = self.retry_at.max(Some(now + Duration::from_secs(seconds.min(RETRY_AFTER_MAX))));
         }
     }
 
@@ -124,7 +140,14 @@ impl State {
             let seconds = now.duration_since(since).as_secs();
             return Some(format!("the API server has not answered for {seconds} s"));
         }
+        // A namespace that was deleted with its role does not concern the others. Its metric shows it.
+        let works_elsewhere = |watch: &Watch| {
+            self.all.values().any(|other| other.namespace != watch.namespace && other.lacks_since().is_none())
+        };
         let lacks = |watch: &&Watch| {
+            if watch.forbidden && watch.namespace.is_some() && works_elsewhere(watch) {
+                return false;
+            }
             let patience = if self.ready || watch.begun { patience } else { Duration::ZERO };
             watch.lacks_since().is_some_and(|since| long(&since, patience))
         };
@@ -177,10 +200,17 @@ impl Watches {
             namespace: namespace.map(str::to_owned),
             optional,
             begun: false,
+            forbidden: false,
             list_fails_since: None,
             watch_fails_since: Some(Instant::now()),
         };
         self.0.lock().all.insert(K::url_path(&(), namespace), watch);
+    }
+
+    /// How long passes have to wait, because the API server has sent `Retry-After`. A later request of a pass could rest on
+    /// old facts, so the pause comes before the pass.
+    pub fn retry_after(&self) -> Option<Duration> {
+        self.0.lock().retry_at?.checked_duration_since(Instant::now())
     }
 
     /// Why the operator is not ready. None if it is.
@@ -231,7 +261,9 @@ where
         let answer = self.inner.call(request);
         Box::pin(async move {
             let answer = answer.await?;
-            watches.0.lock().answered(&asked, answer.status());
+            let mut state = watches.0.lock();
+            state.answered(&asked, answer.status());
+            state.note_pause(&asked, answer.headers(), Instant::now());
             Ok(answer)
         })
     }
@@ -328,6 +360,35 @@ mod tests {
             .evict("zoo-0", &Default::default())
             .await;
         assert!(matches!(&evicted, Err(kube::Error::Api(status)) if status.code == 429), "{evicted:?}");
+    }
+
+    /// Fault: passes went on at their usual rate while the API server was overloaded.
+    #[tokio::test]
+    async fn the_api_server_can_ask_for_a_pause_and_a_disruption_budget_cannot() {
+        let watches = Arc::<Watches>::default();
+        let busy = Router::new().fallback(async || (StatusCode::TOO_MANY_REQUESTS, [(RETRY_AFTER, "9999")]));
+        let pods = Api::<Pod>::default_namespaced(Client::new(watches.observed(busy), "default"));
+        assert!(pods.evict("zoo-0", &Default::default()).await.is_err() && watches.retry_after().is_none());
+        assert!(pods.get("zoo-0").await.is_err());
+        assert!((30..=RETRY_AFTER_MAX).contains(&watches.retry_after().expect("a pause").as_secs()));
+    }
+
+    /// Fault: after one watched namespace was deleted, the operator never became ready again.
+    #[test]
+    fn a_namespace_without_a_role_does_not_concern_the_others() {
+        let watches = Watches::default();
+        watches.reached();
+        ["gone", "prod"].into_iter().for_each(|namespace| watches.expect::<Pod>(Some(namespace)));
+        let mut state = watches.0.into_inner();
+        let mut answer = |namespace: &str, status| {
+            state.answered(
+                &Asked { path: format!("/api/v1/namespaces/{namespace}/pods"), reads: true, watches: true },
+                status,
+            );
+            state.missing(Instant::now())
+        };
+        assert!(answer("gone", StatusCode::FORBIDDEN).is_some_and(|why| why.contains("gone")));
+        assert_eq!(answer("prod", StatusCode::OK), None);
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! down at the same time, and the leader is restarted last. `tests/planner/walk.rs` runs random ensembles through
 //! random failures to find a violation.
 
+pub mod admission;
 pub mod agent;
 pub mod chroot;
 mod concerns;
@@ -18,6 +19,7 @@ mod held_template;
 mod layout;
 mod membership;
 mod observation;
+pub mod placement;
 pub mod status;
 mod step;
 pub mod template;
@@ -44,7 +46,9 @@ pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::MemberFacts;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
-pub use crate::observation::observed::{Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Volume};
+pub use crate::observation::observed::{
+    Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, Volume,
+};
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};
 pub use crate::template::objects::PendingRestarts;
@@ -187,7 +191,7 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let objects = Objects::of(ensemble, view.target.clone(), &view.membership, layout);
     Plan {
         objects: objects.with(guests, ensemble, (&view.membership, layout)),
-        template: rollout::for_lost(ensemble, &view, now).1.clone(),
+        template: rollout::for_lost(ensemble, &view, observed, now).1.clone(),
         concern: decision.concern,
         summary: decision.summary(&rollout),
         steps,

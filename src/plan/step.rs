@@ -40,6 +40,8 @@ pub enum Step {
     Promote { member: MemberId, members: String, version: Zxid },
     /// Delete the volumes of a member and its instance `uid`, so that the platform creates both again.
     Replace { member: MemberId, uid: String, reason: String },
+    /// Drain and stop the instance `uid` of a healthy member, and delete its volumes.
+    Move { member: MemberId, uid: String },
     /// Ask a member to remove the logs and snapshots that it does not need.
     Purge { member: MemberId, reason: String },
     /// Grow a member's volume to `bytes`.
@@ -92,6 +94,7 @@ impl Step {
             Self::Initialize { .. } => "initialize",
             Self::Promote { .. } => "promote",
             Self::Replace { .. } => "replace",
+            Self::Move { .. } => "move",
             Self::Purge { .. } => "purge",
             Self::Expand { .. } => "expand",
         }
@@ -113,6 +116,7 @@ impl Step {
             | Self::Initialize { member, .. }
             | Self::Promote { member, .. }
             | Self::Replace { member, .. }
+            | Self::Move { member, .. }
             | Self::Purge { member, .. }
             | Self::Expand { member, .. } => Some(*member),
         }
@@ -148,6 +152,9 @@ impl std::fmt::Display for Step {
             }
             Self::Promote { member, .. } => write!(f, "promote member {member}: no old voter runs"),
             Self::Replace { member, reason, .. } => write!(f, "give member {member} a new volume: {reason}"),
+            Self::Move { member, .. } => {
+                write!(f, "move member {member} to a new volume: a user asked for it")
+            }
             Self::Purge { member, reason } => write!(f, "purge member {member}: {reason}"),
             Self::Expand { member, bytes, reason } => {
                 write!(f, "grow the volume of member {member} to {} MiB: {reason}", bytes >> 20)

@@ -40,6 +40,7 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
         | Step::Restart { .. }
         | Step::Remove { .. }
         | Step::Replace { .. }
+        | Step::Move { .. }
         | Step::Expand { .. } => return None,
     })
 }

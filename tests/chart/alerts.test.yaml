@@ -95,6 +95,95 @@ tests:
               description: No leader has had a synced majority of the voters for a minute.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
 
+  - name: NotServing
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="new", type="Available"}'
+        values: '0x30'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="new", phase="Bootstrapping"}'
+        values: '1x30'
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="Available"}'
+        values: '0x30'
+      - series: 'zk_ensemble_synced_voters{namespace="prod", ensemble="zoo"}'
+        values: '3x30'
+      - series: 'zk_ensemble_voters{namespace="prod", ensemble="zoo"}'
+        values: '3x30'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 20m
+      - alertname: NotServing
+        eval_time: 4m
+      - alertname: NotServing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "new" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/new serves no clients.
+              description: It has not started yet, or it has a quorum and no ready pod.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo serves no clients.
+              description: It has not started yet, or it has a quorum and no ready pod.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
+
+  - name: EnsembleUnreachable
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="Available"}'
+        values: '-1x30'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 20m
+      - alertname: EnsembleUnreachable
+        eval_time: 1m
+      - alertname: EnsembleUnreachable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The operator cannot reach the members of ZooKeeper ensemble prod/zoo.
+              description: Kubernetes reports them as ready, so they may serve clients. The operator takes no steps.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
+
+  - name: VotersNotSpread
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="VotersSpread"}'
+        values: '0x30'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 20m
+      - alertname: VotersNotSpread
+        eval_time: 14m
+      - alertname: VotersNotSpread
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble prod/zoo.
+              description: The condition VotersSpread names the place, and the member to move.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
+
+  - name: PodRefused
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="PodsAdmitted"}'
+        values: '0x30'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 20m
+      - alertname: PodRefused
+        eval_time: 4m
+      - alertname: PodRefused
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: The cluster refuses a member of ZooKeeper ensemble prod/zoo.
+              description: The condition PodsAdmitted quotes the quota, limit range or webhook.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
+
   - name: QuorumAtRisk
     interval: 1m
     input_series:

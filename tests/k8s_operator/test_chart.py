@@ -6,7 +6,7 @@ import pytest
 import yaml
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
-from zkharness.kubernetes import kubectl
+from zkharness.kubernetes import Namespace, kubectl
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -79,3 +79,15 @@ def may(verb, kind, account, namespace):
         return "yes" in kubectl("auth", "can-i", verb, kind, account, "--namespace", namespace)
     except AssertionError:
         return False
+
+
+def test_a_deleted_namespace_does_not_stop_the_operator_for_the_others(crd, namespace):
+    """Fault: after its next start, the operator waited until it could list the first namespace."""
+    other = Namespace("deleted")
+    release = Release(namespace, f"watchNamespaces={{{other.name},{namespace.name}}}")
+    release.put(CHART)
+    kubectl("delete", "namespace", other.name)
+    namespace.kubectl("rollout", "restart", "deployment/zk-operator")
+    namespace.kubectl("rollout", "status", "deployment/zk-operator", "--timeout=50s")
+    ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    namespace.wait_ready(1, "-l", "app.kubernetes.io/name=zk-operator")

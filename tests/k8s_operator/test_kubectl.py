@@ -8,7 +8,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace
 from zkharness.operators import Operator
-from zkharness.resources import ZkEnsemble
+from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import wait_until
 
 
@@ -85,3 +85,13 @@ def test_an_ensemble_that_serves_is_not_recovered(operator, namespace):
     refused = namespace.zk("recover", "zoo", 1, "--confirm", "zoo", code=1)
     assert "serves" in refused, refused
     assert "zkensemble.dev/recover" not in zoo.get()["metadata"].get("annotations", {})
+
+
+def test_kubectl_rollout_restart_is_a_safe_restart_and_nothing_warns(operator: Operator, namespace: Namespace) -> None:
+    """Fault: the command printed "restarted" and had no effect. Each start wrote warnings."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    leader = member_id(zoo.leader())
+    namespace.kubectl("rollout", "restart", "statefulset/zoo")
+    assert zoo.wait_restarted(3).restarted()[-1] == leader
+    events = namespace.list("events", "--field-selector", "involvedObject.kind=ZkEnsemble,type=Warning")
+    assert [event["message"] for event in events.values()] == []

@@ -22,6 +22,8 @@ def test_each_kill_is_reported_until_the_limit_is_raised(operator: Operator, nam
         wait_until(lambda kills=kills: zoo.pods()["zoo-0"]["status"]["containerStatuses"][0]["restartCount"] == kills, 90, "a restart", pause_s=0.5)
         zoo.wait_rolled_out()
     shown = namespace.zk("status", "zoo")
+    print(shown)
+    assert "kubectl logs zoo-0 --previous" in shown, shown
     assert "serving, degraded" in shown and "(OOMKilled)" in shown and "spec.resources" in shown, shown
     assert "zk_ensemble_member_oom_killed_timestamp_seconds{" in operator.get("/metrics")
     zoo.apply(resources={"limits": {"memory": "256Mi"}}).wait_rolled_out()

@@ -1,7 +1,9 @@
 //! Tests the planner against a fake ensemble.
 
+mod admission;
 mod beginnings;
 mod bootstrap;
+mod causes;
 mod chroot;
 mod disk;
 mod facts;
@@ -11,6 +13,7 @@ mod held_template;
 mod lost_nodes;
 mod memory;
 mod migration;
+mod placement;
 mod random;
 mod replace;
 mod requests;

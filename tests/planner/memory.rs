@@ -67,7 +67,8 @@ fn a_kill_is_reported_for_an_hour() {
     assert_eq!(told(&mut fake).0, "OutOfMemory");
     assert!(fake.run(1790).status.is_true(ConditionType::Ready));
     let (_, lines) = told(&mut fake);
-    assert!(lines.len() == 1 && lines[0].contains("members [2]") && lines[0].ends_with(&line), "{lines:?}");
+    assert!(lines[0].contains("members [2]") && lines[0].ends_with(&line), "{lines:?}");
+    assert!(lines.len() == 2 && lines[1].ends_with("--previous`"), "{lines:?}");
     assert_eq!(summary::of(&fake.ensemble), (Mood::Busy, "serving, degraded"));
     let status = fake.run(10).status;
     assert_eq!(summary::of(&fake.ensemble), (Mood::Good, "ready"));
@@ -98,6 +99,7 @@ fn a_higher_limit_reaches_members_that_are_full_or_are_killed_again_and_again() 
             }
             starve(&mut fake, victims, tick);
         }
+        fake.hold = None;
         assert!(fake.done(), "{victims} are killed: {}", fake.picture());
         assert_eq!(told(&mut fake), ("AsExpected".to_owned(), Vec::new()));
     }

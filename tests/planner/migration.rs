@@ -39,6 +39,7 @@ fn stopped(zxids: &[i64]) -> World {
             created_at,
             restarts: 0,
             oom_killed_at: None,
+            last_end: None,
             unready: None,
             facts: Some(facts),
             node: None,

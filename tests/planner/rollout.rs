@@ -171,7 +171,7 @@ fn members_the_operator_cannot_reach_are_not_taken_for_dead() {
     }
     let planned = fake.run(200);
     assert_eq!(fake.log, Vec::<String>::new(), "blind is not allowed to act");
-    assert_eq!(reason(&planned, ConditionType::Available), "NoFacts");
+    assert_eq!(reason(&planned, ConditionType::Available), "MembersUnreachable");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use zk_crd::{AutoExpandSpec, ConditionType, FENCE, Phase, REPLACE, RESYNC, ResyncPolicy};
-use zk_plan::{History, MemberId, Membership, Volume};
+use zk_crd::{AutoExpandSpec, ConditionType, FENCE, LEAD, MOVE, Phase, REPLACE, RESYNC, ResyncPolicy};
+use zk_plan::{History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble, recover};
 use crate::fake::{Fake, FakeMember, Quality, quorum_tls};
@@ -128,6 +128,10 @@ fn ask(fake: &mut Fake, random: &mut Random) {
         let request = format!("{}@{}", offset + 1 + random.below(5), fake.now);
         fake.annotate(REPLACE, &request);
     }
+    if random.one_in(30) {
+        let request = format!("{}@{}", offset + 1 + random.below(5), fake.now);
+        fake.annotate(random.pick(&[MOVE, LEAD]), &request);
+    }
     if random.one_in(100) {
         fake.spec().resync.policy = random.pick(&[ResyncPolicy::Automatic, ResyncPolicy::Manual]);
     }
@@ -148,6 +152,10 @@ fn edit(fake: &mut Fake, random: &mut Random) {
             _ => Quality::Good,
         };
         fake.edit(snap_count, quality);
+    }
+    if random.one_in(80) {
+        let rule = if random.one_in(2) { &mut fake.forbidden } else { &mut fake.over_quota };
+        *rule = random.one_in(2).then(|| Revision::of(&fake.ensemble)).into_iter().collect();
     }
     if random.one_in(80) {
         fake.spec().tls = random.pick(&[None, Some("a"), Some("b")]).map(quorum_tls);
@@ -173,6 +181,7 @@ fn walk(seed: u64) -> usize {
     let mut random = Random(seed);
     let mut fake = begin(new_ensemble(&mut random), &mut random);
     fake.volumes.clear();
+    fake.audits = true;
     if random.one_in(2) {
         give_volumes(&mut fake, &mut random);
     }
@@ -193,6 +202,8 @@ fn walk(seed: u64) -> usize {
     fake.delete_lost_nodes();
     fake.annotate(FENCE, "[]");
     fake.refusals = 0;
+    fake.forbidden.clear();
+    fake.over_quota.clear();
     // Failures stop and the template is one that works: every member must get there.
     fake.spec().rollout.paused = false;
     // No user asks for what a member without usable data waits for.

@@ -48,7 +48,10 @@ groups:
 
       # --- The quorum ---
       - alert: QuorumLost
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
+          unless max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"}) == 1
+          unless max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
         for: 1m
         labels:
           severity: critical
@@ -56,6 +59,51 @@ groups:
           summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has no quorum and serves no clients.
           description: No leader has had a synced majority of the voters for a minute.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
+
+      - alert: NotServing
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
+          and (
+            max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"}) == 1
+            or max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
+          )
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} serves no clients.
+          description: It has not started yet, or it has a quorum and no ready pod.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
+
+      - alert: EnsembleUnreachable
+        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == -1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The operator cannot reach the members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: Kubernetes reports them as ready, so they may serve clients. The operator takes no steps.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
+
+      - alert: VotersNotSpread
+        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="VotersSpread"}) == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: The condition VotersSpread names the place, and the member to move.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
+
+      - alert: PodRefused
+        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="PodsAdmitted"}) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster refuses a member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: The condition PodsAdmitted quotes the quota, limit range or webhook.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
 
       # A single voter is always at risk, by choice. The metric counts the leader among the synced.
       - alert: QuorumAtRisk

@@ -4398,6 +4398,13 @@ spec:
                       rule: >-
                         self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) ||
                         size(self.loadBalancerSourceRanges) == 0
+                  trafficDistribution:
+                    description: Which members a Service prefers.
+                    enum:
+                    - PreferClose
+                    - PreferSameZone
+                    nullable: true
+                    type: string
                   type:
                     default: ClusterIP
                     description: How clients reach the Service.
@@ -4731,8 +4738,7 @@ spec:
                   Members that were allowed to vote without data in order to recover a lost majority, since there last was a
                   leader. A hint: they must stay fewer than a quorum.
                 items:
-                  format: uint64
-                  minimum: 0.0
+                  format: int64
                   type: integer
                 type: array
               conditions:
@@ -4795,8 +4801,7 @@ spec:
                     default: []
                     description: Ids of the observers.
                     items:
-                      format: uint64
-                      minimum: 0.0
+                      format: int64
                       type: integer
                     type: array
                   version:
@@ -4807,8 +4812,7 @@ spec:
                     default: []
                     description: Ids of the voters.
                     items:
-                      format: uint64
-                      minimum: 0.0
+                      format: int64
                       type: integer
                     type: array
                 type: object
@@ -4838,8 +4842,7 @@ spec:
                   member:
                     default: 0
                     description: The leader's id.
-                    format: uint64
-                    minimum: 0.0
+                    format: int64
                     type: integer
                   times:
                     default: 0
@@ -4886,9 +4889,17 @@ spec:
                       format: int64
                       nullable: true
                       type: integer
+                    lastEnd:
+                      description: When and how its process last ended without a request, in its present pod.
+                      nullable: true
+                      type: string
                     name:
                       default: ""
                       description: The member's name.
+                      type: string
+                    node:
+                      description: The node that it runs on.
+                      nullable: true
                       type: string
                     oomKilledAt:
                       description: When its process last ended, if it was killed for lack of memory.
@@ -4989,6 +5000,10 @@ spec:
                   clients.
                 format: int32
                 type: integer
+              refusal:
+                description: Why the operator could not carry out a step or apply an object in its last pass.
+                nullable: true
+                type: string
               replicas:
                 default: 0
                 description: Voters that exist, whether or not they run.
@@ -5006,6 +5021,10 @@ spec:
                     name:
                       default: ""
                       description: The annotation, without its prefix.
+                      type: string
+                    node:
+                      description: "The node that a member has to leave. A hint: its next pod avoids that node."
+                      nullable: true
                       type: string
                     state:
                       default: Waiting
@@ -5081,6 +5100,10 @@ spec:
                     format: int64
                     nullable: true
                     type: integer
+                  hold:
+                    description: Why the members wait for the template of a new operator.
+                    nullable: true
+                    type: string
                   joinedRevisions:
                     description: |-
                       Revisions in use with which some member took part. A hint: the operator tries any other revision on one member
@@ -5110,6 +5133,11 @@ spec:
                     description: |-
                       When the rollout last made progress: a step, or one more member at `revision`. A hint for
                       `progressDeadlineSeconds`.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  restartedAt:
+                    description: "When `kubectl rollout restart` last ran on a StatefulSet of the members. A hint: it is a part of `revision`."
                     format: date-time
                     nullable: true
                     type: string

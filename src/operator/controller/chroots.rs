@@ -16,7 +16,8 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zk_crd::ZkNode;
 
-use crate::kube::{Cluster, PAGE_SIZE};
+use super::shared::Shared;
+use crate::kube::PAGE_SIZE;
 
 /// The operator watches neither Secrets nor znodes. It notices their changes after this time.
 const STEADY: Duration = Duration::from_secs(10);
@@ -29,11 +30,11 @@ const WORKERS: u16 = 4;
 type Guarded = DeserializeGuard<ZkNode>;
 
 /// Runs passes until `stop`. A pass can be cancelled at any moment.
-pub(super) async fn run(api: Api<Guarded>, cluster: Cluster, mut stop: watch::Receiver<bool>) {
+pub(super) async fn run(api: Api<Guarded>, shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
     let passes = async {
         wait_for_definition(&api).await;
         let controller = Controller::new(api, watcher::Config::default().page_size(PAGE_SIZE));
-        let context = Arc::new((cluster, controller.store()));
+        let context = Arc::new((shared, controller.store()));
         let passes = controller.with_config(Config::default().concurrency(WORKERS)).run(
             pass,
             |_, never, _| match *never {},
@@ -60,12 +61,18 @@ async fn wait_for_definition(api: &Api<Guarded>) {
     }
 }
 
-async fn pass(object: Arc<Guarded>, context: Arc<(Cluster, Store<Guarded>)>) -> Result<Action, Infallible> {
+async fn pass(
+    object: Arc<Guarded>,
+    context: Arc<(Arc<Shared>, Store<Guarded>)>,
+) -> Result<Action, Infallible> {
+    if let Some(pause) = context.0.metrics.watches.retry_after() {
+        return Ok(Action::requeue(pause));
+    }
     let all = context.1.state();
     let others: Vec<&ZkNode> = all.iter().filter_map(|other| other.0.as_ref().ok()).collect();
     let passed = async {
         let node = object.0.as_ref().map_err(|invalid| anyhow::anyhow!("{invalid}"))?;
-        anyhow::Ok(timeout(PASS_LIMIT, context.0.pass_node(node, &others)).await??)
+        anyhow::Ok(timeout(PASS_LIMIT, context.0.cluster.pass_node(node, &others)).await??)
     };
     let done = passed.await.unwrap_or_else(|error| {
         warn!(namespace = object.namespace(), zknode = object.name_any(), %error, "pass failed");

@@ -28,6 +28,9 @@ pub(super) type Guarded = DeserializeGuard<ZkEnsemble>;
 
 pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Action, Error> {
     let name = (object.namespace().unwrap_or_default(), object.name_any());
+    if let Some(pause) = shared.metrics.watches.retry_after() {
+        return Ok(Action::requeue(spread(pause)));
+    }
     let ensemble = match &object.0 {
         Ok(ensemble) => ensemble,
         Err(invalid) => return refuse(&name, invalid, &shared).await,

@@ -5,13 +5,14 @@
 
 use std::time::Instant;
 
+use hyper::StatusCode;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use tracing::{info, warn};
 use zk_plan::template::objects::{Blueprint, Component, Record, grace_seconds, stateful_set_name};
 use zk_plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
-use zk_probe::Act;
+use zk_probe::{Act, ProbeError};
 
 use super::context::{Outcome, PassContext};
 use super::events::Event;
@@ -35,8 +36,23 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Initialize { .. } => "MemberInitialized",
         Step::Promote { .. } => "MemberPromoted",
         Step::Replace { .. } => "MemberReplaced",
+        Step::Move { .. } => "MemberMoving",
         Step::Purge { .. } => "MemberPurged",
         Step::Expand { .. } => "VolumeGrowing",
+    }
+}
+
+/// A step that is refused this often in a row gets a warning. A disruption budget, for example, learns of a ready pod with
+/// a delay.
+const REFUSALS_USUAL: u32 = 4;
+
+/// What the user can do about the refusal of a member, after a semicolon.
+fn remedy(refusal: &Error) -> &'static str {
+    match refusal {
+        Error::Act {
+            source: ProbeError::Status { status: StatusCode::INSUFFICIENT_STORAGE, .. }, ..
+        } => "; raise spec.storage.size",
+        _ => "",
     }
 }
 
@@ -67,13 +83,16 @@ impl PassContext<'_> {
                 }
             }
             Step::Replace { member, uid, .. } => self.replace(seen, *member, uid).await?,
+            Step::Move { member, uid } => self.relocate(seen, *member, uid).await?,
             Step::Expand { member, bytes, .. } => self.expand(seen, *member, *bytes).await?,
             step => match zk_probe::act_for(step) {
                 Some((member, act)) => match self.ask(seen, member, &act).await {
                     Ok(()) => Outcome::Done,
                     // The message does not contain the step's reason, which may contain a time. So the same refusal has
                     // the same text.
-                    Err(refusal) => Outcome::Later(format!("cannot {}: {refusal}", act.name())),
+                    Err(refusal) => {
+                        Outcome::Later(format!("cannot {}: {refusal}{}", act.name(), remedy(&refusal)))
+                    }
                 },
                 // The StatefulSet creates or removes the pod, because the objects were applied before.
                 None => Outcome::Done,
@@ -84,14 +103,17 @@ impl PassContext<'_> {
     }
 
     async fn report(&mut self, step: &Step, outcome: &Outcome, seen: &Seen) {
-        let (warning, reason, note) = match outcome {
+        let (refused, reason, note) = match outcome {
             Outcome::Done => (false, event_reason(step), step.to_string()),
             Outcome::Later(why) => (true, "StepRefused", why.clone()),
             Outcome::Soon => return,
         };
         // Members of a new ensemble refuse until they find each other. The status says so, and the user need not act.
-        let usual = warning && matches!(step, Step::Initialize { .. }) && seen.observed.membership.is_none();
-        if self.retries.record(step.key(), &note, warning, Instant::now()) && !usual {
+        let usual = refused && matches!(step, Step::Initialize { .. }) && seen.observed.membership.is_none();
+        let changed = self.retries.record(step.key(), &note, refused, Instant::now());
+        let refusals = self.retries.refusals(step.key());
+        if (changed || refusals == REFUSALS_USUAL) && !usual {
+            let warning = refusals >= REFUSALS_USUAL;
             let pod = step.member().and_then(|id| seen.pods.get(&id));
             let event = Event { warning, reason, note: &sentence(&note), pod };
             self.cluster.tell(self.ensemble, event).await;
@@ -141,6 +163,20 @@ impl PassContext<'_> {
         let event = Event { warning: false, reason: "MemberRestarting", note: &note, pod: Some(pod) };
         self.cluster.tell(self.ensemble, event).await;
         Ok(Outcome::Done)
+    }
+
+    /// Stops a healthy member, and deletes its claims. The disruption budget decides first, because a deletion is final.
+    async fn relocate(&self, seen: &Seen, member: MemberId, uid: &str) -> Result<Outcome, Error> {
+        let Some(name) = seen.pods.get(&member).and_then(|pod| pod.metadata.name.as_deref()) else {
+            return Ok(Outcome::Soon);
+        };
+        let grace = u32::try_from(grace_seconds(self.ensemble)).unwrap_or_default();
+        let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        match evict(&pods, name, uid, grace).await? {
+            Stopped::Yes => self.delete_claims(name, seen).await.map(|()| Outcome::Done),
+            Stopped::Gone => Ok(Outcome::Soon),
+            Stopped::Later(why) => Ok(Outcome::Later(format!("member {member} must wait: {why}"))),
+        }
     }
 
     /// Whether a pod that is deleted now comes back with the new template. The StatefulSet controller must have seen

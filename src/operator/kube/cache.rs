@@ -87,6 +87,11 @@ impl Cache {
         self.pods.of(ensemble).unwrap_or_default()
     }
 
+    /// The known StatefulSets of one ensemble.
+    pub(super) fn sets(&self, ensemble: &Name) -> Vec<StatefulSet> {
+        self.sets.of(ensemble).unwrap_or_default()
+    }
+
     /// Watches the objects of `namespace`, or of all namespaces. The stream has the ensemble of each changed object.
     /// `pod_changed` is called for each pod.
     pub fn watch(

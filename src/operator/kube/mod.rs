@@ -7,6 +7,7 @@
 //! `controller` and `admin` import this folder.
 
 mod act;
+mod admission;
 mod agents;
 mod apply;
 mod backup;

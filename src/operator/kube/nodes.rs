@@ -6,6 +6,7 @@
 
 use std::future::ready;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
@@ -15,9 +16,10 @@ use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, ResourceExt as _};
 use tracing::warn;
-use zk_plan::template::objects::INSTANCE;
+use zk_crd::ZkEnsemble;
+use zk_plan::template::objects::{Component, INSTANCE};
 use zk_plan::volumes::affinity;
-use zk_plan::{Process, Timestamp};
+use zk_plan::{Process, Room, Timestamp, placement};
 
 use super::claims::claims_of;
 use super::pods::{unplaced, waits_for_volume};
@@ -29,6 +31,9 @@ use crate::watches::Watches;
 const OVERDUE: i64 = 30;
 /// The same if the operator may not read nodes. No working kubelet takes so long.
 const LONG_OVERDUE: i64 = 300;
+
+/// How long [`Room`] is used before it is computed again. A large cluster has thousands of nodes.
+const ROOM_VALID: Duration = Duration::from_secs(30);
 
 /// Watches the cluster's nodes without end. It keeps only the fields that the operator uses.
 pub async fn watch_nodes(client: Client, nodes: Writer<Node>, watches: Arc<Watches>) {
@@ -72,11 +77,12 @@ fn trouble(node: &Node) -> Option<&'static str> {
     sign.or(cordoned.then_some("is cordoned"))
 }
 
-/// The name and the trouble of the pod's node.
+/// The name, the zone and the trouble of the pod's node.
 pub(super) fn node_of(pod: &Pod, nodes: &Store<Node>) -> Option<zk_plan::Node> {
     let name = pod.spec.as_ref()?.node_name.clone()?;
-    let trouble = nodes.get(&ObjectRef::new(&name)).and_then(|node| trouble(&node));
-    Some(zk_plan::Node { name, trouble })
+    let node = nodes.get(&ObjectRef::new(&name));
+    let zone = node.as_deref().and_then(placement::zone).map(str::to_owned);
+    Some(zk_plan::Node { name, zone, trouble: node.as_deref().and_then(trouble) })
 }
 
 /// Seconds since the pod's deadline for stopping. Negative before the deadline. None if the pod is not stopping.
@@ -91,6 +97,23 @@ fn is_ready(node: &Node) -> bool {
 }
 
 impl Cluster {
+    /// What the nodes offer to the members. `known` has the last result. A step never rests on that.
+    pub(super) fn room(
+        &self,
+        ensemble: &ZkEnsemble,
+        seen: &Seen,
+        known: &mut Option<(Room, Instant)>,
+    ) -> Option<Room> {
+        if known.is_none_or(|(_, at)| seen.fresh || at.elapsed() >= ROOM_VALID) {
+            let voters = seen.pods.iter().filter(|(id, _)| Component::of(**id) == Component::Voter);
+            let taken = voters.filter_map(|(_, pod)| pod.spec.as_ref()?.node_name.as_deref()).collect();
+            let nodes = self.nodes.state();
+            let room = placement::room(&ensemble.spec.pod_template, nodes.iter().map(Arc::as_ref), &taken);
+            *known = (!nodes.is_empty()).then(|| (room, Instant::now()));
+        }
+        known.map(|(room, _)| room)
+    }
+
     /// Marks the members that cannot stop because their node is lost. It reads a node only if a pod is overdue.
     pub(super) async fn find_lost_nodes(&self, seen: &mut Seen, now: Timestamp) {
         for (id, pod) in &seen.pods {

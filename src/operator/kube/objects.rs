@@ -6,14 +6,13 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use serde_json::Value;
 use tracing::{debug, warn};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
     Blueprint, Component, Kind, Manifest, POD_MONITOR, revision_of_config, stateful_set, stateful_set_name,
     token_secret,
 };
-use zk_plan::{HeldTemplate, Plan, QuorumTls, Revision};
+use zk_plan::{HeldTemplate, PendingRestarts, Plan, QuorumTls, Revision};
 
 use super::apply::{Applier, missing};
 use super::context::PassContext;
@@ -25,7 +24,41 @@ use super::{Cluster, Error, templates};
 const OPTIONAL: [Kind; 3] =
     [Kind::of::<PodDisruptionBudget>(), Kind::of::<NetworkPolicy>(), Kind::of::<Service>()];
 
+/// Annotation of a StatefulSet while pods are refused. After refusals, Kubernetes waits for up to 17 minutes before it tries
+/// again, unless the set changes.
+const REFUSED: &str = "zkensemble.dev/refused";
+
 impl Cluster {
+    /// The StatefulSet with the template of `revision`. If that is an earlier one which the set's history no longer has,
+    /// the set keeps its template.
+    pub(super) async fn set_at(
+        &self,
+        blueprint: &Blueprint<'_>,
+        seen: &Seen,
+        component: Component,
+        revision: &Revision,
+        pending: &PendingRestarts,
+    ) -> Result<Manifest, Error> {
+        let ensemble = blueprint.ensemble;
+        // This operator may render another template for the same resource. That template has its own revision.
+        if *revision == Revision::at(ensemble, QuorumTls::of(revision)) {
+            let blueprint = Blueprint { revision: revision.clone(), ..blueprint.clone() };
+            return Ok(stateful_set(&blueprint, component, None, pending));
+        }
+        let Some(set) = seen.sets.get(&component) else {
+            return Ok(stateful_set(blueprint, component, None, pending));
+        };
+        let found = self.template_of(ensemble.name(), component, set, revision).await?;
+        if found.is_none() {
+            warn!(
+                namespace = ensemble.metadata.namespace, ensemble = ensemble.name(),
+                %revision,
+                "no template of this revision is left: lost members get the one held now"
+            );
+        }
+        Ok(stateful_set(blueprint, component, found.or_else(|| templates::present(set)), pending))
+    }
+
     /// The [`Applier`] for the objects of `ensemble`.
     pub(super) fn applier(&self, ensemble: &ZkEnsemble) -> Applier {
         Applier {
@@ -91,13 +124,11 @@ impl PassContext<'_> {
             }
             let HeldTemplate { revision, pending } =
                 HeldTemplate::of(component, plan, &seen.observed, &seen.pending_restarts(component));
-            // This operator may render another template for the same resource. That template has its own revision.
-            let rendered = Revision::at(self.ensemble, QuorumTls::of(&revision));
-            let template = match set.filter(|_| revision != rendered) {
-                Some(set) => self.old_template(component, set, &revision).await?,
-                None => None,
-            };
-            manifests.push(stateful_set(&blueprint, component, template, &pending));
+            let mut manifest = self.cluster.set_at(&blueprint, seen, component, &revision, &pending).await?;
+            if !seen.observed.refusals.is_empty() {
+                manifest.body["metadata"]["annotations"][REFUSED] = "true".into();
+            }
+            manifests.push(manifest);
             held.insert(revision);
         }
         let mut taken = None;
@@ -162,24 +193,6 @@ impl PassContext<'_> {
             }
         }
         Ok(())
-    }
-
-    /// The template of an earlier revision. If the set's history no longer has it, the template that the set holds.
-    async fn old_template(
-        &self,
-        component: Component,
-        set: &StatefulSet,
-        revision: &Revision,
-    ) -> Result<Option<Value>, Error> {
-        let found = self.cluster.template_of(self.ensemble.name(), component, set, revision).await?;
-        if found.is_none() {
-            warn!(
-                namespace = self.namespace(), ensemble = self.ensemble.name(),
-                %revision,
-                "no template of this revision is left: lost members get the one held now"
-            );
-        }
-        Ok(found.or_else(|| templates::present(set)))
     }
 
     /// Deletes the settings of revisions that are no longer needed.

@@ -3,10 +3,12 @@
 use std::time::{Duration, Instant};
 
 use tracing::{debug, info};
-use zk_crd::{ConditionExt as _, ConditionType, Reason, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::status::events::Announced;
 use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
-use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Step, Timestamp, plan, upgrade};
+use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Room, Step, Timestamp, plan, upgrade};
 
+use super::admission::Admission;
 use super::agents::{Agents, Deployed};
 use super::apply::Applied;
 use super::claims::RefusedExpansions;
@@ -15,7 +17,7 @@ use super::events::Event;
 use super::publish::Published;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
-use super::{Cluster, Error};
+use super::{Cluster, Error, templates};
 use crate::retries::Retries;
 
 /// Until the next pass while writes wait for a promotion.
@@ -45,6 +47,9 @@ pub struct Memory {
     deployed: Deployed,
     refused_expansions: RefusedExpansions,
     retries: Retries,
+    admission: Admission,
+    room: Option<(Room, Instant)>,
+    announced: Announced,
     unwatched: Option<UnwatchedObjects>,
     /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
     /// from the API server.
@@ -74,8 +79,16 @@ impl Cluster {
         let mut ensemble = ensemble.clone();
         match &memory.status {
             Some(status) => ensemble.status = Some(status.clone()),
-            None => memory.published = Self::published(&ensemble),
+            None => {
+                memory.published = Self::published(&ensemble);
+                // An earlier process has reported that status.
+                ensemble.status.iter().for_each(|status| drop(memory.announced.news(status, now)));
+            }
         }
+        let sets = self
+            .cache
+            .sets(&(ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned()));
+        templates::note_restart(&mut ensemble, &sets, now);
         // A promotion has a step in most passes, and a second look would delay it.
         let unsure = std::mem::take(&mut memory.unsure)
             || ensemble.status.as_ref().is_some_and(|status| takes_over(&ensemble, status, now));
@@ -102,6 +115,7 @@ impl Cluster {
             && !acted.as_ref().err().is_some_and(taken)
         {
             plan.status.explain(ConditionType::Progressing, why);
+            plan.status.refusal = Some(why.clone());
         }
         self.run_agents(&blueprint(&ensemble, &plan, &seen), &seen, &mut memory.deployed, &mut plan.status)
             .await;
@@ -112,7 +126,13 @@ impl Cluster {
             waits = why,
             "pass"
         );
-        self.tell_changes(&ensemble, &plan.status).await;
+        for notice in memory.announced.news(&plan.status, Timestamp::now()) {
+            self.tell(
+                &ensemble,
+                Event { warning: notice.warning, reason: &notice.reason, note: &notice.note, pod: None },
+            )
+            .await;
+        }
         memory.status = Some(plan.status.clone());
         let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
         acted?;
@@ -140,8 +160,16 @@ impl Cluster {
         seen.observed.hold = self.upgrade_slots.hold(name, ensemble, due, memory.status.is_some());
         seen.observed.note(ensemble, now);
         memory.history = seen.observed.history.clone();
-        let plan = plan(ensemble, &seen.observed, now);
-        Ok((seen, plan))
+        seen.observed.room = self.room(ensemble, &seen, &mut memory.room);
+        // Each round adds the refusal of another revision, and a plan uses at most two.
+        loop {
+            memory.admission.tell(&mut seen);
+            let plan = plan(ensemble, &seen.observed, now);
+            if !self.try_pods(&blueprint(ensemble, &plan, &seen), &plan, &seen, &mut memory.admission).await?
+            {
+                return Ok((seen, plan));
+            }
+        }
     }
 
     /// Restores into an ensemble whose empty members are recorded, and backs up one that has begun.
@@ -164,46 +192,6 @@ impl Cluster {
             _ => {}
         }
         agents.remove_others().await;
-    }
-
-    /// Writes an event for each condition that changed, and for each further kill for lack of memory.
-    async fn tell_changes(&self, ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) {
-        const TOLD: [ConditionType; 9] = [
-            ConditionType::Restored,
-            ConditionType::BackupHealthy,
-            ConditionType::Available,
-            ConditionType::Progressing,
-            ConditionType::MembersConsistent,
-            ConditionType::StorageHealthy,
-            ConditionType::MemoryHealthy,
-            ConditionType::EpochFilesHealthy,
-            ConditionType::ScaleAllowed,
-        ];
-        /// Reasons of a rollout that does not continue until the user acts.
-        const BAD: [Reason; 2] = [Reason::RolloutStalled, Reason::NameTaken];
-        let last_kill = |status: &ZkEnsembleStatus| {
-            status.members.iter().filter_map(|row| Some(row.oom_killed_at.as_ref()?.0)).max()
-        };
-        let killed = last_kill(status) > ensemble.status.as_ref().and_then(last_kill);
-        for kind in TOLD {
-            let Some(now) = status.condition(kind).filter(|now| now.holds().is_some()) else { continue };
-            let before = ensemble.status.as_ref().and_then(|status| status.condition(kind));
-            let same =
-                before.is_some_and(|before| before.reason == now.reason && before.status == now.status);
-            let again = killed && kind == ConditionType::MemoryHealthy && now.holds() == Some(false);
-            if same && !again {
-                continue;
-            }
-            let good = now.holds() == Some(true)
-                || kind == ConditionType::Progressing && !BAD.iter().any(|reason| now.because(*reason));
-            if before.is_none() && good {
-                continue;
-            }
-            let name = kind.to_string();
-            let reason = if now.because(Reason::AsExpected) { &name } else { &now.reason };
-            let note = if now.message.is_empty() { reason } else { &now.message };
-            self.tell(ensemble, Event { warning: !good, reason, note, pod: None }).await;
-        }
     }
 }
 
@@ -302,7 +290,8 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
     let revision = plan.objects.revision.clone();
     let (layout, secure) = (seen.observed.layout.clone(), seen.secure());
     let assigned_ids = seen.assigned_ids;
-    Blueprint { ensemble, revision, layout, members, record, secure, assigned_ids }
+    let avoided_node = plan.status.requests.iter().find_map(|request| request.node.clone());
+    Blueprint { ensemble, revision, layout, members, record, secure, assigned_ids, avoided_node }
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ pub(super) fn observed(pod: &Pod, facts: Option<MemberFacts>, now: Timestamp) ->
         created_at: pod.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0),
         restarts: endings(pod),
         oom_killed_at: oom_killed_at(pod),
+        last_end: last_end(pod),
         unready: unready(pod),
         facts,
         node: None,
@@ -47,6 +48,7 @@ pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
         created_at: now,
         restarts: 0,
         oom_killed_at: None,
+        last_end: None,
         unready: Some("its pod is gone".to_owned()),
         facts: None,
         node: None,
@@ -153,6 +155,13 @@ fn endings(pod: &Pod) -> u32 {
         state.terminated.is_some() || waits == Some("CrashLoopBackOff")
     });
     again + u32::from(down)
+}
+
+/// When and how the server ended before its present run.
+fn last_end(pod: &Pod) -> Option<String> {
+    let state = container(pod)?.last_state.as_ref()?;
+    let time = state.terminated.as_ref()?.finished_at.as_ref()?.0;
+    Some(format!("{} at {time:.0}", exit(state)?))
 }
 
 /// When the server was killed for lack of memory. Kubernetes keeps the last end while the container runs again.

@@ -18,6 +18,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]
+  # For dry runs only: they show whether admission would refuse a member.
+  - apiGroups: [""]
+    resources: [pods, persistentvolumeclaims]
+    verbs: [create]
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]

@@ -148,6 +148,19 @@ impl PassContext<'_> {
         }
     }
 
+    /// Deletes the claims of the pod with this name.
+    pub(super) async fn delete_claims(&self, pod: &str, seen: &Seen) -> Result<(), Error> {
+        let claims: Api<PersistentVolumeClaim> =
+            Api::namespaced(self.cluster.client.clone(), self.namespace());
+        // Kubernetes deletes the claims after the pod, because it keeps claims that are in use.
+        for claim in claims_of(pod, &seen.claims) {
+            let name = claim.metadata.name.clone().unwrap_or_default();
+            let deleted = delete_only(&claims, &name, claim.metadata.uid.as_deref(), DeleteParams::default());
+            deleted.await.map_err(|source| Error::Volume { name, source })?;
+        }
+        Ok(())
+    }
+
     /// Deletes the volumes and the pod of a member that does not run. The StatefulSet creates them again.
     ///
     /// # Errors
@@ -161,14 +174,7 @@ impl PassContext<'_> {
         let Some(pod) = seen.pods.get(&member).and_then(|pod| pod.metadata.name.as_deref()) else {
             return Ok(Outcome::Soon);
         };
-        let claims: Api<PersistentVolumeClaim> =
-            Api::namespaced(self.cluster.client.clone(), self.namespace());
-        // Kubernetes deletes the claims after the pod, because it keeps claims that are in use.
-        for claim in claims_of(pod, &seen.claims) {
-            let name = claim.metadata.name.clone().unwrap_or_default();
-            let deleted = delete_only(&claims, &name, claim.metadata.uid.as_deref(), DeleteParams::default());
-            deleted.await.map_err(|source| Error::Volume { name, source })?;
-        }
+        self.delete_claims(pod, seen).await?;
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         let deleted = delete_only(&pods, pod, Some(uid), DeleteParams::default()).await?;
         Ok(if deleted { Outcome::Done } else { Outcome::Soon })

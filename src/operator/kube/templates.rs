@@ -2,10 +2,12 @@
 //! one until a newer one is proven.
 
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams};
 use serde_json::Value;
-use zk_plan::Revision;
+use zk_crd::{KUBECTL_RESTARTED_AT, ZkEnsemble};
 use zk_plan::template::objects::{Component, REVISION, selector_text};
+use zk_plan::{Revision, Timestamp};
 
 use super::apply::controller;
 use super::{Cluster, Error};
@@ -14,6 +16,24 @@ use super::{Cluster, Error};
 pub(super) fn held(set: &StatefulSet) -> Option<Revision> {
     let annotations = set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref()?;
     annotations.get(REVISION).map(|text| Revision::recorded(text))
+}
+
+/// Records in the status that `kubectl rollout restart` has marked the template of one of the `sets`. That changes the
+/// revision. A mark that is older than an hour does not count, because an earlier operator has ignored it.
+pub(super) fn note_restart(ensemble: &mut ZkEnsemble, sets: &[StatefulSet], now: Timestamp) {
+    let marked = |set: &StatefulSet| {
+        controller(&set.metadata).filter(|owner| Some(&owner.uid) == ensemble.metadata.uid.as_ref())?;
+        let annotations = set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref()?;
+        let text = annotations.get(KUBECTL_RESTARTED_AT)?;
+        // The same annotation in `spec.podTemplate` has changed the revision already.
+        let own = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT);
+        let time = Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok()?;
+        (own.is_none() && now.duration_since(time).as_secs().abs() < 3600).then_some(time)
+    };
+    if let Some((time, status)) = sets.iter().filter_map(marked).max().zip(ensemble.status.as_mut()) {
+        let before = status.rollout.restarted_at.as_ref().map_or(time, |before| before.0);
+        status.rollout.restarted_at = Some(Time(time.max(before)));
+    }
 }
 
 /// The template that a set holds.

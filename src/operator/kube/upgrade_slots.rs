@@ -54,6 +54,11 @@ impl UpgradeSlots {
                 None
             }
             Upgrade::Due if ensemble.spec.is_pinned() => Some(Hold::Pinned),
+            // It would hold its slot and never use it.
+            Upgrade::Due if ensemble.reconciliation_paused() || ensemble.spec.rollout.paused => {
+                going.remove(&name);
+                Some(Hold::Paused)
+            }
             Upgrade::Due if going.contains(&name) => None,
             Upgrade::Due if !looked => Some(Hold::Starting),
             Upgrade::Due if !healthy => Some(Hold::Unhealthy),
@@ -122,6 +127,20 @@ mod tests {
         assert_eq!(ask("a", false), Some(Hold::Starting));
         assert_eq!(ask("a", true), Some(Hold::After { other: name("z") }));
         assert_eq!(ask("z", true), None);
+    }
+
+    /// Fault: a paused ensemble took the only slot, and all others waited for it.
+    #[test]
+    fn a_paused_ensemble_takes_no_slot_and_gives_up_one_that_it_has_not_used() {
+        let (slots, ready) = (UpgradeSlots::new(1), ensemble(true, "{}"));
+        let mut annotated = ready.clone();
+        annotated.metadata.annotations = Some([(zk_crd::PAUSE.to_owned(), "true".to_owned())].into());
+        for paused in [annotated, ensemble(true, "{ rollout: { paused: true } }")] {
+            assert_eq!(slots.hold(name("a"), &ready, Upgrade::Due, true), None);
+            assert_eq!(slots.hold(name("a"), &paused, Upgrade::Due, true), Some(Hold::Paused));
+            assert_eq!(slots.hold(name("b"), &ready, Upgrade::Due, true), None);
+            slots.forget(&name("b"));
+        }
     }
 
     #[test]

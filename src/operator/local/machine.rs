@@ -245,6 +245,7 @@ fn observed(keeper: &Keeper, facts: Option<MemberFacts>) -> ObservedMember {
         created_at: keeper.created_at(),
         restarts: keeper.restarts(),
         oom_killed_at: None,
+        last_end: None,
         // On one machine, no network can fail between this process and the member. So if there is no answer, the member
         // does not serve clients either.
         unready: facts.is_none().then(|| "it does not answer".to_owned()),

@@ -24,7 +24,7 @@ impl Machine {
             if patient && self.retries.waits(step.key(), Instant::now()).is_some() {
                 continue;
             }
-            if !self.retries.refused(step.key()) {
+            if self.retries.refusals(step.key()) == 0 {
                 self.printer.step(&in_words(step));
             }
             let result = self.carry_out(step, plan, now).await;

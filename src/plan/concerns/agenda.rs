@@ -11,14 +11,14 @@
 use super::rollout_state::Rollout;
 use super::scene::Scene;
 use super::turn::{Concern, Turn};
-use super::{fencing, nodes, recovery, repair, replace, resync, scaling, storage};
+use super::{fencing, lead, nodes, recovery, relocation, repair, replace, resync, scaling, storage};
 use crate::step::Step;
 
 /// The function that computes a concern's answer.
 type Ask = fn(&Scene<'_>) -> Turn;
 
 /// All concerns, the most urgent first.
-const AGENDA: [(Concern, Ask); 14] = [
+const AGENDA: [(Concern, Ask); 16] = [
     (Concern::Bootstrap, |scene| scene.rollout.turn(Concern::Bootstrap)),
     (Concern::LostMembers, |scene| scene.rollout.turn(Concern::LostMembers)),
     (Concern::Recovery, recovery::decide),
@@ -33,6 +33,8 @@ const AGENDA: [(Concern, Ask); 14] = [
     (Concern::Rollout, |scene| scene.rollout.turn(Concern::Rollout)),
     (Concern::Volumes, storage::restart),
     (Concern::Scaling, scaling::decide),
+    (Concern::Move, relocation::decide),
+    (Concern::Lead, lead::decide),
     (Concern::LeadersNode, nodes::leader_leaves),
 ];
 

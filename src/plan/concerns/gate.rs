@@ -15,7 +15,7 @@ use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
-use crate::observation::observed::Observed;
+use crate::observation::observed::{Observed, Refusal};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
 /// Why a gate is closed. The texts contain no number that changes from pass to pass, so that the same situation has the
@@ -52,6 +52,8 @@ pub enum Closed {
     MismatchSeen(Vec<u64>),
     #[error("the disk of member {0}, which the quorum needs, is nearly full")]
     DiskPressure(MemberId),
+    #[error("{0}")]
+    Refused(Refusal),
 }
 
 impl Closed {
@@ -71,6 +73,7 @@ impl Closed {
             | Self::Quorum { .. }
             | Self::Divergent(_)
             | Self::Undecided
+            | Self::Refused(_)
             | Self::Unconfirmed
             | Self::MismatchSeen(_) => None,
         }
@@ -158,6 +161,7 @@ pub(crate) fn check(
     one_leader(view)?;
     // This check comes first, because it limits the members that are down because of the operator to one.
     everyone_back(ensemble, view, observed, id, now)?;
+    observed.refusals.get(&view.target).map_or(Ok(()), |refusal| Err(Closed::Refused(refusal.clone())))?;
     consistent(&Consistency::of(view, &observed.history))?;
     config_versions(view)?;
     quorum_without(ensemble, view, observed, id, now)?;

@@ -16,6 +16,7 @@ use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
+use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing};
 use crate::step::Step;
 
@@ -124,4 +125,26 @@ pub(crate) fn remember(scene: &Scene<'_>, steps: &[Step]) -> Vec<u64> {
         _ => None,
     });
     remembered.chain(told).collect::<BTreeSet<u64>>().into_iter().collect()
+}
+
+/// The way out, if so many voters have lost their data that the others are no quorum.
+pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
+    let voters = || scene.view.seats.iter().filter(|seat| seat.voter);
+    let is_lost = |seat: &&Seat<'_>| {
+        let stranded = seat.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }));
+        stranded || seat.facts().is_some_and(|facts| facts.no_history)
+    };
+    let lost: Vec<u64> = voters().filter(is_lost).map(|seat| seat.id.0).collect();
+    let left = voters().count() - lost.len();
+    if scene.observed.membership.is_none() || left >= scene.view.membership.quorum() {
+        return None;
+    }
+    let name = scene.ensemble.name();
+    let newest = voters().filter_map(|seat| Some((history(seat.facts()?)?, seat.id))).max();
+    let way = match newest {
+        Some((_, id)) => format!("if their volumes are gone for good, run `kubectl zk recover {name} {id}`"),
+        None if left > 0 => "bring back the other voters, which may still have theirs".to_owned(),
+        None => format!("restore a backup into a new ensemble: see `kubectl zk backups {name}`"),
+    };
+    Some(format!("voters {lost:?} have lost their data: {way}"))
 }

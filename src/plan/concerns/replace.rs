@@ -8,7 +8,7 @@
 //! A request is about the failure that the user saw. So it expires, and a refusal is final: neither may delete the
 //! volume at a later failure.
 
-use zk_crd::{RequestKind, RequestState};
+use zk_crd::{REPLACE, RequestKind, RequestState};
 use zk_member_api::Past;
 
 use super::gate::{self, Closed};
@@ -22,14 +22,10 @@ use crate::step::Step;
 
 /// What a member waits for, in messages.
 const WHAT: &str = "for a new volume";
-/// Seconds after its time at which a request expires.
-const VALID_SECONDS: i64 = 3600;
-/// Seconds by which the user's clock may be ahead of the operator's.
-const CLOCK_SECONDS: i64 = 300;
 
 /// Gives a new volume to the member that a user named, or to a member whose volume has been lost for long.
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    let open = requests::replace(scene.ensemble).and_then(Result::ok);
+    let open = requests::timed(scene.ensemble, REPLACE).and_then(Result::ok);
     let asked = match open.filter(|request| progress(scene, request).is_none()) {
         // The new volume would be older than the request too, so the operator would replace it again.
         Some(request) if request.time > scene.now => {
@@ -60,12 +56,9 @@ fn overdue(scene: &Scene<'_>) -> Turn {
 }
 
 /// The state of a request. None while it is valid and the operator has done nothing for it.
-pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Replace) -> Option<(RequestState, String)> {
-    let before = scene.request(RequestKind::Replace, &request.value);
-    if let Some(ended) =
-        before.filter(|before| matches!(before.state, RequestState::Done | RequestState::Refused))
-    {
-        return Some((ended.state, ended.message.clone()));
+pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(RequestState, String)> {
+    if let Some(ended) = scene.ended(RequestKind::Replace, &request.value) {
+        return Some(ended);
     }
     let id = request.member;
     if scene.observed.volumes.get(&id).is_none_or(|volume| volume.created_at < request.time) {
@@ -81,14 +74,10 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Replace) -> Option
 }
 
 /// Why the operator never carries out the request.
-fn refusal(scene: &Scene<'_>, request: &requests::Replace) -> Option<String> {
-    let (id, time, name) = (request.member, request.time, scene.ensemble.name());
-    let age = scene.now.duration_since(time).as_secs();
-    if age >= VALID_SECONDS {
-        return Some(format!("it expired an hour after {time}"));
-    }
-    if age < -CLOCK_SECONDS {
-        return Some(format!("{time} is in the future: check your clock, and ask again"));
+fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
+    let (id, name) = (request.member, scene.ensemble.name());
+    if let Some(why) = request.untimely(scene.now) {
+        return Some(why);
     }
     let Some(seat) = scene.view.all().find(|seat| seat.id == id) else {
         return Some(format!("there is no member {id}"));
@@ -103,7 +92,7 @@ fn refusal(scene: &Scene<'_>, request: &requests::Replace) -> Option<String> {
     only_voter(scene, seat)
 }
 
-fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
+pub(super) fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
     let alone = seat.voter && scene.view.membership.voters.len() == 1;
     alone.then(|| format!("member {} is the only voter: no other member has its data", seat.id))
 }
@@ -141,5 +130,8 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
     }
     let open = gate::spare_idle(scene, id).and_then(|()| gate::right_leader(scene));
     open.map_err(|closed| format!("member {id} must wait {WHAT}: {closed}"))?;
-    Ok(Step::Replace { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into())
+    // A third voter on a shared node is better than none. It can move later.
+    let shares = seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0);
+    let shares = if shares { "no node is free, so it will share one with another voter; " } else { "" };
+    Ok(Step::Replace { member: id, uid: member.uid.clone(), reason: format!("{shares}{reason}") }.into())
 }

@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC, ZkEnsemble};
+use zk_crd::{FENCE, RECOVER, RESYNC, ZkEnsemble};
 
 use crate::membership::MemberId;
 
 /// The maximum number of hours until a recovery request expires. A forgotten request must not take effect in the next
 /// outage.
 const MAX_EXPIRY_HOURS: i64 = 24;
+/// Seconds after its time at which a [`Timed`] request expires.
+const VALID_SECONDS: i64 = 3600;
+/// Seconds by which the user's clock may be ahead of the operator's.
+const CLOCK_SECONDS: i64 = 300;
 
 /// A request to replace a member's data with the leader's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,13 +23,24 @@ pub(crate) struct Resync {
     pub(crate) value: String,
 }
 
-/// A request to give a member a new volume.
+/// A request about one member that the operator carries out once, within an hour.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Replace {
+pub(crate) struct Timed {
     pub(crate) member: MemberId,
-    /// When the request was made. A volume that was created later is the new one.
+    /// When the request was made. A volume that was created later is a new one.
     pub(crate) time: Timestamp,
     pub(crate) value: String,
+}
+
+impl Timed {
+    /// Why the request is not valid at `now`. None if it is.
+    pub(crate) fn untimely(&self, now: Timestamp) -> Option<String> {
+        let (time, age) = (self.time, now.duration_since(self.time).as_secs());
+        if age >= VALID_SECONDS {
+            return Some(format!("it expired an hour after {time}"));
+        }
+        (age < -CLOCK_SECONDS).then(|| format!("{time} is in the future: check your clock, and ask again"))
+    }
 }
 
 /// A request to continue with the data of one member.
@@ -50,10 +65,10 @@ pub(crate) fn resync(ensemble: &ZkEnsemble) -> Option<Result<Resync, String>> {
     Some(id_at_time(value).map(|(member, _)| Resync { member, value: value.to_owned() }))
 }
 
-/// The member that needs a new volume, if the annotation names one.
-pub(crate) fn replace(ensemble: &ZkEnsemble) -> Option<Result<Replace, String>> {
-    let value = ensemble.annotation(REPLACE)?;
-    Some(id_at_time(value).map(|(member, time)| Replace { member, time, value: value.to_owned() }))
+/// The request in the annotation `key`, if there is one.
+pub(crate) fn timed(ensemble: &ZkEnsemble, key: &str) -> Option<Result<Timed, String>> {
+    let value = ensemble.annotation(key)?;
+    Some(id_at_time(value).map(|(member, time)| Timed { member, time, value: value.to_owned() }))
 }
 
 /// The member whose data to keep, if the annotation names one and has not expired.

@@ -94,12 +94,17 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<
     let seat = scene.view.all().find(|seat| seat.id == request.member);
     let begun = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {
-        Some((_, facts)) if in_resync(facts) => Some((RequestState::UnderWay, String::new())),
+        Some((_, facts)) if in_resync(facts) => Some((
+            RequestState::UnderWay,
+            format!("member {} is fenced, or copies the leader's data", request.member),
+        )),
         Some((seat, facts)) if begun => Some(match failure(seat, facts) {
             Some(error) => (RequestState::UnderWay, error),
             None => (RequestState::Done, String::new()),
         }),
-        _ => before.filter(|_| begun).map(|before| (before, String::new())),
+        _ => before
+            .filter(|_| begun)
+            .map(|before| (before, format!("member {} does not answer", request.member))),
     }
 }
 

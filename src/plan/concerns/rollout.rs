@@ -51,6 +51,7 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     }
     let lacking = secrets::lacking(ensemble, QuorumTls::of(&view.target), &observed.missing_secrets);
     let missing_secret = lacking.map(|secret| Rollout::idle(Phase::Waiting, None, secrets::missing(secret)));
+    let refused = observed.refusals.get(&view.target);
     if observed.membership.is_none() {
         if let Some(waits) = missing_secret {
             return waits;
@@ -61,12 +62,12 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         };
         let rollout = match next {
             Ok(steps) => Rollout::act(Phase::Bootstrapping, steps),
-            Err(why) => Rollout::idle(Phase::Bootstrapping, None, why),
+            Err(why) => Rollout::idle(Phase::Bootstrapping, None, refused.map_or(why, ToString::to_string)),
         };
         return rollout.of(Concern::Bootstrap);
     }
     let stalled = failing(ensemble, view, now);
-    if let Some(rollout) = missing(ensemble, view, now) {
+    if let Some(rollout) = missing(ensemble, view, observed, now) {
         return rollout.of(Concern::LostMembers);
     }
     if !view.seats.iter().any(|seat| seat.outdated) {
@@ -82,7 +83,7 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     if let Some(waits) = missing_secret {
         return waits;
     }
-    if let Some((id, message)) = stalled {
+    if let Some((id, message)) = stalled.or(refused.map(|refusal| (refusal.member, refusal.to_string()))) {
         return Rollout::idle(Phase::Stalled, Some(id), message);
     }
     let dead = dead(view, observed, now).map(|rollout| rollout.of(Concern::LostMembers));
@@ -91,24 +92,33 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
 
 /// The revision that a lost member is created from. The loss of a member must neither continue a rollout that is held
 /// back nor give a second member an unproven template. In both cases the result is an earlier revision, together with
-/// the phase that says why.
+/// the phase that says why. A template that the platform refuses is the last choice.
 pub(crate) fn for_lost<'a>(
     ensemble: &ZkEnsemble,
     view: &'a View<'_>,
+    observed: &Observed,
     now: Timestamp,
 ) -> (Option<Phase>, &'a Revision) {
-    let phase = match (failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused) {
-        (true, _) => Some(Phase::Stalled),
-        (false, true) => Some(Phase::Paused),
-        (false, false) => (!view.proven()).then_some(Phase::Progressing),
-    };
-    let held = phase.and_then(|phase| Some((phase, view.fallback().filter(|old| **old != view.target)?)));
+    let refused = |revision| observed.refusals.contains_key(revision);
+    let phase =
+        match (refused(&view.target) || failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused)
+        {
+            (true, _) => Some(Phase::Stalled),
+            (false, true) => Some(Phase::Paused),
+            (false, false) => (!view.proven()).then_some(Phase::Progressing),
+        };
+    let fallback = view.fallback().filter(|old| **old != view.target && !refused(old));
+    let held = phase.zip(fallback);
     held.map_or((None, &view.target), |(phase, old)| (Some(phase), old))
 }
 
 /// Creates missing members at once. That cannot reduce the number of members that serve.
-fn missing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<Rollout> {
-    let (held, revision) = for_lost(ensemble, view, now);
+fn missing(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout> {
+    let first = view.seats.iter().find(|seat| seat.standing == Standing::Missing)?;
+    let (held, revision) = for_lost(ensemble, view, observed, now);
+    if let Some(refusal) = observed.refusals.get(revision) {
+        return Some(Rollout::idle(Phase::Stalled, Some(first.id), refusal.to_string()));
+    }
     let reason = match held {
         Some(Phase::Stalled) => "it does not exist, and the rollout stalled",
         Some(Phase::Paused) => "it does not exist, and the rollout is paused",
@@ -120,7 +130,7 @@ fn missing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<Rol
     let steps: Vec<Step> = gone
         .map(|seat| Step::Start { member: seat.id, revision: revision.clone(), reason: reason.to_owned() })
         .collect();
-    (!steps.is_empty()).then(|| Rollout::act(phase, steps))
+    Some(Rollout::act(phase, steps))
 }
 
 /// A member that fails at the target revision, unless a rollout to that revision was once completed.

@@ -170,7 +170,7 @@ impl Scaling<'_> {
             if let Err(closed) = open {
                 return Turn::closed(id, WHAT, &closed);
             }
-            let revision = for_lost(scene.ensemble, scene.view, scene.now).1.clone();
+            let revision = for_lost(scene.ensemble, scene.view, scene.observed, scene.now).1.clone();
             return Step::Start { member: id, revision, reason: "the resource asks for it".to_owned() }
                 .into();
         };

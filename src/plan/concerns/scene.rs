@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{RequestKind, RequestStatus, ZkEnsemble};
+use zk_crd::{RequestKind, RequestState, RequestStatus, ZkEnsemble};
 
 use super::rollout_state::Rollout;
 use crate::membership::MemberId;
@@ -59,6 +59,13 @@ impl<'a> Scene<'a> {
                 && fits(seat)
         });
         able.max_by_key(|seat| (seat.facts().map(|facts| facts.zxid_logged), seat.id)).map(|seat| seat.id)
+    }
+
+    /// The outcome of a request that is done or was refused. It is final.
+    pub(crate) fn ended(&self, name: RequestKind, value: &str) -> Option<(RequestState, String)> {
+        let before = self.request(name, value)?;
+        matches!(before.state, RequestState::Done | RequestState::Refused)
+            .then(|| (before.state, before.message.clone()))
     }
 
     /// The request `name` in the last status, if its value is still `value`.

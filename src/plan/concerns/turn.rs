@@ -29,6 +29,10 @@ pub enum Concern {
     Volumes,
     /// Members are added and removed.
     Scaling,
+    /// A user asked to move a member to another node.
+    Move,
+    /// A user asked for another leader.
+    Lead,
     /// Members may soon have to leave the leader's node, and another member is on a healthy node.
     LeadersNode,
 }

@@ -122,7 +122,7 @@ impl Consistency {
         let mut parts = Vec::new();
         if let Some(zxid) = self.undecided {
             parts.push(format!(
-                "members differ at {zxid} and no majority agrees: a person must decide whose data is right, have that member lead, and have each of the others take its data over (annotation {RESYNC}: ID@TIME)"
+                "members differ at {zxid} and no majority agrees: a person must decide whose data is right, run `kubectl zk lead` for that member, and `kubectl zk resync` for each of the others (annotation {RESYNC}: ID@TIME)"
             ));
         }
         if let Some(zxid) = self.unconfirmed {

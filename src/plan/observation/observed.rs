@@ -41,6 +41,37 @@ pub struct Observed {
     pub hold: Option<Hold>,
     /// The old ensemble of a migration.
     pub old: OldEnsemble,
+    /// The templates from which the platform creates no member now.
+    pub refusals: BTreeMap<Revision, Refusal>,
+    /// The nodes that can run a member. None if the platform has no nodes, or the operator may not read them.
+    pub room: Option<Room>,
+}
+
+/// The platform refuses to create a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub member: MemberId,
+    /// The words of the platform.
+    pub message: String,
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { member, message } = self;
+        write!(
+            f,
+            "the cluster refuses member {member} ({message}): change the resource, or that rule of the cluster"
+        )
+    }
+}
+
+/// What the nodes that can run a member offer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    /// Those without a voter of this ensemble.
+    pub spare_nodes: usize,
+    /// The number of their zones.
+    pub zones: usize,
 }
 
 /// What is known of the old ensemble of a migration.
@@ -68,6 +99,8 @@ impl Observed {
             missing_secrets: Vec::new(),
             hold: None,
             old: OldEnsemble::default(),
+            refusals: BTreeMap::new(),
+            room: None,
         }
     }
 
@@ -136,6 +169,8 @@ pub struct ObservedMember {
     pub restarts: u32,
     /// When its process last ended, if the kernel killed it for lack of memory. It may run again.
     pub oom_killed_at: Option<Timestamp>,
+    /// When and how its process last ended without a request, in words. It may run again.
+    pub last_end: Option<String>,
     /// Why the platform sends it no clients, whatever `facts` say. None if it does. Kubernetes sends none to a pod with
     /// a container that is not ready, even if that container is a sidecar.
     pub unready: Option<String>,
@@ -150,6 +185,8 @@ pub struct ObservedMember {
 pub struct Node {
     /// Its name.
     pub name: String,
+    /// Its zone, if that is known.
+    pub zone: Option<String>,
     /// Why members may soon have to leave the node. None if they need not.
     pub trouble: Option<&'static str>,
 }
@@ -192,6 +229,8 @@ impl Process {
 pub enum Hold {
     /// The resource names the image or the version of zk-server.
     Pinned,
+    /// A user has paused the ensemble or its rollouts.
+    Paused,
     /// The ensemble is not healthy.
     Unhealthy,
     /// The operator has just started and has not looked at all ensembles yet.
@@ -209,10 +248,11 @@ impl std::fmt::Display for Hold {
             Self::Pinned => f.write_str(
                 "the template of the new operator comes with the next restart, because spec.version or spec.image is set",
             ),
+            Self::Paused => f.write_str("the template of the new operator waits while the ensemble is paused"),
             Self::Unhealthy => f.write_str("the template of the new operator waits until the ensemble is ready"),
             Self::Starting => f.write_str("the template of the new operator waits: the operator has just started"),
             Self::After { other: (namespace, name) } => {
-                write!(f, "the template of the new operator waits until {namespace}/{name} is ready with it")
+                write!(f, "the template of the new operator waits until {namespace}/{name} is ready with it: see `kubectl zk status -n {namespace} {name}`")
             }
         }
     }

@@ -10,7 +10,7 @@ use zk_crd::{ConfigurationStatus, ZkEnsemble};
 use zk_member_api::{Role, Zxid};
 
 use super::facts::{MemberFacts, is_promoted};
-use super::observed::{Observed, ObservedMember, Process};
+use super::observed::{Node, Observed, ObservedMember, Process};
 use super::{tls_progress, upgrade};
 use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
@@ -205,9 +205,12 @@ impl<'a> View<'a> {
     /// Whether a voter does not answer the operator, and the platform reports it as ready. It may follow a leader that the
     /// operator cannot reach.
     pub(crate) fn may_hide_leader(&self) -> bool {
-        self.seats
-            .iter()
-            .any(|seat| seat.voter && seat.standing == Standing::Silent && seat.unready().is_none())
+        self.unreachable().any(|seat| seat.voter)
+    }
+
+    /// Members that do not answer the operator, although the platform reports them as ready.
+    pub(crate) fn unreachable(&self) -> impl Iterator<Item = &Seat<'a>> + '_ {
+        self.seats.iter().filter(|seat| seat.standing == Standing::Silent && seat.unready().is_none())
     }
 
     /// Whether some member follows a leader. There may be a quorum then, even if the operator cannot reach the leader.
@@ -293,6 +296,12 @@ impl<'a> Seat<'a> {
     pub fn impostor(&self) -> Option<MemberId> {
         let facts = self.observed?.facts.as_ref().filter(|facts| facts.error.is_none())?;
         (facts.my_id != self.id).then_some(facts.my_id)
+    }
+
+    /// The node that it runs on.
+    #[must_use]
+    pub fn node(&self) -> Option<&'a Node> {
+        self.observed?.node.as_ref()
     }
 
     /// The revision it was created from, if it exists.

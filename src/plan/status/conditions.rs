@@ -4,7 +4,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, PAUSE, Phase, Reason, ZkEnsembleStatus};
 
-use super::memory;
+use super::availability::{Verdict, available, reachable, unreachable, unready};
+use super::{memory, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
@@ -12,11 +13,8 @@ use crate::concerns::turn::{Concern, Turn};
 use crate::concerns::{bootstrap, resync, scaling, storage};
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
-use crate::observation::view::{Leadership, Seat, Standing, View};
+use crate::observation::view::{Standing, View};
 use crate::template::secrets;
-
-/// A condition, whether it is true (`None` is Unknown), its reason and its message.
-type Verdict = (ConditionType, Option<bool>, Reason, String);
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
@@ -27,10 +25,11 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
     let scale = scale(scene, decision);
     let verdicts: Vec<Verdict> = vec![
         ready(scene, &down, &scale),
-        available(view),
+        available(scene),
         progressing(scene.rollout),
         degraded(scene, &down),
         synced(view),
+        reachable(view),
         consistent(scene, decision),
         storage(scene),
         of_all(ConditionType::MemoryHealthy, view, memory::trouble(scene), ""),
@@ -46,7 +45,10 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
     let unrestored = bootstrap::nothing_restored(scene.ensemble, view, scene.observed);
     let unrestored =
         unrestored.map(|text| (ConditionType::Restored, Some(false), Reason::OldDataFound, text));
-    for (kind, holds, reason, message) in verdicts.into_iter().chain(unrestored) {
+    let refused =
+        refused(scene).map(|(reason, text)| (ConditionType::PodsAdmitted, Some(false), reason, text));
+    let optional = [unrestored, spread::verdict(scene), refused].into_iter().flatten();
+    for (kind, holds, reason, message) in verdicts.into_iter().chain(optional) {
         status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
     }
 }
@@ -54,7 +56,7 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
 /// As for a Deployment, Ready becomes true only when the last member runs the current template.
 fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
     let view = scene.view;
-    let (_, serves, why, text) = available(view);
+    let (_, serves, why, text) = available(scene);
     let outdated: Vec<u64> = view.seats.iter().filter(|seat| seat.outdated).map(|seat| seat.id.0).collect();
     let (reason, text) = if serves != Some(true) {
         (why, text)
@@ -78,42 +80,18 @@ fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
 /// Why members take no part. A lost node comes first, because the user has to act on it.
 fn away(scene: &Scene<'_>, down: &[u64]) -> Option<(Reason, String)> {
     let down = || (!down.is_empty()).then(|| (Reason::MemberDown, format!("members {down:?} take no part")));
-    scene.view.lost(scene.ensemble.name()).map(|text| (Reason::NodeLost, text)).or_else(down)
+    let lost = scene.view.lost(scene.ensemble.name()).map(|text| (Reason::NodeLost, text));
+    let absent = scene.view.seats.iter().any(|seat| seat.standing == Standing::Missing);
+    lost.or_else(|| refused(scene).filter(|_| absent))
+        .or_else(|| unreachable(scene.view).map(|text| (Reason::MembersUnreachable, text)))
+        .or_else(down)
 }
 
-/// The members that have joined and get no clients, with the reason of the first.
-fn unready(view: &View<'_>) -> Option<String> {
-    let joined = view.seats.iter().filter(|seat| seat.standing == Standing::Joined);
-    let unready: Vec<(u64, &str)> = joined.filter_map(|seat| Some((seat.id.0, seat.unready()?))).collect();
-    let ids: Vec<u64> = unready.iter().map(|(id, _)| *id).collect();
-    let (_, why) = unready.first()?;
-    Some(format!(
-        "members {ids:?} take part, and Kubernetes sends them no clients: {why}; if this stays, read the events of their pods, and \
-         check spec.podTemplate"
-    ))
-}
-
-/// Whether clients are served: a quorum is synced, and the Service has one of its members as an endpoint.
-fn available(view: &View<'_>) -> Verdict {
-    let (synced, quorum) = (view.synced_voters().len(), view.membership.quorum());
-    let voters = view.membership.voters.len();
-    let text = format!("{synced} of {voters} voters are synced with the leader; a quorum is {quorum}");
-    let (holds, reason, text) = match &view.leadership {
-        Leadership::None if view.seats.iter().all(|seat| seat.facts().is_none()) => {
-            (false, Reason::NoFacts, "no member answers".to_owned())
-        }
-        Leadership::None => (false, Reason::NoLeader, "no member that answers leads".to_owned()),
-        Leadership::Many(ids) => (false, Reason::ManyLeaders, format!("members {ids:?} each say they lead")),
-        Leadership::Foreign(id) => {
-            (false, Reason::ForeignLeader, format!("member {id} leads other voters than this ensemble's"))
-        }
-        Leadership::One(_) if synced >= quorum => match unready(view) {
-            Some(why) if !view.seats.iter().any(Seat::serves) => (false, Reason::MemberNotReady, why),
-            _ => (true, Reason::QuorumServing, text),
-        },
-        Leadership::One(_) => (false, Reason::QuorumLost, text),
-    };
-    (ConditionType::Available, Some(holds), reason, text)
+/// The refusal of the present template, or else that of an earlier one.
+fn refused(scene: &Scene<'_>) -> Option<(Reason, String)> {
+    let refusals = &scene.observed.refusals;
+    let refusal = refusals.get(&scene.view.target).or(refusals.values().next())?;
+    Some((Reason::PodRefused, refusal.to_string()))
 }
 
 fn progressing(rollout: &Rollout) -> Verdict {

@@ -1,28 +1,29 @@
 //! Computes the status: a row for each member, the progress of the rollout, and the state of requests. It follows from
 //! facts. The fields that come from the last status are documented there as hints.
 
+mod availability;
 pub mod backup_health;
 mod conditions;
+pub mod events;
 mod memory;
 mod migration_status;
+mod requests;
+mod spread;
 pub mod summary;
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{
-    ConfigurationStatus, FENCE, MemberState, MemberStatus, Phase, RECOVER, REPLACE, RESYNC, RequestKind,
-    RequestState, RequestStatus, RolloutStatus, Word, ZkEnsembleStatus,
-};
+use zk_crd::{ConfigurationStatus, MemberState, MemberStatus, Phase, RolloutStatus, Word, ZkEnsembleStatus};
 
 use self::conditions::set_conditions;
 use crate::concerns::agenda::Decision;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
-use crate::concerns::{handover, recovery, replace, requests, resync, storage};
+use crate::concerns::{handover, recovery, storage};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
-use crate::observation::observed::Process;
+use crate::observation::observed::{Hold, Process};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::observation::{tls_progress, upgrade};
 use crate::step::Step;
@@ -61,7 +62,8 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         handover: handover::remember(ensemble, followed, steps, now),
         quorum_secret: tls_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         begun_empty: recovery::remember(scene, steps),
-        requests: requests_status(scene, decision),
+        requests: requests::status(scene, decision),
+        refusal: None,
         // The adapter updates these two from the reports of the agents.
         backup: old.backup.clone().filter(|_| ensemble.spec.backup.is_some()),
         restore: old.restore.clone().or_else(|| restores.then(Default::default)),
@@ -127,7 +129,7 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
         revision: seat.observed.map(|member| member.revision.to_string()).unwrap_or_default(),
         version: facts.map(|facts| facts.version.clone()),
         epoch: facts.map(|facts| facts.current_epoch),
-        zxid: facts.map(|facts| facts.zxid_logged.to_string()),
+        zxid: facts.filter(|facts| facts.zxid_logged.0 >= 0).map(|facts| facts.zxid_logged.to_string()),
         lag: seat.lag,
         disk: match facts {
             Some(facts) => facts.disk_used_percent().map(percent),
@@ -141,6 +143,8 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
         purged_at: purged.or_else(|| before.and_then(|row| row.purged_at.clone())),
         restarts: i32::try_from(seat.restarts()).unwrap_or(i32::MAX),
         oom_killed_at: seat.observed.and_then(|member| member.oom_killed_at).map(Time),
+        last_end: seat.observed.and_then(|member| member.last_end.clone()),
+        node: seat.node().map(|node| node.name.clone()),
     }
 }
 
@@ -175,7 +179,9 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
 
 /// The unusual state of a member that answers, if any.
 fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
-    if in_resync(facts) {
+    if in_resync(facts) && facts.fenced && !facts.resyncing() {
+        Some("fenced, waits for its resync".to_owned())
+    } else if in_resync(facts) {
         Some("taking over the leader's data".to_owned())
     } else if facts.fenced {
         Some("fenced".to_owned())
@@ -216,55 +222,8 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
         started_at: before_of(&before.started_at).or(Some(Time(now))),
         progressed_at: before_of(&before.progressed_at).filter(|_| !moved).or(Some(Time(now))),
         last_step: rollout.steps.last().map(ToString::to_string).or_else(|| before.last_step.clone()),
+        hold: scene.observed.hold.as_ref().filter(|hold| **hold != Hold::Pinned).map(ToString::to_string),
+        restarted_at: before.restarted_at.clone(),
         revision: target,
     }
-}
-
-/// The state of the requests that users made by annotation.
-fn requests_status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus> {
-    let one = |name, key, (state, message): (RequestState, String)| {
-        let value = scene.ensemble.annotation(key)?.to_owned();
-        Some(RequestStatus { name: Word::Known(name), value, state, message })
-    };
-    // A step may fail. So a request counts as done only when the members' answers show it.
-    let waits = |concern| {
-        let steps = decision.steps.iter().filter(|_| decision.concern == Some(concern));
-        let steps = steps.map(ToString::to_string).collect::<Vec<_>>().join("; ");
-        (RequestState::Waiting, decision.waits(concern).map_or(steps, str::to_owned))
-    };
-    let refused = |why: String| (RequestState::Refused, why);
-    let fence = match requests::fence(scene.ensemble) {
-        Err(why) => refused(why),
-        Ok(asked) if asked.iter().all(|id| fenced(scene, *id)) => (RequestState::Done, String::new()),
-        Ok(_) => waits(Concern::Fencing),
-    };
-    let resync = requests::resync(scene.ensemble).map(|request| match request {
-        Err(why) => refused(why),
-        Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
-    });
-    let replace = requests::replace(scene.ensemble).map(|request| match request {
-        Err(why) => refused(why),
-        Ok(request) => replace::progress(scene, &request).unwrap_or_else(|| waits(Concern::Replacement)),
-    });
-    let recover = match requests::recover(scene.ensemble, scene.now) {
-        Some(Err(why)) => refused(why),
-        _ if scene.view.leader().is_some() => (RequestState::Done, "a leader serves".to_owned()),
-        _ if scene.observed.membership.is_none() => (
-            RequestState::Waiting,
-            "the operator first checks the members' data: see the condition Progressing".to_owned(),
-        ),
-        _ => waits(Concern::Recovery),
-    };
-    let all = [
-        one(RequestKind::Fence, FENCE, fence),
-        resync.and_then(|resync| one(RequestKind::Resync, RESYNC, resync)),
-        replace.and_then(|replace| one(RequestKind::Replace, REPLACE, replace)),
-        one(RequestKind::Recover, RECOVER, recover),
-    ];
-    all.into_iter().flatten().collect()
-}
-
-fn fenced(scene: &Scene<'_>, id: super::MemberId) -> bool {
-    let seat = scene.view.all().find(|seat| seat.id == id);
-    seat.and_then(Seat::facts).is_some_and(|facts| facts.fenced)
 }

@@ -25,11 +25,14 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     if status.has_reason(ConditionType::Ready, Reason::Invalid) {
         return (Mood::Bad, "invalid");
     }
+    if status.has_reason(ConditionType::Available, Reason::MembersUnreachable) {
+        return (Mood::Bad, "not reachable");
+    }
     if !status.is_true(ConditionType::Available) {
+        let refused = status.has_reason(ConditionType::Progressing, Reason::NameTaken)
+            || status.has_reason(ConditionType::PodsAdmitted, Reason::PodRefused);
         return match status.rollout.phase == Phase::Bootstrapping {
-            true if status.has_reason(ConditionType::Progressing, Reason::NameTaken) => {
-                (Mood::Bad, "cannot start")
-            }
+            true if refused => (Mood::Bad, "cannot start"),
             true => (Mood::Busy, "starting"),
             false => (Mood::Bad, "not serving"),
         };
@@ -51,6 +54,7 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     match (status.is_true(ConditionType::Degraded), status.is_true(ConditionType::Ready)) {
         (true, _) => (Mood::Busy, "serving, degraded"),
         (false, false) => (Mood::Busy, "serving, changing"),
+        (false, true) if status.rollout.hold.is_some() => (Mood::Good, "ready, waits for an upgrade"),
         (false, true) => (Mood::Good, "ready"),
     }
 }
@@ -114,8 +118,14 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
     // `data` shows the next step.
     let mut said: Vec<&str> = status.migration.iter().map(|migration| migration.next_step.as_str()).collect();
     let specific = status.conditions.iter().filter_map(|condition| Some((concern(condition)?, condition)));
-    let mut shown: Vec<_> = specific.filter(|(_, condition)| !said.contains(&&*condition.message)).collect();
-    said.extend(shown.iter().map(|(_, condition)| condition.message.as_str()));
+    let mut shown = Vec::new();
+    for (mood, condition) in specific {
+        // Several conditions may have the same cause.
+        if condition.message.is_empty() || !said.contains(&&*condition.message) {
+            said.push(&condition.message);
+            shown.push((mood, condition));
+        }
+    }
     // A summary appears only with a cause that no other line has.
     for (mood, summary) in summaries(status) {
         if !said.iter().any(|line| line.contains(&summary.message)) {
@@ -127,7 +137,19 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
         let why = if condition.message.is_empty() { &condition.reason } else { &condition.message };
         (mood, format!("{} is {}: {}", condition.type_, condition.status.to_lowercase(), Plain(why)))
     };
-    shown.into_iter().map(line).chain(requests(status)).collect()
+    let refusal = status.refusal.iter().filter(|refusal| !said.iter().any(|line| line.contains(*refusal)));
+    let others = refusal
+        .map(|refusal| (Mood::Bad, format!("refused: {refusal}")))
+        .chain(status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone())))
+        .chain(status.members.iter().filter_map(last_end).map(|end| (Mood::Busy, end)));
+    let others = others.map(|(mood, text)| (mood, Plain(&text).to_string()));
+    shown.into_iter().map(line).chain(requests(status)).chain(others).collect()
+}
+
+/// How the member last ended, and where to look.
+pub(super) fn last_end(member: &MemberStatus) -> Option<String> {
+    let (name, end) = (&member.name, member.last_end.as_ref()?);
+    Some(format!("{name} {end}: see `kubectl logs {name} --previous`"))
 }
 
 /// The requests that are open or were refused.

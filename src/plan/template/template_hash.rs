@@ -63,6 +63,9 @@ impl Revision {
         for key in [RESTARTED_AT, KUBECTL_RESTARTED_AT] {
             hash.field(ensemble.annotation(key).unwrap_or_default());
         }
+        if let Some(time) = ensemble.status.as_ref().and_then(|status| status.rollout.restarted_at.as_ref()) {
+            hash.field(&time.0.as_second().to_string());
+        }
         if !first {
             hash.field(&release.template);
             restored_defaults(ensemble).for_each(|key| hash.field(key));

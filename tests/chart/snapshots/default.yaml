@@ -68,6 +68,13 @@ rules:
   - apiGroups:
     - ""
     resources:
+    - pods
+    - persistentvolumeclaims
+    verbs:
+    - create
+  - apiGroups:
+    - ""
+    resources:
     - pods/eviction
     verbs:
     - create

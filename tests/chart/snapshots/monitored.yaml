@@ -148,6 +148,13 @@ rules:
   - apiGroups:
     - ""
     resources:
+    - pods
+    - persistentvolumeclaims
+    verbs:
+    - create
+  - apiGroups:
+    - ""
+    resources:
     - pods/eviction
     verbs:
     - create

@@ -54,6 +54,13 @@ rules:
   - apiGroups:
     - ""
     resources:
+    - pods
+    - persistentvolumeclaims
+    verbs:
+    - create
+  - apiGroups:
+    - ""
+    resources:
     - pods/eviction
     verbs:
     - create
@@ -213,6 +220,13 @@ rules:
     - list
     - watch
     - delete
+  - apiGroups:
+    - ""
+    resources:
+    - pods
+    - persistentvolumeclaims
+    verbs:
+    - create
   - apiGroups:
     - ""
     resources:

@@ -29,6 +29,10 @@ impl Fake {
 
     /// Creates a member on the volume it had, or on a new one.
     pub(super) fn create(&mut self, id: MemberId, revision: Revision) {
+        let stopped = self.members.contains_key(&id);
+        if self.learn_refusal(id, &revision, false, if stopped { 300 } else { 10 }) {
+            return self.delete(id);
+        }
         self.uids += 1;
         let before = self.members.remove(&id).map(|member| member.store);
         let store = before.or_else(|| self.shelf.remove(&id));

@@ -2,7 +2,9 @@
 //! data, join and leave, one tick at a time, and answer the probe as zk-server does. It knows the truth the planner can
 //! only infer, which is what makes its checks worth something.
 
+mod admission;
 mod begin;
+mod causes;
 mod life;
 mod observe;
 mod origin;
@@ -12,9 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
     History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, QuorumTls,
-    ResyncPhase, Revision, Timestamp, Volume, plan,
+    Refusal, ResyncPhase, Revision, Room, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
@@ -71,6 +74,8 @@ pub(crate) struct Store {
     pub(crate) fenced: Option<String>,
     /// Its latest resync, and when it was decided.
     pub(crate) resync: Option<(ResyncPhase, Timestamp)>,
+    /// The node that it is on, unless that is the member's own.
+    pub(crate) node: Option<u64>,
     /// Whether its disk is nearly full.
     pub(crate) disk_low: bool,
     /// Whether it refuses writes for that.
@@ -144,6 +149,19 @@ pub(crate) struct Fake {
     pub(crate) missing_secrets: Vec<String>,
     /// Why members keep the template of an earlier operator.
     pub(crate) hold: Option<Hold>,
+    /// The templates that a limit range or a webhook refuses.
+    pub(crate) forbidden: BTreeSet<Revision>,
+    /// The templates that a quota refuses only after the old pod is gone, so that a dry run passes.
+    pub(crate) over_quota: BTreeSet<Revision>,
+    /// What the adapter knows of refusals, each with its end.
+    known_refusals: BTreeMap<Revision, (Refusal, Timestamp)>,
+    /// What the nodes offer. None if the operator may not read them.
+    pub(crate) room: Option<Room>,
+    /// Whether the status is held to the truth. Stories turn that off, because they make members lie.
+    pub(crate) audits: bool,
+    /// The events so far.
+    pub(crate) events: Vec<Notice>,
+    announced: Announced,
     pub(crate) quality: BTreeMap<Revision, Quality>,
     pub(crate) leader: Option<MemberId>,
     pub(crate) epoch: i64,
@@ -215,6 +233,13 @@ impl Fake {
             memory_limits: BTreeMap::new(),
             missing_secrets: Vec::new(),
             hold: None,
+            forbidden: BTreeSet::new(),
+            over_quota: BTreeSet::new(),
+            known_refusals: BTreeMap::new(),
+            room: None,
+            audits: true,
+            events: Vec::new(),
+            announced: Announced::default(),
             quality: BTreeMap::new(),
             leader: None,
             epoch: 0,
@@ -249,6 +274,7 @@ impl Fake {
             fake.tick();
         }
         fake.log.clear();
+        fake.audits = false;
         fake
     }
 
@@ -352,15 +378,22 @@ impl Fake {
 
     /// One pass of an adapter: observe, plan, carry out, publish. Checks the planner's promises on the way.
     pub(crate) fn pass(&mut self) -> Plan {
-        let observed = self.observe();
+        let mut observed = self.observe();
         let plan = self.origin.mutant.unwrap_or(plan);
-        let planned = plan(&self.ensemble, &observed, self.now);
+        let mut planned = plan(&self.ensemble, &observed, self.now);
+        while self.try_pods(&planned, &mut observed) {
+            planned = plan(&self.ensemble, &observed, self.now);
+        }
         if self.now.as_second() % (16 * TICK) == 0 {
             let again = plan(&self.ensemble, &observed, self.now);
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
         check_memory(&observed, &planned, self.now);
+        if self.audits {
+            self.check_causes(&planned.status);
+        }
+        self.events.extend(self.announced.news(&planned.status, self.now));
         self.target = planned.objects.revision.clone();
         if observed.membership.is_none() && !self.local {
             self.create_pods(&planned);

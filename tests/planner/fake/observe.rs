@@ -1,6 +1,6 @@
 //! What an adapter would see of the fake ensemble.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_plan::{
     Digest, DiskState, Layout, MemberFacts, MemberId, MemoryFacts, Node, Observed, ObservedMember, Process,
@@ -34,7 +34,10 @@ impl Fake {
             missing_secrets,
             hold: self.hold.clone(),
             old: self.old_ensemble(),
+            refusals: BTreeMap::new(),
+            room: self.room,
         };
+        self.tell_refusals(&mut observed);
         observed.note(&self.ensemble, self.now);
         self.history = observed.history.clone();
         observed
@@ -50,6 +53,7 @@ impl Fake {
         };
         let answers = matches!(member.state, State::Looking | State::Synced | State::Terminating(_));
         let facts = (answers && member.unreachable == 0 && !member.node_lost).then(|| self.facts(id, member));
+        let node = member.store.node.unwrap_or(id.0);
         ObservedMember {
             uid: member.uid.to_string(),
             revision: member.revision.clone(),
@@ -57,13 +61,19 @@ impl Fake {
             created_at: member.created_at,
             restarts: member.restarts,
             oom_killed_at: member.oom_killed_at,
+            last_end: (member.restarts > 0).then(|| format!("ended {} times", member.restarts)),
             unready: match self.sidecar_fault(member) {
                 None if if self.local { facts.is_some() } else { answers } => None,
                 None => Some("it does not answer".to_owned()),
                 fault => fault,
             },
             facts,
-            node: (!self.local).then(|| Node { name: format!("node-{id}"), trouble: member.node_trouble }),
+            // Nodes 11 and 12 are in zone 1.
+            node: (!self.local).then(|| Node {
+                name: format!("node-{node}"),
+                zone: Some(format!("zone-{}", if node > 10 { node / 10 } else { node })),
+                trouble: member.node_trouble,
+            }),
         }
     }
 

@@ -27,6 +27,7 @@ impl Fake {
             Step::Resync { member, .. } => self.resync(*member),
             Step::Initialize { member, beside: Some(beside), .. } => self.initialize(*member, *beside),
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
+            Step::Move { member, .. } => self.relocate(*member),
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
                 panic!("oracle: {step}: the ensemble has begun")
             }
@@ -58,6 +59,21 @@ impl Fake {
         self.shelf.insert(id, Store { no_history: true, ..Store::default() });
     }
 
+    /// A healthy member stops, and its volume is deleted.
+    fn relocate(&mut self, id: MemberId) {
+        let (leader, before) = (self.leader.expect("there is a leader to copy from"), self.sound());
+        assert_ne!(leader, id, "a leader hands over before it moves");
+        assert_eq!(self.refuses(&self.target, true), None, "no member stops for a pod that is refused");
+        self.check_spared(id);
+        self.check_source(id, leader);
+        self.take_down(id);
+        let store = Store { no_history: true, node: Some(90 + id.0), ..Store::default() };
+        let member = self.member(id.0);
+        (member.state, member.store) = (State::Terminating(2), store);
+        self.volumes.get_mut(&id).expect("only a volume that exists is replaced").created_at = self.now;
+        self.check_quorum(before, self.wanted().quorum());
+    }
+
     fn start(&mut self, id: MemberId, revision: &Revision) {
         assert!(!self.members.contains_key(&id), "only a missing member is started");
         self.check_unproven(id, revision);
@@ -65,7 +81,7 @@ impl Fake {
     }
 
     /// While a leader exists, no step gives a second member an unproven template, with which no member ever joined. Guests
-    /// do not count.
+    /// do not count. If the cluster refuses the proven template, there is no other.
     fn check_unproven(&self, id: MemberId, revision: &Revision) {
         let target = self.target.clone();
         let members = self.wanted();
@@ -83,7 +99,9 @@ impl Fake {
         let own = if members.contains(id) { unproven(revision) } else { 0 };
         let after = before - self.members.get(&id).map_or(0, |member| counts((&id, member))) + own;
         assert!(
-            self.leader.is_none() || after <= before.max(1),
+            self.leader.is_none()
+                || after <= before.max(1)
+                || self.joined.iter().any(|old| self.known_refusals.contains_key(old)),
             "member {id} is given revision {revision}, and {after} members now run a template with which no member joined:\n{}",
             self.picture()
         );
@@ -101,6 +119,8 @@ impl Fake {
         assert!(!matches!(member.state, State::Terminating(_)), "a stopping member is left alone");
         let told = member.store.fenced.is_some() && member.state == State::Looking && member.unreachable == 0;
         assert!(!told, "a fenced member is left alone");
+        let dead = matches!(member.state, State::Dead(_));
+        assert!(dead || self.refuses(&target, true).is_none(), "no member stops for a pod that is refused");
         self.check_unproven(id, &target);
         if self.leader == Some(id) {
             self.check_leader_last(id);

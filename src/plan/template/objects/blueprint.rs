@@ -30,6 +30,8 @@ pub struct Blueprint<'a> {
     pub secure: bool,
     /// Whether the cluster assigns the user ids of pods and refuses pods that set their own.
     pub assigned_ids: bool,
+    /// The node that a member is moving away from.
+    pub avoided_node: Option<String>,
 }
 
 /// A kind of object, with the names that API paths and manifests use.

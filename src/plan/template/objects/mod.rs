@@ -18,6 +18,7 @@ mod pod_monitor;
 mod secret;
 mod service;
 mod service_account;
+mod spread;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,7 @@ pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_o
 pub use self::pod_monitor::POD_MONITOR;
 pub use self::secret::{token_secret, token_secret_name};
 pub use self::service::has_secure_port;
+pub(crate) use self::spread::ZONE;
 pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
 use super::quorum_tls::QuorumTls;
 use super::revision::Revision;
@@ -58,6 +60,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, step: QuorumTls) -> ([Value; 2], S
         record: None,
         secure: false,
         assigned_ids: false,
+        avoided_node: None,
     };
     let pods = Component::ALL.map(|component| pod::template(&blueprint, component));
     (pods, pod_settings(ensemble, step, CONFIG_DIR))

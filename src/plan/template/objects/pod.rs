@@ -10,6 +10,7 @@ use zk_crd::{PodTemplate, ZkEnsemble};
 
 use super::config_map::{self, SETTINGS};
 use super::service::ports;
+use super::spread::{HOST, apart};
 use super::{Blueprint, CONFIG_DIR, Component, labels, secret};
 use crate::layout::{ACTS_DIR, LOG_VOLUME_DIR, Purpose, pod_secret};
 use crate::template::quorum_tls::QuorumTls;
@@ -70,13 +71,17 @@ pub(super) fn template(blueprint: &Blueprint<'_>, component: Component) -> Value
     if let Some(secret) = secrets::quorum_secret(ensemble, QuorumTls::of(revision)) {
         annotations[ADMIN_SECRET] = secret.into();
     }
+    // Revisions depend on this term. `spread` adds the others.
+    let terms = [apart(ensemble.name(), component, HOST)];
+    let own_affinity =
+        json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": terms } });
     let mut spec = json!({
         "serviceAccountName": added.service_account_name.as_deref().unwrap_or(ensemble.name()),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": grace_seconds(ensemble),
         "securityContext": security_context(blueprint),
-        "affinity": added.affinity.as_ref().map_or_else(|| apart(ensemble.name(), component), |affinity| json!(affinity)),
+        "affinity": added.affinity.as_ref().map_or(own_affinity, |affinity| json!(affinity)),
         "containers": [container(ensemble, component, &secrets)],
         "volumes": [
             config_map::volume(ensemble.name(), revision),
@@ -228,16 +233,4 @@ fn probe(path: &str, period_seconds: u32, failures: u32) -> Value {
         // The server waits up to a second for its own answer.
         "timeoutSeconds": 3, "periodSeconds": period_seconds, "failureThreshold": failures,
     })
-}
-
-/// Prefers different nodes for the members, so that the failure of a node affects only one of them.
-fn apart(name: &str, component: Component) -> Value {
-    let selector: Map<String, Value> = labels::selector(name, Some(component));
-    json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{
-        "weight": 100,
-        "podAffinityTerm": {
-            "topologyKey": "kubernetes.io/hostname",
-            "labelSelector": { "matchLabels": selector },
-        },
-    }]}})
 }

@@ -73,6 +73,10 @@ pub(super) fn client(blueprint: &Blueprint<'_>) -> Value {
     });
     add(&mut spec, &families(blueprint));
     add(&mut spec, &service.external);
+    // Both values mean the same, and all supported versions of Kubernetes know this one.
+    if service.traffic_distribution.is_some() {
+        spec["trafficDistribution"] = "PreferClose".into();
+    }
     json!({ "metadata": { "labels": service.labels, "annotations": service.annotations }, "spec": spec })
 }
 

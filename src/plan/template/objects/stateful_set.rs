@@ -9,6 +9,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
 
 use super::labels::{self, OWNER_UID, stateful_set_name};
+use super::spread::spread;
 use super::{Blueprint, Component, Manifest, pod};
 use crate::membership::MemberId;
 
@@ -72,7 +73,7 @@ pub fn stateful_set(
             // The claims must outlive the set. `volumes::claim_owners` applies `storage.reclaimPolicy`.
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": labels::selector(ensemble.name(), Some(component)) },
-            "template": template.unwrap_or_else(|| pod::template(blueprint, component)),
+            "template": template.unwrap_or_else(|| spread(pod::template(blueprint, component), blueprint, component)),
             "volumeClaimTemplates": claims,
         },
     });

@@ -19,7 +19,7 @@ use crate::template::revision::Revision;
 const EVERYTHING: &str = "observers: 1, resources: { limits: { memory: 1Gi } }, metrics: { podMonitor: true }, \
     storage: { storageClassName: fast, log: { size: 1Gi, storageClassName: faster } }, \
     networkPolicy: { enabled: true, clients: [{ podSelector: {} }] }, \
-    service: { type: LoadBalancer, labels: { a: b }, annotations: { a: b }, loadBalancerClass: c, \
+    service: { type: LoadBalancer, trafficDistribution: PreferClose, labels: { a: b }, annotations: { a: b }, loadBalancerClass: c, \
       loadBalancerSourceRanges: [10.0.0.0/8], externalTrafficPolicy: Local, ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4], \
       perMember: { type: LoadBalancer, labels: { a: b }, annotations: { a: b }, loadBalancerClass: c, \
         loadBalancerSourceRanges: [10.0.0.0/8], externalTrafficPolicy: Local } }, \
@@ -50,6 +50,7 @@ fn blueprint(ensemble: &ZkEnsemble) -> Blueprint<'_> {
         record: None,
         secure: false,
         assigned_ids: false,
+        avoided_node: None,
     }
 }
 
@@ -226,7 +227,11 @@ fn pods_have_what_was_added_to_them() {
     assert_eq!(mounts.last(), Some(&json!({ "name": "w", "mountPath": "/certs" })));
     assert_eq!(template["metadata"]["labels"]["a"], "b");
     assert_eq!(template["spec"]["serviceAccountName"], "a");
-    assert_eq!(template["spec"]["affinity"], json!({ "nodeAffinity": {} }));
+    let affinity = &template["spec"]["affinity"];
+    let terms = affinity["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"].as_array();
+    let keys: Vec<_> =
+        terms.into_iter().flatten().map(|term| &term["podAffinityTerm"]["topologyKey"]).collect();
+    assert_eq!((&affinity["nodeAffinity"], keys), (&json!({}), vec![&json!(spread::HOST), &json!(ZONE)]));
     let selector = &template["spec"]["topologySpreadConstraints"][0]["labelSelector"]["matchLabels"];
     assert_eq!(selector["app.kubernetes.io/component"], "voter");
     assert_eq!(set.body["spec"]["volumeClaimTemplates"][1]["metadata"]["name"], "log");

@@ -1,0 +1,93 @@
+//! Gives a healthy member a new volume on another node, because a user asked for it.
+//!
+//! The member gives up a good copy of the data. So it passes the gates of both a restart and a resync.
+
+use zk_crd::{MOVE, Phase, RequestKind, RequestState};
+
+use super::fencing::leader_first;
+use super::gate;
+use super::replace::only_voter;
+use super::requests::{self, Timed};
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::observation::view::{Seat, Standing};
+use crate::step::Step;
+
+/// What a member waits for, in messages.
+const WHAT: &str = "to be moved";
+
+pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
+    let open = requests::timed(scene.ensemble, MOVE).and_then(Result::ok);
+    let Some(request) = open.filter(|request| progress(scene, request).is_none()) else { return Turn::Idle };
+    let id = request.member;
+    let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
+    let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
+        return wait("its pod is being created");
+    };
+    // The new volume would be older than the request too, so the operator would move the member again.
+    if request.time > scene.now {
+        return wait(&format!("it is not {} yet", request.time));
+    }
+    if scene.rollout.phase != Phase::Complete {
+        return wait("the rollout comes first");
+    }
+    let open = gate::whole(scene, |_| false, true)
+        .and_then(|()| gate::check(scene.ensemble, scene.view, scene.observed, id, scene.now))
+        .and_then(|()| gate::spare_idle(scene, id));
+    if let Err(closed) = open {
+        return Turn::closed(id, WHAT, &closed);
+    }
+    if seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0) {
+        return wait("each node that can run it has a voter, so add a node");
+    }
+    if seat.leads() {
+        return leader_first(scene, id, WHAT, |_| true);
+    }
+    Step::Move { member: id, uid: member.uid.clone() }.into()
+}
+
+/// The state of a request. None while it is valid and the member has its old volume.
+pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestState, String)> {
+    if let Some(ended) = scene.ended(RequestKind::Move, &request.value) {
+        return Some(ended);
+    }
+    let (id, name) = (request.member, scene.ensemble.name());
+    let refused = |why: String| {
+        (
+            RequestState::Refused,
+            format!("{why}; to remove the request, run `kubectl zk move {name} --cancel`"),
+        )
+    };
+    let Some(seat) = scene.view.seat(id) else { return Some(refused(format!("there is no member {id}"))) };
+    let volume = scene.observed.volumes.get(&id);
+    if volume.is_none() && seat.standing == Standing::Joined {
+        return Some(refused(format!("member {id} has no volume that could be replaced")));
+    }
+    if volume.is_none_or(|volume| volume.created_at < request.time) {
+        return request.untimely(scene.now).or_else(|| only_voter(scene, seat)).map(refused);
+    }
+    if seat.standing != Standing::Joined {
+        return Some((RequestState::UnderWay, format!("member {id} has yet to join with its new volume")));
+    }
+    Some(match node(seat) {
+        Some(node) if Some(&node) == origin(scene, request).as_ref() => refused(format!(
+            "member {id} has a new volume, and the scheduler chose node {node} again: cordon it, and ask again"
+        )),
+        node => (
+            RequestState::Done,
+            node.map(|node| format!("member {id} runs on node {node}")).unwrap_or_default(),
+        ),
+    })
+}
+
+/// The node that the member has to leave.
+pub(crate) fn origin(scene: &Scene<'_>, request: &Timed) -> Option<String> {
+    let before = scene.request(RequestKind::Move, &request.value).and_then(|before| before.node.clone());
+    let has_old_volume =
+        scene.observed.volumes.get(&request.member).is_some_and(|volume| volume.created_at < request.time);
+    before.or_else(|| node(scene.view.seat(request.member).filter(|_| has_old_volume)?))
+}
+
+fn node(seat: &Seat<'_>) -> Option<String> {
+    Some(seat.node()?.name.clone())
+}

@@ -1,0 +1,112 @@
+//! The state of the requests that users made by annotation.
+
+use zk_crd::{
+    BACKUP, DRILL, FENCE, LEAD, MOVE, PAUSE, RECOVER, REPLACE, RESYNC, RequestKind, RequestState,
+    RequestStatus, Word,
+};
+
+use crate::concerns::agenda::Decision;
+use crate::concerns::requests::{self, Timed};
+use crate::concerns::scene::Scene;
+use crate::concerns::turn::Concern;
+use crate::concerns::{lead, relocation, replace, resync};
+use crate::membership::MemberId;
+use crate::observation::view::Seat;
+
+/// A state, and why the request is in it.
+type Progress = (RequestState, String);
+
+pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatus> {
+    let ensemble = scene.ensemble;
+    let waits = |concern| (RequestState::Waiting, why_waits(scene, decision, concern));
+    let refused = |why: String| (RequestState::Refused, why);
+    let timed = |key, concern, progress: fn(&Scene<'_>, &Timed) -> Option<Progress>| {
+        let request = requests::timed(ensemble, key)?;
+        Some(
+            request
+                .map_or_else(refused, |request| progress(scene, &request).unwrap_or_else(|| waits(concern))),
+        )
+    };
+    let fence = ensemble.annotation(FENCE).map(|_| match requests::fence(ensemble) {
+        Err(why) => refused(why),
+        Ok(asked) if asked.iter().all(|id| fenced(scene, *id)) => (RequestState::Done, String::new()),
+        Ok(_) => waits(Concern::Fencing),
+    });
+    let resync = requests::resync(ensemble).map(|request| match request {
+        Err(why) => refused(why),
+        Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
+    });
+    let recover = requests::recover(ensemble, scene.now).map(|request| match request {
+        Err(why) => refused(why),
+        _ if scene.view.leader().is_some() => (RequestState::Done, "a leader serves".to_owned()),
+        _ => waits(Concern::Recovery),
+    });
+    let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let all = [
+        (RequestKind::Fence, FENCE, fence),
+        (RequestKind::Resync, RESYNC, resync),
+        (RequestKind::Replace, REPLACE, timed(REPLACE, Concern::Replacement, replace::progress)),
+        (RequestKind::Recover, RECOVER, recover),
+        (RequestKind::Move, MOVE, timed(MOVE, Concern::Move, relocation::progress)),
+        (RequestKind::Lead, LEAD, timed(LEAD, Concern::Lead, lead::progress)),
+        (
+            RequestKind::Backup,
+            BACKUP,
+            of_agent(scene, BACKUP, backup.and_then(|backup| backup.request.as_deref())),
+        ),
+        (
+            RequestKind::Drill,
+            DRILL,
+            of_agent(scene, DRILL, backup.and_then(|backup| backup.drill.as_deref())),
+        ),
+    ];
+    let row = |(name, key, progress): (RequestKind, &str, Option<Progress>)| {
+        let (state, message) = progress?;
+        let moves =
+            name == RequestKind::Move && matches!(state, RequestState::Waiting | RequestState::UnderWay);
+        let node =
+            moves.then(|| relocation::origin(scene, &requests::timed(ensemble, MOVE)?.ok()?)).flatten();
+        Some(RequestStatus {
+            name: Word::Known(name),
+            value: ensemble.annotation(key)?.to_owned(),
+            state,
+            message,
+            node,
+        })
+    };
+    all.into_iter().filter_map(row).collect()
+}
+
+/// A step may fail. So a request waits until the members' answers show that it is done.
+fn why_waits(scene: &Scene<'_>, decision: &Decision, concern: Concern) -> String {
+    match (decision.waits(concern), decision.concern) {
+        (Some(why), _) => why.to_owned(),
+        (_, Some(acting)) if acting == concern => {
+            decision.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+        }
+        _ if scene.ensemble.reconciliation_paused() => {
+            format!("the annotation {PAUSE} is set: run `kubectl zk resume {}`", scene.ensemble.name())
+        }
+        _ if scene.observed.membership.is_none() => {
+            "the operator first checks the members' data: see the condition Progressing".to_owned()
+        }
+        (_, acting) => format!("the operator first handles {}", acting.unwrap_or(concern)),
+    }
+}
+
+/// A request that the backup agent carries out. `done` is the last one that it has reported.
+fn of_agent(scene: &Scene<'_>, key: &str, done: Option<&str>) -> Option<Progress> {
+    let asked = scene.ensemble.annotation(key)?;
+    Some(match &scene.ensemble.spec.backup {
+        None => (RequestState::Refused, format!("add spec.backup, or remove the annotation {key}")),
+        Some(_) if done == Some(asked) => (RequestState::Done, String::new()),
+        Some(_) => {
+            (RequestState::Waiting, "the agent has not finished: see the condition BackupHealthy".to_owned())
+        }
+    })
+}
+
+fn fenced(scene: &Scene<'_>, id: MemberId) -> bool {
+    let seat = scene.view.all().find(|seat| seat.id == id);
+    seat.and_then(Seat::facts).is_some_and(|facts| facts.fenced)
+}

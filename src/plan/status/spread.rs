@@ -1,0 +1,48 @@
+//! The condition `VotersSpread`: whether the loss of one node or one zone would end the quorum.
+
+use zk_crd::{ConditionType, Reason};
+
+use super::availability::Verdict;
+use crate::concerns::scene::Scene;
+use crate::observation::observed::Node;
+
+/// With fewer zones, one of them always has a majority.
+const ZONES_MIN: usize = 3;
+
+/// None for a single voter, and while no voter has a node.
+pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
+    let (view, name, room) = (scene.view, scene.ensemble.name(), scene.observed.room);
+    let voters = view.seats.iter().filter(|seat| seat.voter);
+    let placed: Vec<(u64, &Node)> = voters.filter_map(|seat| Some((seat.id.0, seat.node()?))).collect();
+    let spared = view.membership.voters.len().saturating_sub(view.membership.quorum());
+    if placed.is_empty() || spared == 0 {
+        return None;
+    }
+    // The first place with more voters than the quorum can spare, and those voters.
+    let crowded = |place: fn(&Node) -> Option<&str>| {
+        placed.iter().filter_map(|(_, node)| place(node)).find_map(|here| {
+            let ids: Vec<u64> =
+                placed.iter().filter(|(_, node)| place(node) == Some(here)).map(|(id, _)| *id).collect();
+            let last = ids.get(spared..)?.last().copied()?;
+            Some((
+                format!("{here} has the voters {ids:?}, so its loss ends the quorum"),
+                format!("run `kubectl zk move {name} {last}`"),
+            ))
+        })
+    };
+    let in_zone =
+        crowded(|node| node.zone.as_deref()).filter(|_| room.is_some_and(|room| room.zones >= ZONES_MIN));
+    let (reason, text) = match (crowded(|node| Some(&node.name)), in_zone) {
+        (Some((what, command)), _) if room.is_some_and(|room| room.spare_nodes == 0) => {
+            (Reason::TooFewNodes, format!("node {what}: add a node, and {command}"))
+        }
+        (Some((what, command)), _) => (Reason::VotersShareNode, format!("node {what}: {command}")),
+        (None, Some((what, command))) => (Reason::VotersShareZone, format!("zone {what}: {command}")),
+        (None, None) if room.is_none() => (
+            Reason::AsExpected,
+            "the operator may not read nodes, so it does not check their zones".to_owned(),
+        ),
+        (None, None) => (Reason::AsExpected, String::new()),
+    };
+    Some((ConditionType::VotersSpread, Some(reason == Reason::AsExpected), reason, text))
+}

@@ -1,0 +1,34 @@
+"""Where the voters run, and who leads."""
+
+import re
+
+from zkharness.charts import CHART, Release
+from zkharness.kubernetes import Namespace, kubectl
+from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
+from zkharness.writers import assert_nothing_lost, writing
+
+
+def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd: None, namespace: Namespace) -> None:
+    """Fault: the status said "ready" until the loss of that node ended the quorum. The chart's operator may read nodes."""
+    release, spare = Release(namespace), kubectl("get", "nodes", "-o", "name").split()[-1]
+    release.put(CHART)
+    try:
+        kubectl("cordon", spare)
+        zoo = ZkEnsemble(namespace, service={"trafficDistribution": "PreferClose"}).apply().wait_rolled_out()
+        assert "add a node" in zoo.wait_reason("VotersSpread", "TooFewNodes")
+        kubectl("uncordon", spare)
+        member = re.search(r"kubectl zk move zoo (\d)", zoo.wait_reason("VotersSpread", "VotersShareNode"))[1]
+        print(namespace.zk("status", "zoo"))
+        pod = f"zoo-{int(member) - 1}"
+        with writing(zoo.address(), 1) as writers:
+            namespace.zk("lead", "zoo", member)
+            wait_until(lambda: zoo.status().get("leader") == pod, 60, f"{pod} leads", pause_s=0.5)
+            namespace.zk("move", "zoo", pod)
+            wait_until(lambda: [request["state"] for request in zoo.status()["requests"]] == ["Done", "Done"], 180, "the move", pause_s=0.5)
+        assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+        assert f"node/{zoo.pods()[pod]['spec']['nodeName']}" == spare and zoo.condition("VotersSpread")["status"] == "True"
+        assert zoo.restarted() == [] and namespace.get("service", "zoo")["spec"]["trafficDistribution"] == "PreferClose"
+    finally:
+        kubectl("uncordon", spare)
+        release.remove()

@@ -1,0 +1,50 @@
+//! Tests with a cluster that refuses pods.
+
+use zk_crd::{ConditionType, Phase, Reason};
+use zk_plan::status::summary;
+use zk_plan::{MemberId, Revision};
+
+use crate::fake::{Fake, Quality, ensemble};
+
+/// Fault: the operator stopped a member for a pod that a limit range refused, and the next lost pod ended the quorum.
+#[test]
+fn no_member_stops_for_a_refused_pod_and_a_lost_one_gets_the_old_template() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let old = Revision::of(&fake.ensemble);
+    let new = fake.edit(2001, Quality::Good);
+    fake.forbidden.insert(new);
+    let status = fake.run(20).status;
+    assert!(fake.log.is_empty() && status.rollout.phase == Phase::Stalled, "{:?}", fake.log);
+    let lines = summary::concerns(&status);
+    assert_eq!(
+        lines.iter().filter(|(_, line)| line.contains("per Container is 300Mi")).count(),
+        1,
+        "{lines:?}"
+    );
+    fake.delete(MemberId(3));
+    fake.run(20);
+    assert_eq!((fake.synced(), &fake.members[&MemberId(3)].revision), (3, &old));
+    fake.forbidden.clear();
+    assert!(fake.run(100).status.condition(ConditionType::PodsAdmitted).is_none() && fake.done());
+}
+
+#[test]
+fn a_member_whose_successor_is_refused_goes_back_and_is_left_alone_for_minutes() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let new = fake.edit(2001, Quality::Good);
+    fake.over_quota.insert(new);
+    let status = fake.run(100).status;
+    assert_eq!((fake.restarted(), fake.synced()), (vec![2], 3));
+    assert!(status.has_reason(ConditionType::PodsAdmitted, Reason::PodRefused));
+}
+
+#[test]
+fn a_lost_member_gets_the_new_template_if_the_cluster_refuses_the_old_one() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.delete(MemberId(3));
+    assert!(fake.run(10).status.has_reason(ConditionType::Ready, Reason::PodRefused));
+    fake.edit(2001, Quality::Good);
+    fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
+}

@@ -1,0 +1,89 @@
+//! Tests that the status and the events say what is wrong, what waits and what to do, and raise no false alarm.
+
+use zk_crd::{ConditionExt as _, ConditionType, FENCE, PAUSE, Reason, ZkEnsembleStatus};
+use zk_plan::status::summary;
+use zk_plan::{Hold, MemberId};
+
+use crate::fake::{Fake, Quality, ensemble};
+
+fn shown(status: &ZkEnsembleStatus) -> String {
+    summary::concerns(status).into_iter().map(|(_, line)| line + "\n").collect()
+}
+
+fn warnings(fake: &Fake) -> Vec<&str> {
+    fake.events.iter().filter(|event| event.warning).map(|event| event.reason.as_str()).collect()
+}
+
+/// Fault: each start wrote the warnings `NoFacts` and `NoLeader`.
+#[test]
+fn a_start_a_rollout_and_scaling_write_no_warning_and_an_outage_does() {
+    for voters in [1, 3] {
+        let mut fake = Fake::settled(ensemble(voters, 1));
+        fake.edit(2001, Quality::Good);
+        fake.run(100);
+        fake.spec().replicas = 5;
+        fake.run(100);
+        assert!(fake.done() && warnings(&fake).is_empty(), "{:?}", fake.events);
+        (1..=3).for_each(|id| fake.hang(MemberId(id), 100));
+        fake.run(30);
+        assert_eq!(warnings(&fake), ["NoLeader"]);
+    }
+}
+
+/// Fault: if a network policy kept the operator out, the alert `QuorumLost` fired and the runbook led to `recover`.
+#[test]
+fn members_that_the_operator_cannot_reach_are_no_lost_quorum() {
+    for (cut_off, available) in [(&[2, 3][..], Some(true)), (&[1], None), (&[1, 2, 3], None)] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        cut_off.iter().for_each(|id| fake.member(*id).unreachable = 100);
+        let status = fake.run(60).status;
+        assert_eq!(status.condition(ConditionType::Available).expect("it is computed").holds(), available);
+        assert!(
+            shown(&status).contains("network policies") && !shown(&status).contains("recover"),
+            "{}",
+            shown(&status)
+        );
+        assert_eq!(warnings(&fake), ["MembersUnreachable"]);
+    }
+}
+
+#[test]
+fn lost_data_comes_with_the_way_out() {
+    for (lost, remedy) in
+        [(&[1, 3][..], "`kubectl zk recover zoo 2`"), (&[1, 2, 3], "`kubectl zk backups zoo`")]
+    {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        lost.iter().for_each(|id| fake.wipe(MemberId(*id)));
+        let status = fake.run(20).status;
+        assert!(shown(&status).contains(remedy), "{}", shown(&status));
+        assert_eq!(status.members[0].zxid, None);
+    }
+}
+
+#[test]
+fn the_last_end_a_wait_for_the_fleet_and_a_request_of_a_paused_ensemble_are_shown_and_announced() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.crash(MemberId(2), 1);
+    fake.run(20);
+    fake.hold = Some(Hold::After { other: ("fleet".to_owned(), "a".to_owned()) });
+    fake.annotate(PAUSE, "true");
+    fake.annotate(FENCE, "[3]");
+    let text = shown(&fake.run(5).status);
+    for remedy in ["kubectl logs zoo-2 --previous", "kubectl zk status -n fleet a", "kubectl zk resume zoo"] {
+        let events = fake.events.iter().filter(|event| event.note.contains(remedy));
+        assert!(text.contains(remedy) && events.count() == 1, "{remedy}\n{text}{:#?}", fake.events);
+    }
+}
+
+#[test]
+fn the_oracle_finds_a_status_that_hides_or_invents_a_cause() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let mut status = fake.pass().status;
+    fake.crash(MemberId(2), 5);
+    assert!(fake.judge(&status).is_err_and(|fault| fault.contains("names no cause")));
+    status = fake.pass().status;
+    for reason in [Reason::QuorumLost, Reason::MembersUnreachable, Reason::NodeLost, Reason::PodRefused] {
+        status.conditions[0].reason = reason.to_string();
+        assert!(fake.judge(&status).is_err_and(|fault| fault.contains("not true")), "{reason}");
+    }
+}

@@ -1,0 +1,92 @@
+//! The oracle for the status: if anything is not as the resource says, or a request is open, the status names a cause. Each
+//! cause that it names is true in the fake world.
+
+use zk_crd::{
+    ConditionExt as _, ConditionType, MemberState, MemberStatus, Reason, RequestState, ZkEnsembleStatus,
+};
+use zk_plan::status::summary;
+use zk_plan::{MemberId, Membership, Revision};
+
+use super::{Fake, FakeMember, State};
+
+impl Fake {
+    pub(crate) fn check_causes(&self, status: &ZkEnsembleStatus) {
+        if let Err(fault) = self.judge(status) {
+            panic!("oracle: {fault}\n{:#?}\n{}", summary::concerns(status), self.picture());
+        }
+    }
+
+    /// The first fault of `status`.
+    pub(crate) fn judge(&self, status: &ZkEnsembleStatus) -> Result<(), String> {
+        let is_well =
+            |row: &MemberStatus| row.state == MemberState::InSync && row.revision == status.rollout.revision;
+        let target = Revision::recorded(&status.rollout.revision);
+        let as_asked = self.wanted().agrees_with(&Membership::wanted(&self.ensemble.spec))
+            && self.wanted().ids().all(|id| {
+                self.members.get(&id).is_some_and(|m| m.state == State::Synced && m.revision == target)
+            });
+        let lines = summary::concerns(status);
+        if !as_asked
+            && (status.is_true(ConditionType::Ready)
+                || lines.is_empty() && status.members.iter().all(is_well))
+        {
+            return Err("the ensemble is not as its resource says, and the status names no cause".to_owned());
+        }
+        for request in status.requests.iter().filter(|request| request.state != RequestState::Done) {
+            if request.message.is_empty() {
+                return Err(format!("the status does not say why {request:?} is open"));
+            }
+        }
+        // The members of a migration serve without a leader of their own.
+        let conditions = status.conditions.iter().filter(|_| status.migration.is_none());
+        let untrue = self
+            .causes(&target)
+            .into_iter()
+            .filter(|(_, holds)| !holds)
+            .map(|(reason, _)| (reason, reason.to_string()));
+        let untrue: Vec<_> = untrue.collect();
+        // Other conditions are unknown with the reason `NoFacts`.
+        for condition in
+            conditions.filter(|condition| condition.holds().is_some() || !condition.because(Reason::NoFacts))
+        {
+            if let Some((reason, _)) = untrue.iter().find(|(_, name)| condition.reason == *name) {
+                return Err(format!("{} names {reason}, which is not true", condition.type_));
+            }
+        }
+        let row = status.members.iter().find(|row| {
+            let member = self.members.get(&MemberId(row.id));
+            row.joined && member.is_none_or(|member| member.state != State::Synced)
+        });
+        row.map_or(Ok(()), |row| Err(format!("member {} has not joined", row.id)))
+    }
+
+    /// Reasons of conditions, and whether each is true.
+    fn causes(&self, target: &Revision) -> [(Reason, bool); 14] {
+        let any = |is: &dyn Fn(&FakeMember) -> bool| self.members.values().any(is);
+        let absent = self.wanted().ids().any(|id| !self.members.contains_key(&id));
+        let away = absent
+            || any(&|m| {
+                m.state != State::Synced || m.unreachable > 0 || m.lag > 0 || m.epoch_files_error.is_some()
+            });
+        let differ = any(&|m| m.store.data != 0);
+        // If no pod is ready, nothing tells the operator of a leader that it cannot reach.
+        let no_quorum =
+            self.leader.is_none() || any(&|m| m.unreachable > 0 && self.sidecar_fault(m).is_some());
+        [
+            (Reason::QuorumServing, self.leader.is_some()),
+            (Reason::QuorumLost, no_quorum),
+            (Reason::NoLeader, no_quorum),
+            (Reason::NoFacts, no_quorum),
+            (Reason::MembersUnreachable, any(&|m| m.unreachable > 0)),
+            (Reason::MemberDown, away),
+            (Reason::NodeLost, any(&|m| m.node_lost || m.store.stranded)),
+            (Reason::MemberNotReady, any(&|m| self.sidecar_fault(m).is_some())),
+            (Reason::MembersOutdated, any(&|m| m.revision != *target)),
+            (Reason::MembersDivergent, differ),
+            (Reason::NoMajority, differ),
+            (Reason::DataUnusable, any(&|m| m.store.unusable)),
+            (Reason::DiskFull, any(&|m| m.store.disk_critical)),
+            (Reason::PodRefused, !self.known_refusals.is_empty()),
+        ]
+    }
+}

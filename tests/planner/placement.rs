@@ -1,0 +1,83 @@
+//! Tests where voters run, and the requests that move a member or the lead.
+
+use zk_crd::{ConditionType, LEAD, MOVE, Reason, RequestState};
+use zk_plan::{MemberId, Plan, Room, Volume};
+
+use crate::fake::{Fake, ensemble};
+
+fn cluster(voters: i32, spare_nodes: usize) -> Fake {
+    let mut fake = Fake::settled(ensemble(voters, 0));
+    let volume = Volume { requested: 10 << 30, capacity: 10 << 30, ..Volume::default() };
+    fake.volumes = fake.wanted().ids().map(|id| (id, volume.clone())).collect();
+    fake.room = Some(Room { spare_nodes, zones: 3 });
+    fake
+}
+
+fn ask(fake: &mut Fake, key: &str, id: u64) {
+    fake.annotate(key, &format!("{id}@{}", fake.now));
+}
+
+fn request(planned: &Plan) -> (RequestState, &str) {
+    (planned.status.requests[0].state, &planned.status.requests[0].message)
+}
+
+/// Fault: two voters ran on one node, and the status said "ready".
+#[test]
+fn a_node_or_a_zone_whose_loss_ends_the_quorum_is_named() {
+    let room = |spare_nodes, zones| Some(Room { spare_nodes, zones });
+    for (nodes, room, reason) in [
+        (&[1, 2, 3][..], room(0, 3), Reason::AsExpected),
+        (&[1, 2, 2], room(1, 1), Reason::VotersShareNode),
+        (&[1, 2, 2], None, Reason::VotersShareNode),
+        (&[1, 2, 2], room(0, 1), Reason::TooFewNodes),
+        (&[11, 12, 3], room(1, 3), Reason::VotersShareZone),
+        (&[11, 12, 3], room(1, 2), Reason::AsExpected),
+        (&[1, 1, 2, 2, 3], room(0, 3), Reason::AsExpected),
+        (&[1, 1, 1, 2, 3], room(1, 3), Reason::VotersShareNode),
+    ] {
+        let mut fake = cluster(i32::try_from(nodes.len()).expect("few"), 0);
+        fake.room = room;
+        (1..).zip(nodes).for_each(|(id, node)| fake.member(id).store.node = Some(*node));
+        let status = fake.pass().status;
+        assert!(status.has_reason(ConditionType::VotersSpread, reason), "{nodes:?} {:?}", status.conditions);
+        assert!(status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded));
+    }
+}
+
+#[test]
+fn a_leader_hands_over_and_moves_once() {
+    let mut fake = cluster(3, 1);
+    ask(&mut fake, MOVE, 1);
+    assert_eq!(fake.pass().status.requests[0].node.as_deref(), Some("node-1"));
+    let planned = fake.run(60);
+    assert_eq!(fake.acts(), ["hand over from member 1 to member 3", "move member 1 to a new volume"]);
+    assert_eq!(request(&planned), (RequestState::Done, "member 1 runs on node node-91"));
+    assert!(fake.done() && planned.status.requests[0].node.is_none());
+}
+
+#[test]
+fn a_move_waits_for_a_free_node_and_for_all_members_and_expires() {
+    let mut fake = cluster(5, 0);
+    ask(&mut fake, MOVE, 2);
+    assert!(request(&fake.run(10)).1.contains("add a node"));
+    fake.room = Some(Room { spare_nodes: 1, zones: 3 });
+    fake.crash(MemberId(3), 1900);
+    assert!(request(&fake.run(10)).1.contains("member 3 takes no full part"));
+    let planned = fake.run(2000);
+    assert!(request(&planned).0 == RequestState::Refused && fake.log.is_empty(), "{:?}", fake.log);
+}
+
+#[test]
+fn the_lead_moves_once_and_only_to_a_voter_that_can_keep_it() {
+    let mut fake = cluster(3, 0);
+    ask(&mut fake, LEAD, 2);
+    assert_eq!((request(&fake.run(10)).0, fake.leader), (RequestState::Done, Some(MemberId(2))));
+    fake.lead(MemberId(1));
+    fake.run(10);
+    fake.member(3).node_trouble = Some("is cordoned");
+    for id in [3, 9] {
+        ask(&mut fake, LEAD, id);
+        assert_eq!(request(&fake.run(10)).0, RequestState::Refused);
+    }
+    assert_eq!(fake.acts(), ["hand over from member 1 to member 2"]);
+}
