@@ -343,7 +343,12 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
         tokio::task::yield_now().await;
     }
     link.close();
-    let (Message::LinkEnded { reason, .. }, _) = next(inputs).await else { panic!("no end") };
+    let mut received = next(inputs).await;
+    // On a slow machine, the writer reports its progress before it blocks.
+    while let (Message::Link { event: LinkEvent::Progress, .. }, inputs) = received {
+        received = next(inputs).await;
+    }
+    let (Message::LinkEnded { reason, .. }, _) = received else { panic!("no end") };
     assert_eq!(reason, "closed");
 }
 
