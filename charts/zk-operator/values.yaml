@@ -88,6 +88,10 @@ podDisruptionBudget:
 networkPolicy:
   # Allows only requests to the metrics port.
   enabled: false
+  # Also limits the operator's own connections: to DNS, to members and agents, and to these ports of any address. A
+  # namespace that denies egress by default needs that.
+  egress: false
+  apiServerPorts: [443, 6443]
 
 resources:
   requests:

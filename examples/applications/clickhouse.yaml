@@ -7,5 +7,5 @@ spec:
   ensemble: zoo
   path: /apps/clickhouse
   quota:
-    # The ensemble needs `enforceQuota: "true"` in spec.config.
-    countHardLimit: 100000
+    # A soft limit only warns. `countHardLimit` refuses writes, if the ensemble has `enforceQuota: "true"` in spec.config.
+    count: 100000

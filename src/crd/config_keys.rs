@@ -56,6 +56,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     number("admin.rateLimiterIntervalInMS", 0, BILLION),
     flag("admin.snapshot.enabled"),
     flag("allowSaslFailedClients"),
+    flag("announceClientAddresses"),
     flag("audit.enable"),
     number("autopurge.purgeInterval", 0, 8760),
     number("autopurge.snapRetainCount", 3, 10_000),

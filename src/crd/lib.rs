@@ -49,7 +49,7 @@ pub use status::{
     ConfigurationStatus, HandoverStatus, MemberStatus, RequestState, RequestStatus, RolloutStatus,
     VolumesStatus, ZkEnsembleStatus,
 };
-pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec};
+pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};
 
 /// Annotation that makes the operator restart all members, one by one, when its value changes.

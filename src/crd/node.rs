@@ -38,11 +38,18 @@ use super::own_secrets::{OWN_SECRET_MESSAGE, is_own};
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.ensembleNamespace) == has(oldSelf.ensembleNamespace)")
+    .field_path(".ensembleNamespace").message("is immutable: create another ZkNode"))]
 pub struct ZkNodeSpec {
-    /// A ZkEnsemble in this namespace. It is immutable.
+    /// The name of a ZkEnsemble. It is immutable.
     #[schemars(length(max = 40), regex(pattern = r"^[a-z][-a-z0-9]*$"))]
     #[x_kube(validation = Rule::new("self == oldSelf").message("is immutable: create another ZkNode"))]
     pub ensemble: String,
+    /// The namespace of the ensemble, if it is another one. `spec.tenants` of the ensemble must allow it. It is immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    #[x_kube(validation = Rule::new("self == oldSelf").message("is immutable: create another ZkNode"))]
+    pub ensemble_namespace: Option<String>,
     /// The chroot, such as `/kafka`. It is immutable. If the node exists, it keeps its data and gets the ACL.
     #[schemars(length(max = 255))]
     #[x_kube(
@@ -52,7 +59,8 @@ pub struct ZkNodeSpec {
     )]
     pub path: String,
     /// The Secret with `username` and `password` of the application. The operator creates it if it is missing, and never
-    /// changes or deletes it. The default is `NAME-zookeeper`.
+    /// changes or deletes it. The default is `NAME-zookeeper`. An existing Secret of another name needs the label
+    /// `zkensemble.dev/credentials: "true"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = r"^[a-z0-9][-.a-z0-9]*$"))]
     pub secret_name: Option<String>,
@@ -128,6 +136,9 @@ pub struct ZkNodeStatus {
     /// The connection string. A hint: only a resource that has one owns its path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
+    /// The Secret that this resource may use without a label, because it did so with an earlier operator. Empty if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlabelled_secret: Option<String>,
     /// The `resourceVersion` of the Secret whose password is in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_version: Option<String>,
@@ -137,12 +148,18 @@ pub struct ZkNodeStatus {
     /// When the previous password stops working. Absent if only the present one works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_valid_until: Option<Time>,
-    /// The conditions `Ready` and `Adopted`.
+    /// The conditions `Ready`, `Adopted` and `ForeignQuota`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
 
 impl ZkNode {
+    /// The namespace of its ensemble.
+    #[must_use]
+    pub fn ensemble_namespace(&self) -> &str {
+        self.spec.ensemble_namespace.as_deref().or(self.metadata.namespace.as_deref()).unwrap_or_default()
+    }
+
     /// The name of its ConfigMap.
     #[must_use]
     pub fn config_map_name(&self) -> String {

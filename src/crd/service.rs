@@ -88,6 +88,14 @@ pub struct ServiceSpec {
     pub per_member: Option<MemberServiceSpec>,
 }
 
+impl ServiceSpec {
+    /// Whether clients outside of the cluster can connect.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        self.type_ != ServiceType::ClusterIP || self.per_member.is_some()
+    }
+}
+
 /// The Service that each member gets.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]

@@ -21,7 +21,7 @@ use super::protection::{AuthSpec, TlsSpec};
 use super::quantity;
 use super::service::ServiceSpec;
 use super::status::ZkEnsembleStatus;
-use super::surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec};
+use super::surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 use super::{config_keys, config_refusals};
 
 /// The maximum number of voters. Every write waits for a majority of them, so more voters would only make writes
@@ -183,6 +183,16 @@ pub struct ZkEnsembleSpec {
     /// How clients authenticate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
+
+    /// Whether members derive the passwords of sessions from a secret. Otherwise, as with the Java server, a client that knows
+    /// the id of a session can take it over. A change takes three rolling restarts, and ends no session.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub secret_session_passwords: bool,
+
+    /// The other namespaces whose ZkNodes may use this ensemble.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub tenants: Vec<Tenant>,
 
     // The description is in `config_schema`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

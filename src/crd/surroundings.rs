@@ -27,6 +27,21 @@ pub struct NetworkPolicySpec {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "terse::<Vec<NetworkPolicyPeer>>")]
     pub clients: Vec<NetworkPolicyPeer>,
+    /// Whether the policies also cover the connections that members and agents open. A namespace that denies egress by default
+    /// needs that. Members may then reach only each other, DNS and the old ensemble of a migration.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub egress: bool,
+}
+
+/// Another namespace whose ZkNodes may use the ensemble.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+pub struct Tenant {
+    /// The name of the namespace.
+    #[schemars(length(max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub namespace: String,
+    /// Its ZkNodes may have this path, or paths below it. They can take over and delete all data there. `/` allows every path.
+    #[schemars(length(max = 255), regex(pattern = r"^(/|(/[^/, ]+)+)$"))]
+    pub path: String,
 }
 
 /// How Prometheus finds the members. This needs the Prometheus operator.

@@ -174,7 +174,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
         });
-        let chroots = chroots::run(api(client, scope), shared.clone(), stop.clone());
+        let chroots = chroots::run(api(client, scope), scope, shared.clone(), stop.clone());
         join(watch_scope(client, scope, args.concurrency, shared, cache, stop.clone()), chroots)
     }))
     .await;

@@ -184,6 +184,11 @@ impl Metrics {
         self.ensembles.0.lock().insert(name, Known { ensemble, status, facts, due: Instant::now() + again });
     }
 
+    /// How many ensembles have had a pass, in all namespaces.
+    pub fn ensemble_count(&self) -> usize {
+        self.ensembles.0.lock().len()
+    }
+
     /// All ensembles, with the results of their last pass.
     #[must_use]
     pub fn ensembles(&self) -> Vec<ZkEnsemble> {

@@ -122,10 +122,11 @@ impl State {
         }
     }
 
-    /// The refusal of a disruption budget has the same header, and concerns only that pod.
+    /// The refusal of a disruption budget has the same header, and concerns only that pod. A watch has its own pauses.
     fn note_pause(&mut self, asked: &Asked, headers: &HeaderMap, now: Instant) {
         let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-        if let Some(seconds) = seconds.filter(|_| !asked.path.ends_with("/eviction")) {
+        if let Some(seconds) = seconds.filter(|_| !asked.watches && !asked.path.ends_with("/eviction")) {
+            tracing::warn!(path = asked.path, seconds, "the API server asks for a pause: passes wait");
             self.retry_at = self.retry_at.max(Some(now + Duration::from_secs(seconds.min(RETRY_AFTER_MAX))));
         }
     }
@@ -142,7 +143,7 @@ impl State {
         }
         // A namespace that was deleted with its role does not concern the others. Its metric shows it.
         let works_elsewhere = |watch: &Watch| {
-            self.all.values().any(|other| other.namespace != watch.namespace && other.lacks_since().is_none())
+            self.all.values().any(|other| other.resource == watch.resource && other.lacks_since().is_none())
         };
         let lacks = |watch: &&Watch| {
             if watch.forbidden && watch.namespace.is_some() && works_elsewhere(watch) {
@@ -381,14 +382,15 @@ mod tests {
         ["gone", "prod"].into_iter().for_each(|namespace| watches.expect::<Pod>(Some(namespace)));
         let mut state = watches.0.into_inner();
         let mut answer = |namespace: &str, status| {
-            state.answered(
-                &Asked { path: format!("/api/v1/namespaces/{namespace}/pods"), reads: true, watches: true },
-                status,
-            );
-            state.missing(Instant::now())
+            let asked =
+                Asked { path: format!("/api/v1/namespaces/{namespace}/pods"), reads: true, watches: true };
+            state.asked(&asked, Instant::now());
+            state.answered(&asked, status);
+            state.missing(Instant::now() + GRACE)
         };
         assert!(answer("gone", StatusCode::FORBIDDEN).is_some_and(|why| why.contains("gone")));
         assert_eq!(answer("prod", StatusCode::OK), None);
+        assert!(answer("prod", StatusCode::FORBIDDEN).is_some(), "the right is missing everywhere");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, Pod};
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
 use zk_crd::thousandths;
@@ -32,16 +32,27 @@ pub fn creations(set: &Value, uid: &str, name: &str) -> (Vec<Value>, Value) {
     (claims, pod)
 }
 
-/// Whether `refusal` is that of a quota which has room for the pod as soon as `old` is gone.
+/// An object that is deleted before its successor is created.
+#[derive(Clone, Copy, Debug)]
+pub enum Replaced<'a> {
+    Pod(&'a Pod),
+    Claim(&'a PersistentVolumeClaim),
+}
+
+/// Whether `refusal` is that of a quota which has room for the new object as soon as `old` is gone.
 #[must_use]
-pub fn fits_without(refusal: &str, old: &Pod) -> bool {
+pub fn fits_without(refusal: &str, old: Replaced<'_>) -> bool {
+    let usage = |name: &str| match old {
+        Replaced::Pod(pod) => pod_usage(pod, name),
+        Replaced::Claim(claim) => claim_usage(claim, name).unwrap_or_default(),
+    };
     let fits = || {
         let (_, figures) = refusal.split_once("exceeded quota: ")?.1.split_once(", requested: ")?;
         let (requested, rest) = figures.split_once(", used: ")?;
         let (used, limited) = rest.split_once(", limited: ")?;
         let mut names = requested.split(',').filter_map(|pair| Some(pair.split_once('=')?.0));
         names.try_fold(true, |fits, name| {
-            let after = amount(used, name)?.saturating_sub(usage(old, name)) + amount(requested, name)?;
+            let after = amount(used, name)?.saturating_sub(usage(name)) + amount(requested, name)?;
             Some(fits && after <= amount(limited, name)?)
         })
     };
@@ -54,8 +65,16 @@ fn amount(list: &str, name: &str) -> Option<u128> {
     Some(thousandths(text.trim())?.1)
 }
 
+/// The thousandths that a quota counts for `claim` under `name`, which may begin with a storage class.
+fn claim_usage(claim: &PersistentVolumeClaim, name: &str) -> Option<u128> {
+    if name.ends_with("persistentvolumeclaims") {
+        return Some(1000);
+    }
+    Some(thousandths(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)?.1)
+}
+
 /// The thousandths that a quota counts for `pod` under `name`.
-fn usage(pod: &Pod, name: &str) -> u128 {
+fn pod_usage(pod: &Pod, name: &str) -> u128 {
     let (Some(spec), false) = (&pod.spec, matches!(name, "pods" | "count/pods")) else { return 1000 };
     let limit = name.strip_prefix("limits.");
     let resource = limit.or(name.strip_prefix("requests.")).unwrap_or(name);
@@ -102,8 +121,25 @@ mod tests {
             ("a lot", false),
         ] {
             let refusal = format!("pods \"zoo-0\" is forbidden: exceeded quota: team, requested: {figures}");
-            assert_eq!(fits_without(&refusal, &old), fits, "{figures}");
+            assert_eq!(fits_without(&refusal, Replaced::Pod(&old)), fits, "{figures}");
         }
-        assert!(!fits_without("maximum memory usage per Container is 300Mi, but limit is 512Mi", &old));
+        assert!(!fits_without(
+            "maximum memory usage per Container is 300Mi, but limit is 512Mi",
+            Replaced::Pod(&old)
+        ));
+    }
+
+    #[test]
+    fn a_quota_gets_back_what_the_old_claim_has() {
+        let old =
+            serde_yaml::from_str("{ metadata: {}, spec: { resources: { requests: { storage: 1Gi } } } }");
+        let old: PersistentVolumeClaim = old.expect("a claim");
+        for (limit, fits) in [("3Gi", true), ("2Gi", false)] {
+            let figures = |count, size| format!("persistentvolumeclaims={count},requests.storage={size}");
+            let (requested, used, limited) = (figures(1, "1Gi"), figures(3, "3Gi"), figures(3, limit));
+            let refusal =
+                format!("exceeded quota: q, requested: {requested}, used: {used}, limited: {limited}");
+            assert_eq!(fits_without(&refusal, Replaced::Claim(&old)), fits);
+        }
     }
 }

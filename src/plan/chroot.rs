@@ -1,11 +1,11 @@
 //! The decisions about a `ZkNode`: whether its path is free, how its application connects, and what its status says.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
-use zk_crd::{ConditionExt as _, ZkEnsemble, ZkNode, ZkNodeStatus};
+use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant};
 
 use super::layout::POD_SECURE_PORT;
@@ -17,6 +17,11 @@ pub const CONNECTION_KEY: &str = "ZOOKEEPER";
 /// The condition that says whether the resource took over a path that it did not create.
 const ADOPTED: &str = "Adopted";
 
+/// The condition that a resource has while a path above or below its own has a quota.
+const FOREIGN_QUOTA: &str = "ForeignQuota";
+/// The label that allows `ZkNode`s to use a Secret.
+pub const CREDENTIALS_LABEL: &str = "zkensemble.dev/credentials";
+
 /// What a pass has put in force.
 #[derive(Debug)]
 pub struct Applied {
@@ -27,35 +32,106 @@ pub struct Applied {
     pub state: Option<ChrootState>,
 }
 
-/// Of resources whose paths overlap, the one that is set up keeps its path, or else the oldest gets it.
+fn within(inner: &str, outer: &str) -> bool {
+    format!("{inner}/").starts_with(&format!("{}/", outer.trim_end_matches('/')))
+}
+
+fn is_allowed(node: &ZkNode, ensemble: &ZkEnsemble) -> bool {
+    let own = node.metadata.namespace.as_deref().unwrap_or_default();
+    let allows = |tenant: &Tenant| tenant.namespace == own && within(&node.spec.path, &tenant.path);
+    own == node.ensemble_namespace() || ensemble.spec.tenants.iter().any(allows)
+}
+
+/// The ensemble of `node`, if it exists and allows the resource. A tenant does not learn which of the two is missing.
 ///
 /// # Errors
 /// The field, the cause and the remedy.
-pub fn check_path(node: &ZkNode, all: &[&ZkNode]) -> Result<(), String> {
-    let rank = |node: &ZkNode| {
-        (!node.owns_path(), node.metadata.creation_timestamp.clone(), node.metadata.name.clone())
-    };
-    let within = |inner: &ZkNode, outer: &ZkNode| {
-        format!("{}/", inner.spec.path).starts_with(&format!("{}/", outer.spec.path))
-    };
+pub fn allowing(node: &ZkNode, ensemble: Option<ZkEnsemble>) -> Result<ZkEnsemble, String> {
+    let (name, path) = (&node.spec.ensemble, &node.spec.path);
+    let (own, theirs) = (node.metadata.namespace.as_deref().unwrap_or_default(), node.ensemble_namespace());
+    if own == theirs {
+        return ensemble
+            .ok_or_else(|| format!("spec.ensemble: this namespace has no ZkEnsemble {name}: create it"));
+    }
+    ensemble.filter(|ensemble| is_allowed(node, ensemble)).ok_or_else(|| {
+        format!(
+            "spec.ensembleNamespace: {theirs} has no ZkEnsemble {name} that allows this path: ask its owner to add \
+             {{namespace: {own}, path: {path}}} to spec.tenants"
+        )
+    })
+}
+
+/// The other namespaces in which a resource may have a path that overlaps with that of `node`.
+#[must_use]
+pub fn rival_namespaces<'a>(node: &'a ZkNode, ensemble: &'a ZkEnsemble) -> BTreeSet<&'a str> {
+    let overlaps =
+        |tenant: &&Tenant| within(&node.spec.path, &tenant.path) || within(&tenant.path, &node.spec.path);
+    let tenants = ensemble.spec.tenants.iter().filter(overlaps).map(|tenant| tenant.namespace.as_str());
+    let all = tenants.chain([node.ensemble_namespace()]);
+    all.filter(|namespace| Some(*namespace) != node.metadata.namespace.as_deref()).collect()
+}
+
+/// Of resources whose paths overlap, the one that is set up keeps its path, or else the oldest gets it. A resource that the
+/// ensemble does not allow counts only if it was set up.
+///
+/// # Errors
+/// The field, the cause and the remedy.
+pub fn check_path(node: &ZkNode, ensemble: &ZkEnsemble, all: &[&ZkNode]) -> Result<(), String> {
+    let id = |node: &ZkNode| (node.metadata.name.clone(), node.metadata.namespace.clone());
+    let rank = |node: &ZkNode| (!node.owns_path(), node.metadata.creation_timestamp.clone(), id(node));
     // Two resources of the same second may both have been set up. Neither may delete the data of the other.
     let leaves = node.metadata.deletion_timestamp.is_some();
     let rival = all.iter().find(|other| {
-        let neighbour =
-            other.metadata.namespace == node.metadata.namespace && other.spec.ensemble == node.spec.ensemble;
-        let overlaps = || within(node, other) || within(other, node);
+        let neighbour = other.ensemble_namespace() == node.ensemble_namespace()
+            && other.spec.ensemble == node.spec.ensemble;
         neighbour
-            && other.metadata.name != node.metadata.name
-            && overlaps()
+            && (within(&node.spec.path, &other.spec.path) || within(&other.spec.path, &node.spec.path))
+            && id(other) != id(node)
+            && (other.owns_path() || is_allowed(other, ensemble))
             && (rank(other) < rank(node) || leaves && other.owns_path())
     });
     rival.map_or(Ok(()), |rival| {
-        let name = rival.metadata.name.as_deref().unwrap_or_default();
+        let (name, namespace) = id(rival);
+        let place = namespace.filter(|_| rival.metadata.namespace != node.metadata.namespace);
+        let (name, place) =
+            (name.unwrap_or_default(), place.map(|place| format!(" in {place}")).unwrap_or_default());
         Err(format!(
-            "spec.path: it overlaps with {} of ZkNode {name}: delete one of the two",
+            "spec.path: it overlaps with {} of ZkNode {name}{place}: delete one of the two",
             rival.spec.path
         ))
     })
+}
+
+/// Checks that `node` may use an existing Secret. Its author could read a hash of the password from the ACL of the chroot.
+///
+/// # Errors
+/// The field, the cause and the remedy.
+pub fn check_secret(node: &ZkNode, name: &str, labels: &BTreeMap<String, String>) -> Result<(), String> {
+    let labelled = labels.get(CREDENTIALS_LABEL).is_some_and(|value| value == "true");
+    if labelled || name == node.config_map_name() || name == unlabelled_secret(node) {
+        return Ok(());
+    }
+    let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
+    Err(format!(
+        "spec.secretName: Secret {name} is not marked for this use: if the application may have its password, run \
+         `kubectl -n {namespace} label secret {name} {CREDENTIALS_LABEL}=true`"
+    ))
+}
+
+/// The first pass records the Secret that an earlier operator has used for the present spec.
+fn unlabelled_secret(node: &ZkNode) -> String {
+    let recorded = node.status.as_ref().and_then(|status| status.unlabelled_secret.clone());
+    let unchanged =
+        node.condition("Ready").is_some_and(|ready| ready.observed_generation == node.metadata.generation);
+    recorded
+        .or_else(|| node.spec.secret_name.clone().filter(|_| unchanged && node.owns_path()))
+        .unwrap_or_default()
+}
+
+/// The `digest` identity of `USER:PASSWORD`. `spec.config` allows no other algorithm.
+#[must_use]
+pub fn identity(owner: &str) -> String {
+    DigestAlgorithm::Sha1.id(owner)
 }
 
 /// The content of the ConfigMap. It names the Service, so it stays right when the members change.
@@ -126,7 +202,15 @@ pub fn warning(node: &ZkNode, state: &ChrootState) -> Option<(&'static str, Stri
         ));
     }
     let known = node.condition(ADOPTED).is_some_and(|condition| condition.holds() == Some(true));
-    (state.adopted && !known).then(|| ("PathAdopted", adoption(path)))
+    let quota = state.foreign_quota.as_deref().filter(|_| node.condition(FOREIGN_QUOTA).is_none());
+    let adopted = (state.adopted && !known).then(|| ("PathAdopted", adoption(path)));
+    adopted.or_else(|| quota.map(|other| (FOREIGN_QUOTA, foreign_quota(other))))
+}
+
+fn foreign_quota(other: &str) -> String {
+    format!(
+        "{other} has a quota that can limit this application: to remove it, run `delquota {other}` in zk-cli"
+    )
 }
 
 fn adoption(path: &str) -> String {
@@ -153,7 +237,9 @@ pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
     };
     let state = result.as_ref().ok().and_then(|applied| applied.state.as_ref());
     let vanished = state.filter(|state| state.created).and_then(|state| warning(node, state));
-    let ready = match (result, vanished) {
+    let refused =
+        state.and_then(|state| Some(("QuotaRefused", format!("spec.{}", state.quota_refusal.as_ref()?))));
+    let ready = match (result, vanished.or(refused)) {
         (Err(why), _) => condition("Ready", false, "NotApplied", why.clone()),
         (Ok(_), Some((reason, message))) => condition("Ready", false, reason, message),
         (Ok(_), None) => {
@@ -167,14 +253,20 @@ pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
         Some(_) => Some(condition(ADOPTED, false, "PathCreated", format!("this ZkNode created {path}"))),
         None => node.condition(ADOPTED).cloned(),
     };
-    let conditions = [ready].into_iter().chain(adopted).collect();
+    let quota = match state.map(|state| state.foreign_quota.as_deref()) {
+        Some(other) => other.map(|other| condition(FOREIGN_QUOTA, true, FOREIGN_QUOTA, foreign_quota(other))),
+        None => node.condition(FOREIGN_QUOTA).cloned(),
+    };
+    let conditions = [ready].into_iter().chain(adopted).chain(quota).collect();
+    let unlabelled_secret = Some(unlabelled_secret(node));
     let Ok(applied) = result else {
-        return ZkNodeStatus { conditions, ..node.status.clone().unwrap_or_default() };
+        return ZkNodeStatus { unlabelled_secret, conditions, ..node.status.clone().unwrap_or_default() };
     };
     // The API server keeps whole seconds.
     let until = state.and_then(|state| Timestamp::from_second(state.previous_until_ms? / 1000).ok());
     ZkNodeStatus {
         connection_string: Some(applied.connection.clone()),
+        unlabelled_secret,
         secret_version: applied.secret_version.clone(),
         credentials_fingerprint: Some(applied.fingerprint.clone()),
         previous_password_valid_until: until.map(Time),

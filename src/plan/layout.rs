@@ -77,6 +77,8 @@ pub(crate) enum Purpose {
     Quorum,
     /// The users that clients may log in as.
     Auth,
+    /// The passwords of sessions.
+    Sessions,
     /// TLS with the old ensemble of a migration.
     OldTls,
     /// SASL with it.
@@ -90,6 +92,7 @@ impl Purpose {
             Self::Client => "tls-client",
             Self::Quorum => "tls-quorum",
             Self::Auth => "auth",
+            Self::Sessions => "session-secret",
             Self::OldTls => "bootstrap-tls",
             Self::OldAuth => "bootstrap-auth",
         }

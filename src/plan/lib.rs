@@ -47,16 +47,16 @@ pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::MemberFacts;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::observed::{
-    Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, Volume,
+    Ending, Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, Volume,
 };
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};
 pub use crate::template::objects::PendingRestarts;
 pub use crate::template::old_servers::old_pods;
-pub use crate::template::quorum_tls::QuorumTls;
 pub use crate::template::release::Release;
 pub use crate::template::revision::Revision;
-pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of};
+pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
+pub use crate::template::stage::{Level, Stage};
 pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};
 
 /// The objects that should exist, the steps to take now, and the status to publish.
@@ -106,14 +106,14 @@ impl Objects {
     /// The objects that `ensemble` asks for at `revision`, for the members in `membership`.
     #[must_use]
     pub fn of(ensemble: &ZkEnsemble, revision: Revision, membership: &Membership, layout: &Layout) -> Self {
-        let step = QuorumTls::of(&revision);
+        let stage = Stage::of(&revision);
         let members = membership
             .ids()
             .map(|id| DesiredMember {
                 id,
                 voter: membership.voters.contains(&id),
                 address: layout.address(ensemble.name(), id),
-                zoo_cfg: zoo_cfg(ensemble, step, membership, layout, id),
+                zoo_cfg: zoo_cfg(ensemble, stage, membership, layout, id),
             })
             .collect();
         Self { revision, image: ensemble.spec.effective_image(), members }
@@ -136,14 +136,14 @@ impl Objects {
         plan: (&Membership, &Layout),
     ) -> Self {
         let (members, layout) = plan;
-        let step = QuorumTls::of(&self.revision);
+        let stage = Stage::of(&self.revision);
         self.members.extend(guests.into_iter().map(|id| {
             let mut own = members.clone();
             own.observers.insert(id);
             // No leader committed this configuration. Its version is below the committed one, so that the leader's
             // replaces it.
             own.version = Zxid((own.version.0 - 1).max(0));
-            let zoo_cfg = zoo_cfg(ensemble, step, &own, layout, id);
+            let zoo_cfg = zoo_cfg(ensemble, stage, &own, layout, id);
             DesiredMember { id, voter: false, address: layout.address(ensemble.name(), id), zoo_cfg }
         }));
         self
@@ -161,11 +161,11 @@ impl Objects {
 pub fn plan(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let planned = decide(ensemble, observed, now);
     let rollout = &planned.status.rollout;
-    let arrived = QuorumTls::of(&planned.objects.revision) == QuorumTls::wanted(ensemble);
+    let arrived = Stage::of(&planned.objects.revision) == Stage::wanted(ensemble);
     if rollout.phase != Phase::Complete || arrived {
         return planned;
     }
-    // The members are ready for the next step towards the wanted TLS. So the planner does not report this rollout as
+    // The members are ready for the next stage towards the wanted one. So the planner does not report this rollout as
     // complete, and begins the next one at once.
     let mut ensemble = ensemble.clone();
     ensemble.status.get_or_insert_default().rollout = rollout.clone();

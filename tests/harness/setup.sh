@@ -15,7 +15,7 @@
 #   setup.sh s3        Go, and the S3 server versitygw built with it once (about 3 minutes)
 #   setup.sh azure     Node, and Azurite, the emulator of Azure Blob Storage
 #   setup.sh prometheus  the programs of Debian's package, prometheus and promtool
-#   setup.sh released  programs and chart of the last release, built once (about 5 minutes)
+#   setup.sh released  programs and chart of each release, built once (about 5 minutes each)
 #   setup.sh kerberos  those of krb5-kdc, for tests with tickets
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
@@ -248,8 +248,8 @@ setup_kerberos() {
 }
 
 build_released() {
-  say "building the last release, $RELEASED_COMMIT (once; about 5 minutes)"
-  mkdir "$1/source" && git -C "$REPO_DIR" archive "$RELEASED_COMMIT" | tar -x -C "$1/source" &&
+  say "building the release $released (once; about 5 minutes)"
+  mkdir "$1/source" && git -C "$REPO_DIR" archive "$released" | tar -x -C "$1/source" &&
     (cd "$1/source" && CARGO_TARGET_DIR=$1/target cargo build --quiet --locked -p zk-server -p zk-operator --bin zk-server --bin zk-operator) &&
     strip --strip-debug -o "$1/zk-server" "$1/target/debug/zk-server" &&
     strip --strip-debug -o "$1/zk-operator" "$1/target/debug/zk-operator" &&
@@ -257,10 +257,13 @@ build_released() {
 }
 
 setup_released() {
-  git -C "$REPO_DIR" cat-file -e "$RELEASED_COMMIT^{commit}" 2>/dev/null ||
-    die "this clone lacks commit $RELEASED_COMMIT, the last release: git fetch --unshallow"
-  fill "$RELEASED_DIR" build_released || die "the last release could not be built"
-  say "last release ready: $RELEASED_DIR"
+  local released
+  for released in $RELEASED_COMMITS; do
+    git -C "$REPO_DIR" cat-file -e "$released^{commit}" 2>/dev/null ||
+      die "this clone lacks the release $released: git fetch --unshallow"
+    fill "$ZKE_CACHE/released-$released" build_released || die "the release $released could not be built"
+  done
+  say "releases ready: $RELEASED_COMMITS"
 }
 
 # For the operator's status page.

@@ -1,19 +1,19 @@
 """ZkNode, with no rights but those of the chart."""
 
 import json
-from base64 import b64decode
 
 import pytest
 from kazoo.exceptions import NoAuthError, QuotaExceededError
 from kazoo.security import CREATOR_ALL_ACL
 from zkharness.charts import CHART, Release
+from zkharness.chroots import READY, credentials, expect, node
 from zkharness.clients import batches, client
+from zkharness.kubernetes import Namespace, kubectl, secret
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import REPO, wait_until
 
 EXAMPLE = REPO / "examples/applications/clickhouse.yaml"
 PATH = "/apps/clickhouse"
-READY = "has the connection string"
 
 
 @pytest.fixture
@@ -22,27 +22,6 @@ def chart(namespace):
     release.put(CHART)
     yield
     release.remove()
-
-
-def expect(namespace, part, name="clickhouse", **changes):
-    """Changes the spec, and waits for a message about that generation."""
-    namespace.kubectl("patch", "zknode", name, "--type=merge", "-p", json.dumps({"spec": changes}))
-
-    def says():
-        node = namespace.get("zknode", name)
-        return any(part in c["message"] and c["observedGeneration"] == node["metadata"]["generation"] for c in node.get("status", {}).get("conditions", []))
-
-    wait_until(says, 90, part, pause_s=0.3)
-
-
-def node(name, path):
-    spec = {"ensemble": "zoo", "path": path, "reclaimPolicy": "Delete"}
-    return {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkNode", "metadata": {"name": name}, "spec": spec}
-
-
-def credentials(namespace, name="clickhouse"):
-    data = namespace.get("secret", f"{name}-zookeeper")["data"]
-    return ":".join(b64decode(data[key]).decode() for key in ("username", "password"))
 
 
 def logged_in(address, login):
@@ -130,3 +109,37 @@ def test_passwords_change_and_no_resource_or_team_deletes_the_data_of_another(ch
         expect(namespace, READY, "asked", deleteAdopted=True)
         namespace.kubectl("delete", "zknode", "asked")
         assert not other.exists("/app")
+
+
+def test_a_resource_gets_no_secret_that_is_not_marked_for_it(chart, namespace):
+    """Fault: the ACL of a chroot showed the user name and a hash of the password of any Secret."""
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    namespace.apply(secret("database", {"username": "root", "password": "hunter2"}), node("app", "/app", secretName="database", reclaimPolicy="Retain"))
+    expect(namespace, "label secret database zkensemble.dev/credentials=true", "app")
+    with logged_in(zoo.address(), "root:hunter2") as zk:
+        assert not zk.exists("/app")
+        namespace.kubectl("label", "secret", "database", "zkensemble.dev/credentials=true")
+        expect(namespace, READY, "app", quota={"count": 9})
+        zk.create("/app/mine")
+    expect(namespace, "spec.quota: the ensemble enforces no hard limit", "app", quota={"countHardLimit": 9})
+
+
+def test_a_team_uses_the_ensemble_of_another_namespace_and_its_own_can_be_deleted(crd, namespace):
+    """Fault: the finalizer of a ZkNode outlived the operator's Role, and the namespace stayed in Terminating."""
+    team = Namespace("team")
+    Release(namespace, f"watchNamespaces={{{namespace.name},{team.name}}}").put(CHART)
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    namespace.apply(node("platform", "/team/platform", reclaimPolicy="Retain"))
+    expect(namespace, READY, "platform")
+    team.apply(*(node(name, path, ensembleNamespace=namespace.name) for name, path in (("app", "/team/app"), ("wide", "/team/platform/x"), ("far", "/far"))))
+    expect(team, f"add {{namespace: {team.name}, path: /team/app}} to spec.tenants", "app")
+    zoo.apply(tenants=[{"namespace": team.name, "path": "/team"}])
+    expect(team, READY, "app")
+    expect(team, f"overlaps with /team/platform of ZkNode platform in {namespace.name}", "wide")
+    expect(team, "to spec.tenants", "far", quota={"count": 9})
+    pytest.raises(AssertionError, expect, team, "", "app", ensembleNamespace=None).match("immutable")
+    assert team.get("configmap", "app-zookeeper")["data"]["ZOOKEEPER"] == f"zoo.{namespace.name}.svc.cluster.local:2181/team/app"
+    with logged_in(zoo.address(), credentials(team, "app")) as zk:
+        zk.create("/team/app/data")
+        kubectl("delete", "namespace", team.name, "--timeout=50s")
+        wait_until(lambda: zk.get_children("/team") == ["platform"], 30, "the data of the team is deleted", pause_s=0.5)

@@ -71,10 +71,10 @@ def test_the_claims_stay_after_a_change_to_retain_and_after_an_orphaning_deletio
     assert claims(namespace) == before
 
 
-def test_the_resource_takes_over_the_claims_of_the_last_release_without_a_restart(operator, namespace, tmp_path, monkeypatch):
+def test_the_resource_takes_over_the_claims_of_the_first_release_without_a_restart(operator, namespace, tmp_path, monkeypatch):
     operator.stop()
     with monkeypatch.context() as patch:
-        patch.setenv("ZK_SERVER_BIN", str(tools.released() / "zk-server"))
+        patch.setenv("ZK_SERVER_BIN", str(tools.released("8d58c3f") / "zk-server"))
         released = Operator(namespace, tmp_path / "released.log").start()
     try:
         # A new operator leaves the template of an ensemble alone if that names its version.

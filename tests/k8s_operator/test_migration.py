@@ -50,6 +50,26 @@ def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, n
     assert_nothing_lost(old.address(), [writer.history for writer in before + there + back])
 
 
+@pytest.mark.timeout(600)
+def test_the_members_take_over_while_the_last_old_voter_lingers(operator, namespace):
+    """Fault: with pravega's layout, writes stopped until the hook of the last pod had ended."""
+    old = Bitnami(namespace, "OrderedReady", last_lingers_s=28)
+    old.apply(old.servers()).wait_modes()
+    zoo = ZkEnsemble(namespace, config=CONFIG, bootstrap={"ensemble": {"servers": old.servers()}, "promote": True})
+    zoo.apply().wait_message("Progressing", "stop the old voters", 180)
+    with writing(zoo.address(), 2) as writers:
+        wait_writes(writers)
+        old.scale(0)
+        wait_until(lambda: zoo.status().get("leader"), 90, "a leader", pause_s=0.5)
+        assert f"{NAME}-0" in namespace.list("pods")
+        wait_writes(writers)
+    print(f"longest gap of a writer during the promotion: {longest_gap_s(writers) * 1000:.0f} ms")
+    assert_nothing_lost(zoo.wait_rolled_out().address(), [writer.history for writer in writers])
+
+    zoo.delete()
+    ZkEnsemble(namespace).apply().wait_message("Degraded", "create it again with its spec.bootstrap.ensemble")
+
+
 def assert_old_voters_stay_apart(old, zoo):
     """Also a member that has lost its volume ignores them."""
     old.scale(3).wait_modes()

@@ -1,6 +1,9 @@
 """Clients outside of the cluster, which reach the members by ports of nodes."""
 
+import subprocess
+
 import pytest
+from zkharness import java
 from zkharness.clients import client
 from zkharness.kubernetes import kubectl
 from zkharness.resources import ZkEnsemble
@@ -34,6 +37,27 @@ def test_clients_reach_each_member_by_its_own_service(operator, namespace):
     wait_until(lambda: node_ports(namespace) == ports, 60, "the observer's Service is gone, and the others are as they were", pause_s=0.5)
     zoo.apply(service=None)
     wait_until(lambda: sorted(namespace.list("services")) == ["zoo", "zoo-headless"], 60, "members have no Services", pause_s=0.5)
+
+
+def test_curator_outside_of_the_cluster_keeps_its_session_through_a_restart(operator, namespace, tmp_path):
+    """Fault: Curator replaced its connect string with the names of the pods, which it cannot resolve."""
+    node = kubectl("get", "nodes", "-o", "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}")
+    zoo = ZkEnsemble(namespace, service={"perMember": PER_MEMBER}, config={"maxSessionTimeout": "60000"}).apply().wait_rolled_out()
+    hosts = ",".join(f"{node}:{port}" for port in node_ports(namespace).values())
+    command = java.command(java.compiled(tmp_path), "CuratorHolder", hosts)
+    with open(tmp_path / "curator.log", "w") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as holder:
+
+        def holds():
+            print(file=holder.stdin, flush=True)
+            return next(line for line in holder.stdout if line.startswith("holds ")).split()[1:]
+
+        try:
+            session, _ = holds()
+            namespace.zk("restart", "zoo")
+            zoo.wait_restarted(3)
+            assert holds() == [session, hosts]
+        finally:
+            holder.kill()
 
 
 def test_a_service_that_is_refused_holds_nothing_else_up(operator, namespace):

@@ -1,4 +1,4 @@
-"""From the last release to this one, with its chart, its resources and its servers, while clients write."""
+"""From each release to this one, with its chart, its resources and its servers, while clients write."""
 
 import subprocess
 import sys
@@ -6,21 +6,23 @@ import sys
 import pytest
 from zkharness import tools
 from zkharness.charts import CHART, Release
+from zkharness.chroots import READY, expect, node
+from zkharness.clients import client
+from zkharness.kubernetes import secret
 from zkharness.places import REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
-# Tag of the last release's images.
-TAG = "released"
 
-
-@pytest.fixture(scope="module")
-def released_images(tmp_path_factory):
+@pytest.fixture(scope="module", params=["8d58c3f", "fc38864"])
+def commit(request, tmp_path_factory):
+    """A release. The cluster has its images, with the commit as their tag."""
     folder = tmp_path_factory.mktemp("images")
-    make = [sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(), "--tag", TAG, "--output", folder]
+    make = [sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(request.param), "--tag", request.param, "--output", folder]
     subprocess.run(make, check=True)
     subprocess.run([REPO / "tests/cluster/cluster.py", "load-image", *folder.glob("*.tar")], check=True)
+    return request.param
 
 
 def release(ensemble):
@@ -34,30 +36,46 @@ def restarts(ensemble):
     return sorted(event["eventTime"] for event in events if event["reason"] == "MemberRestarting")
 
 
-def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(released_images, crd, namespace):
+@pytest.mark.timeout(600)
+def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(commit, crd, namespace):
     """Fault: all ensembles of a cluster were restarted at once."""
     watch = f"watchNamespaces={{{namespace.name}}}"
-    Release(namespace, watch, f"image.tag={TAG}").put(tools.released() / "charts/zk-operator")
+    Release(namespace, watch, f"image.tag={commit}").put(tools.released(commit) / "charts/zk-operator")
     changed = [ZkEnsemble(namespace, "one").apply(), ZkEnsemble(namespace, "two", replicas=1).apply()]
-    pinned = ZkEnsemble(namespace, "pinned", version=TAG).apply()
+    pinned = ZkEnsemble(namespace, "pinned", version=commit, service={"type": "NodePort"}).apply()
     for ensemble in [*changed, pinned]:
         ensemble.wait_rolled_out()
-    assert not any(release(ensemble) for ensemble in changed)
+    before, pods = release(pinned), {pod["metadata"]["uid"] for pod in pinned.pods().values()}
 
     with writing(changed[0].address(), 1) as writers, writing(pinned.address(), 1) as others:
         Release(namespace, "image.tag=").put(CHART, "--reuse-values")
-        wait_until(lambda: all(release(ensemble) for ensemble in changed), 300, "both have the new template", pause_s=0.5)
+        wait_until(lambda: all(release(ensemble) != before for ensemble in changed), 300, "both have the new template", pause_s=0.5)
         for ensemble in changed:
             ensemble.wait_rolled_out()
         first, second = sorted(map(restarts, changed))
         assert {len(first), len(second)} == {1, 3} and first[-1] < second[0], (first, second)
-        assert not restarts(pinned) and release(pinned) is None
+        assert release(pinned) == before and {pod["metadata"]["uid"] for pod in pinned.pods().values()} == pods
         assert "comes with the next restart" in pinned.condition("Progressing")["message"]
         # Only the user starts the upgrade of a pinned server.
         pinned.apply(version=None)
         pinned.wait_restarted(3)
     print(f"longest gap of a writer: {longest_gap_s([*writers, *others]) * 1000:.0f} ms")
     assert release(pinned) == release(changed[0])
-    assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pinned.pods().values()}.isdisjoint({TAG})
+    assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pinned.pods().values()}.isdisjoint({commit})
     assert_nothing_lost(changed[0].address(), [writer.history for writer in writers])
     assert_nothing_lost(pinned.address(), [writer.history for writer in others])
+
+
+@pytest.mark.parametrize("commit", ["fc38864"], indirect=True)
+def test_a_chroot_with_the_users_own_secret_goes_on_working(commit, crd, namespace):
+    Release(namespace, f"watchNamespaces={{{namespace.name}}}", f"image.tag={commit}").put(tools.released(commit) / "charts/zk-operator")
+    zoo = ZkEnsemble(namespace, replicas=1, version=commit).apply().wait_rolled_out()
+    namespace.apply(secret("own", {"username": "app", "password": "mine"}), node("app", "/app", secretName="own"))
+    expect(namespace, READY, "app")
+    Release(namespace, "image.tag=").put(CHART, "--reuse-values")
+    wait_until(lambda: namespace.get("zknode", "app")["status"].get("unlabelledSecret") == "own", 60, "the new operator's pass", pause_s=0.5)
+    expect(namespace, READY, "app", quota={"count": 5})
+    zoo.apply(version=None).wait_restarted(1)
+    expect(namespace, READY, "app", quota={"count": 6}, reclaimPolicy="Retain")
+    with client(zoo.address(), auth_data=[("digest", "app:mine")]) as zk:
+        zk.create("/app/after")

@@ -100,8 +100,12 @@ fn disturb(fake: &mut Fake, random: &mut Random) {
         19..23 => drop(fake.edit(2005, Quality::Good)),
         23 if fake.origin.first_members.is_some() => fake.spec().replicas = random.pick(&[1, 3, 5]),
         24..32 if migrates(fake) => {
-            fake.origin.old_voters =
-                random.pick(&[OldVoters::Running, OldVoters::Crashed, OldVoters::Stopped]);
+            fake.origin.old_voters = random.pick(&[
+                OldVoters::Running,
+                OldVoters::Crashed,
+                OldVoters::Stopped,
+                OldVoters::TwoLinger,
+            ]);
         }
         _ => {}
     }
@@ -179,7 +183,7 @@ pub(crate) fn begin(mut fake: Fake, random: &mut Random) -> Fake {
             if migrates(&fake)
                 && fake.members.values().all(|member| fake.observes_old(member) && member.store.has_data())
             {
-                fake.origin.old_voters = OldVoters::Stopped;
+                fake.origin.old_voters = random.pick(&[OldVoters::Stopped, OldVoters::LastLingers]);
             }
             if (tick - rough) % 50 == 49 {
                 help(&mut fake);
@@ -254,7 +258,7 @@ fn one_copy(fake: &Fake) -> bool {
 /// Whether a new ensemble can show a wrong decision.
 type Shows = fn(&Fake) -> bool;
 
-const MUTANTS: [(&str, Shows, Mutant); 10] = [
+const MUTANTS: [(&str, Shows, Mutant); 11] = [
     (
         "a silent member counts as empty",
         |f| one_copy(f) && !f.local,
@@ -310,6 +314,9 @@ const MUTANTS: [(&str, Shows, Mutant); 10] = [
     }),
     ("old voters that crashed count as stopped", migrates, |e, o, now| {
         misread(e, o, now, |o| o.old.to_stop.clear())
+    }),
+    ("pods that wait for their end count as stopped", migrates, |e, o, now| {
+        misread(e, o, now, |o| o.old.ending.clear())
     }),
     ("any promoted members form the first quorum", migrates, |e, o, now| {
         misread(e, o, now, |o| {

@@ -1,9 +1,14 @@
-//! The credentials of a `ZkNode` while the servers are too old to change a password.
+//! Which paths and which credentials a `ZkNode` may use.
+
+use std::collections::BTreeMap;
 
 use serde_json::{from_value, json};
-use zk_crd::ZkNode;
+use zk_crd::{ZkEnsemble, ZkNode};
 use zk_plan::Timestamp;
-use zk_plan::chroot::{Applied, check_secret_for_old_server, fingerprint, status};
+use zk_plan::chroot::{
+    Applied, CREDENTIALS_LABEL, allowing, check_path, check_secret, check_secret_for_old_server, fingerprint,
+    rival_namespaces, status,
+};
 
 /// A pass with this token, version of the Secret and credentials. Returns whether it applies them.
 fn pass(node: &mut ZkNode, token: &str, version: &str, owner: &str) -> bool {
@@ -40,4 +45,77 @@ fn only_other_credentials_wait_for_newer_servers() {
 fn the_fingerprint_depends_on_the_token_and_shows_no_secret() {
     let [one, other] = ["token", "another"].map(|token| fingerprint(&node(), token, "app:first"));
     assert!(one != other && !one.contains("token") && !one.contains("first"), "{one}");
+}
+
+fn tenant(namespace: &str, path: &str, created: u32) -> ZkNode {
+    let metadata = json!({ "name": "app", "namespace": namespace, "creationTimestamp": format!("2026-01-0{created}T00:00:00Z") });
+    let spec = json!({ "ensemble": "zoo", "ensembleNamespace": "infra", "path": path });
+    from_value(json!({ "metadata": metadata, "spec": spec })).expect("a resource")
+}
+
+fn shared(tenants: &[(&str, &str)]) -> ZkEnsemble {
+    let tenants: Vec<_> =
+        tenants.iter().map(|(namespace, path)| json!({ "namespace": namespace, "path": path })).collect();
+    from_value(json!({ "metadata": { "name": "zoo", "namespace": "infra" }, "spec": { "tenants": tenants } }))
+        .expect("an ensemble")
+}
+
+#[test]
+fn another_namespace_gets_only_the_paths_that_the_ensemble_allows() {
+    let zoo = shared(&[("a", "/team"), ("all", "/")]);
+    for (namespace, path, allowed) in [
+        ("a", "/team", true),
+        ("a", "/team/app", true),
+        ("a", "/teams", false),
+        ("b", "/team", false),
+        ("all", "/any", true),
+        ("infra", "/any", true),
+    ] {
+        assert_eq!(
+            allowing(&tenant(namespace, path, 1), Some(zoo.clone())).is_ok(),
+            allowed,
+            "{namespace} {path}"
+        );
+    }
+    let node = tenant("a", "/team", 1);
+    assert_eq!(
+        allowing(&node, Some(shared(&[]))).expect_err("the default"),
+        allowing(&node, None).expect_err("none")
+    );
+}
+
+#[test]
+fn paths_of_different_namespaces_do_not_overlap_and_a_stranger_blocks_none() {
+    let zoo = shared(&[("a", "/"), ("b", "/team"), ("c", "/other")]);
+    let (first, second, stranger) =
+        (tenant("a", "/team", 2), tenant("b", "/team/app", 3), tenant("x", "/team", 1));
+    let all = [&first, &second, &stranger];
+    assert_eq!(check_path(&first, &zoo, &all), Ok(()));
+    assert!(check_path(&second, &zoo, &all).is_err_and(|why| why.contains("/team of ZkNode app in a")));
+    assert!(rival_namespaces(&second, &zoo).into_iter().eq(["a", "infra"]));
+}
+
+/// Fault: the author of a resource could read a hash of the password in any Secret of the namespace.
+#[test]
+fn a_resource_uses_only_a_secret_that_is_marked_or_that_it_used_before() {
+    let may_use = |node: &ZkNode, name| check_secret(node, name, &BTreeMap::new()).is_ok();
+    let edit = |node: &mut ZkNode, name: &str, generation| {
+        (node.spec.secret_name, node.metadata.generation) = (Some(name.to_owned()), Some(generation));
+        node.status = Some(status(node, &Err("no leader".to_owned()), Timestamp::UNIX_EPOCH));
+    };
+    let mut new = node();
+    edit(&mut new, "database", 1);
+    assert!(!may_use(&new, "database") && may_use(&new, "app-zookeeper"));
+    assert!(
+        check_secret(&new, "database", &[(CREDENTIALS_LABEL.to_owned(), "true".to_owned())].into()).is_ok()
+    );
+    // As an earlier operator left it.
+    let mut old = new.clone();
+    let status = old.status.as_mut().expect("a status");
+    (status.unlabelled_secret, status.connection_string) = (None, Some("zoo:2181/app".to_owned()));
+    let mut edited_at_once = old.clone();
+    edit(&mut old, "database", 1);
+    edit(&mut old, "other", 2);
+    edit(&mut edited_at_once, "other", 2);
+    assert!(may_use(&old, "database") && !may_use(&old, "other") && !may_use(&edited_at_once, "other"));
 }

@@ -20,6 +20,7 @@ mod requests;
 mod resync;
 mod rollout;
 mod scaling;
+mod sessions;
 mod status;
 mod tls;
 mod unproven_templates;

@@ -145,7 +145,7 @@ type Change = fn(&mut World);
 #[test]
 fn each_doubt_stops_the_promotion_with_its_cause() {
     let cases: [(Change, &str); 16] = [
-        (|world| world.old().answers = true, "the old voters [1] still answer"),
+        (|world| world.old().answers = true, "the old voters [1] still run"),
         (|world| world.observed.old.to_stop.push("scale".to_owned()), "Kubernetes still runs old voters"),
         (|world| drop(world.observed.old.reports.pop_last()), "not every member has confirmed"),
         (|world| drop(world.observed.members.pop_last()), "member 83 does not answer"),

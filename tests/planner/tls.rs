@@ -2,16 +2,16 @@
 //! members can connect to one another while the ensemble has a leader.
 
 use zk_crd::{ConditionType, Phase};
-use zk_plan::{MemberId, QuorumTls, Revision};
+use zk_plan::{Level, MemberId, Revision, Stage};
 
 use crate::fake::{Fake, Quality, ensemble, quorum_tls};
 
 /// Lets the ensemble go on until all is as asked for, and answers the steps that members were brought to on the way.
-fn arrive(fake: &mut Fake) -> Vec<QuorumTls> {
+fn arrive(fake: &mut Fake) -> Vec<Level> {
     let mut steps = Vec::new();
     for _ in 0..600 {
         let planned = fake.pass();
-        let step = QuorumTls::of(&planned.objects.revision);
+        let step = Stage::of(&planned.objects.revision).tls;
         if steps.last() != Some(&step) {
             steps.push(step);
         }
@@ -31,7 +31,7 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     let mut fake = Fake::settled(ensemble(3, 1));
     let before = Revision::of(&fake.ensemble);
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
-    assert_eq!(arrive(&mut fake), QuorumTls::ALL[1..]);
+    assert_eq!(arrive(&mut fake), Level::ALL[1..]);
     let restarted = fake.restarted();
     assert_eq!(restarted.len(), 12, "{restarted:?}");
     for round in restarted.chunks(4) {
@@ -46,7 +46,7 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     let planned = fake.pass();
     let settings = &planned.objects.members[0].zoo_cfg;
     assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/zoo-tls/tls.crt\n"), "{settings}");
-    assert_eq!(arrive(&mut fake), [QuorumTls::Preferred, QuorumTls::Accepted, QuorumTls::Plain]);
+    assert_eq!(arrive(&mut fake), [Level::Preferred, Level::Accepted, Level::Off]);
     fake.run(1);
     assert_eq!((fake.target.clone(), remembered(&fake)), (before, None));
 }
@@ -57,19 +57,19 @@ fn a_new_ensemble_begins_with_tls() {
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     fake.run(60);
     assert!(fake.done(), "{}", fake.picture());
-    assert_eq!((fake.restarted(), QuorumTls::of(&fake.target)), (vec![], QuorumTls::Required));
+    assert_eq!((fake.restarted(), Stage::of(&fake.target).tls), (vec![], Level::Required));
 }
 
 #[test]
 fn an_edit_that_is_undone_halfway_leads_back_from_there() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
-    while QuorumTls::of(&fake.target) != QuorumTls::Preferred || fake.restarted().len() < 5 {
+    while Stage::of(&fake.target).tls != Level::Preferred || fake.restarted().len() < 5 {
         fake.pass();
         fake.tick();
     }
     fake.spec().tls = None;
-    assert_eq!(arrive(&mut fake), [QuorumTls::Accepted, QuorumTls::Plain]);
+    assert_eq!(arrive(&mut fake), [Level::Accepted, Level::Off]);
 }
 
 /// An untrusted certificate takes one member out, and no further one.
@@ -77,7 +77,7 @@ fn an_edit_that_is_undone_halfway_leads_back_from_there() {
 fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
-    let dials = Revision::at(&fake.ensemble, QuorumTls::Preferred);
+    let dials = Revision::at(&fake.ensemble, Stage::tls(Level::Preferred));
     fake.quality.insert(dials.clone(), Quality::Loner);
     fake.spec().rollout.progress_deadline_seconds = 60;
     let planned = fake.run(200);
@@ -132,13 +132,13 @@ fn no_member_is_restarted_on_the_way_back_without_the_secret_it_still_needs() {
     assert_eq!(fake.restarted(), before);
     assert!(planned.summary.contains("there is no Secret a"), "{}", planned.summary);
     fake.missing_secrets.clear();
-    while QuorumTls::of(&fake.target) != QuorumTls::Plain {
+    while Stage::of(&fake.target).tls != Level::Off {
         fake.pass();
         fake.tick();
     }
     // Only the last step does not need the Secret.
     fake.missing_secrets = vec!["a".to_owned()];
-    assert_eq!(arrive(&mut fake), [QuorumTls::Plain]);
+    assert_eq!(arrive(&mut fake), [Level::Off]);
 }
 
 /// Members go back with the certificate they have, not with one that the resource named for a while.
@@ -156,7 +156,7 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
         fake.spec().tls = None;
         let settings = fake.pass().objects.members[0].zoo_cfg.clone();
         assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/a/tls.crt\n"), "{settings}");
-        assert_eq!(arrive(&mut fake), [QuorumTls::Preferred, QuorumTls::Accepted, QuorumTls::Plain]);
+        assert_eq!(arrive(&mut fake), [Level::Preferred, Level::Accepted, Level::Off]);
     }
 }
 
@@ -164,8 +164,8 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
 #[test]
 fn who_takes_tls_out_rescues_an_ensemble_that_it_broke() {
     let mut fake = protected();
-    for step in [QuorumTls::Preferred, QuorumTls::Required] {
-        fake.quality.insert(Revision::at(&fake.ensemble, step), Quality::Loner);
+    for step in [Level::Preferred, Level::Required] {
+        fake.quality.insert(Revision::at(&fake.ensemble, Stage::tls(step)), Quality::Loner);
     }
     for id in [1, 2, 3] {
         fake.crash(MemberId(id), 1);

@@ -1,8 +1,7 @@
 //! A new operator renders another template. Tests which ensembles get it, and when.
 
 use zk_crd::{ConditionType, PAUSE, strict};
-use zk_plan::upgrade;
-use zk_plan::{Hold, MemberId, QuorumTls, Release, Revision, Upgrade, was_upgrading};
+use zk_plan::{Hold, Level, MemberId, Release, Revision, Stage, Upgrade, upgrade, was_upgrading};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -10,7 +9,7 @@ use crate::fake::{Fake, Quality, ensemble};
 fn earlier() -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
     let release = Release::recorded(Some("0.0.9-0123456789"));
-    let old = Revision::by(&release, &fake.ensemble, QuorumTls::Plain);
+    let old = Revision::by(&release, &fake.ensemble, Stage::tls(Level::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
     fake.target = old.clone();
@@ -74,7 +73,7 @@ fn the_first_release_of_the_operator_is_known_by_its_revisions() {
     let text = std::fs::read_to_string("examples/three-members.yaml").expect("the example");
     let example = strict::read(&text).expect("an ensemble");
     // As an operator of commit 8d58c3f prints it.
-    let first = Revision::by(&Release::recorded(None), &example, QuorumTls::Plain);
+    let first = Revision::by(&Release::recorded(None), &example, Stage::tls(Level::Off));
     assert_eq!(first.as_str(), "6cd5dfe9c8");
     assert_ne!(first, Revision::of(&example));
 }
@@ -91,8 +90,12 @@ fn new_defaults_do_not_change_the_revisions_of_the_first_release() {
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
         );
         let ensemble = strict::read(&text).expect("an ensemble");
-        let step = if ensemble.spec.tls.is_some() { QuorumTls::Required } else { QuorumTls::Plain };
-        assert_eq!(Revision::by(&Release::recorded(None), &ensemble, step).as_str(), revision, "{spec}");
+        let step = if ensemble.spec.tls.is_some() { Level::Required } else { Level::Off };
+        assert_eq!(
+            Revision::by(&Release::recorded(None), &ensemble, Stage::tls(step)).as_str(),
+            revision,
+            "{spec}"
+        );
     }
 }
 
@@ -107,7 +110,7 @@ fn a_setting_that_goes_back_to_its_first_default_reaches_the_members() {
 #[test]
 fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    let old = Revision::by(&Release::recorded(None), &fake.ensemble, QuorumTls::Plain);
+    let old = Revision::by(&Release::recorded(None), &fake.ensemble, Stage::tls(Level::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
     let rollout = &mut fake.ensemble.status.as_mut().expect("a status").rollout;

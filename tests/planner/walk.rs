@@ -160,6 +160,9 @@ fn edit(fake: &mut Fake, random: &mut Random) {
     if random.one_in(80) {
         fake.spec().tls = random.pick(&[None, Some("a"), Some("b")]).map(quorum_tls);
     }
+    if random.one_in(120) {
+        fake.spec().secret_session_passwords ^= true;
+    }
     if random.one_in(50) {
         let paused = random.one_in(3);
         fake.spec().rollout.paused = paused;

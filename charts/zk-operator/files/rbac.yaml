@@ -15,6 +15,10 @@ rules:
   - apiGroups: [zkensemble.dev]
     resources: [zknodes]
     verbs: [list, watch, patch]
+  # In a Role, only its own namespace: finalizers have to go before that is deleted with the Role.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]

@@ -1350,7 +1350,7 @@ spec:
                   maxLength: 512
                   pattern: ^[^\n\r]+$
                   type: string
-                description: "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one. These keys may be set: 4lw.commands.whitelist, DigestAuthenticationProvider.enabled, DigestAuthenticationProvider.superDigest, X509AuthenticationProvider.superUser, admin.rateLimiterIntervalInMS, admin.snapshot.enabled, allowSaslFailedClients, audit.enable, autopurge.purgeInterval, autopurge.snapRetainCount, clientPortListenBacklog, clientTcpKeepAlive, closeSessionTxn.enabled, cnxTimeout, commitLogCount, connectToLearnerMasterLimit, connection_throttle_decrease_ratio, connection_throttle_drop_decrease, connection_throttle_drop_increase, connection_throttle_fill_count, connection_throttle_fill_time, connection_throttle_freeze_time, connection_throttle_global_session_weight, connection_throttle_local_session_weight, connection_throttle_renew_session_weight, connection_throttle_tokens, connection_throttle_weight_enabled, digest.enabled, electionPortBindRetry, emulate353TTLNodes, enableEagerACLCheck, enforce.auth.enabled, enforce.auth.schemes, enforceQuota, extendedTypesEnabled, fastleader.maxNotificationInterval, fastleader.minNotificationInterval, fsync.warningthresholdms, globalOutstandingLimit, initLimit, java.security.krb5.conf, jute.maxbuffer, jvm.pause.info-threshold.ms, jvm.pause.monitor, jvm.pause.sleep.time.ms, jvm.pause.warn-threshold.ms, kerberos.removeHostFromPrincipal, kerberos.removeRealmFromPrincipal, largeRequestMaxBytes, largeRequestThreshold, leader.maxConcurrentDiffSyncs, leader.maxConcurrentSnapSyncs, leader.maxTimeToWaitForEpoch, letAnySaslUserDoX, localSessionsEnabled, localSessionsUpgradingEnabled, maxClientCnxns, maxCnxns, maxSessionTimeout, memory.dataMaxBytes, memory.limitBytes, minSessionTimeout, netty.server.outstandingHandshake.limit, nio.sessionlessCnxnTimeout, preAllocSize, readonlymode.enabled, request_stale_latency_check, request_throttle_drop_stale, request_throttle_max_requests, security.auth_to_local, selfCheck.intervalMs, snapCount, snapSizeLimitInKb, snapshot.compression.method, snapshotSizeFactor, ssl.allowReverseDnsLookup, ssl.ciphersuites, ssl.clientHostnameVerification, ssl.crl, ssl.enabledProtocols, ssl.handshakeDetectionTimeoutMillis, ssl.hostnameVerification, ssl.ocsp, ssl.quorum.ciphersuites, ssl.quorum.crl, ssl.quorum.enabledProtocols, ssl.quorum.handshakeDetectionTimeoutMillis, ssl.quorum.ocsp, superUser, syncLimit, tcpKeepAlive, throttled_op_wait_time, tickTime, txnLogSizeLimitInKb, znode.container.checkIntervalMs, znode.container.maxNeverUsedIntervalMs, znode.container.maxPerMinute."
+                description: "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one. These keys may be set: 4lw.commands.whitelist, DigestAuthenticationProvider.enabled, DigestAuthenticationProvider.superDigest, X509AuthenticationProvider.superUser, admin.rateLimiterIntervalInMS, admin.snapshot.enabled, allowSaslFailedClients, announceClientAddresses, audit.enable, autopurge.purgeInterval, autopurge.snapRetainCount, clientPortListenBacklog, clientTcpKeepAlive, closeSessionTxn.enabled, cnxTimeout, commitLogCount, connectToLearnerMasterLimit, connection_throttle_decrease_ratio, connection_throttle_drop_decrease, connection_throttle_drop_increase, connection_throttle_fill_count, connection_throttle_fill_time, connection_throttle_freeze_time, connection_throttle_global_session_weight, connection_throttle_local_session_weight, connection_throttle_renew_session_weight, connection_throttle_tokens, connection_throttle_weight_enabled, digest.enabled, electionPortBindRetry, emulate353TTLNodes, enableEagerACLCheck, enforce.auth.enabled, enforce.auth.schemes, enforceQuota, extendedTypesEnabled, fastleader.maxNotificationInterval, fastleader.minNotificationInterval, fsync.warningthresholdms, globalOutstandingLimit, initLimit, java.security.krb5.conf, jute.maxbuffer, jvm.pause.info-threshold.ms, jvm.pause.monitor, jvm.pause.sleep.time.ms, jvm.pause.warn-threshold.ms, kerberos.removeHostFromPrincipal, kerberos.removeRealmFromPrincipal, largeRequestMaxBytes, largeRequestThreshold, leader.maxConcurrentDiffSyncs, leader.maxConcurrentSnapSyncs, leader.maxTimeToWaitForEpoch, letAnySaslUserDoX, localSessionsEnabled, localSessionsUpgradingEnabled, maxClientCnxns, maxCnxns, maxSessionTimeout, memory.dataMaxBytes, memory.limitBytes, minSessionTimeout, netty.server.outstandingHandshake.limit, nio.sessionlessCnxnTimeout, preAllocSize, readonlymode.enabled, request_stale_latency_check, request_throttle_drop_stale, request_throttle_max_requests, security.auth_to_local, selfCheck.intervalMs, snapCount, snapSizeLimitInKb, snapshot.compression.method, snapshotSizeFactor, ssl.allowReverseDnsLookup, ssl.ciphersuites, ssl.clientHostnameVerification, ssl.crl, ssl.enabledProtocols, ssl.handshakeDetectionTimeoutMillis, ssl.hostnameVerification, ssl.ocsp, ssl.quorum.ciphersuites, ssl.quorum.crl, ssl.quorum.enabledProtocols, ssl.quorum.handshakeDetectionTimeoutMillis, ssl.quorum.ocsp, superUser, syncLimit, tcpKeepAlive, throttled_op_wait_time, tickTime, txnLogSizeLimitInKb, znode.container.checkIntervalMs, znode.container.maxNeverUsedIntervalMs, znode.container.maxPerMinute."
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
@@ -1372,6 +1372,8 @@ spec:
                   rule: "!('admin.snapshot.enabled' in self) || (self['admin.snapshot.enabled'] in ['true', 'false'])"
                 - message: allowSaslFailedClients must be true or false
                   rule: "!('allowSaslFailedClients' in self) || (self['allowSaslFailedClients'] in ['true', 'false'])"
+                - message: announceClientAddresses must be true or false
+                  rule: "!('announceClientAddresses' in self) || (self['announceClientAddresses'] in ['true', 'false'])"
                 - message: audit.enable must be true or false
                   rule: "!('audit.enable' in self) || (self['audit.enable'] in ['true', 'false'])"
                 - message: autopurge.purgeInterval must be a whole number from 0 to 8760
@@ -1579,41 +1581,42 @@ spec:
                     maxSessionTimeout (by default 20 ticks)
                   rule: "('minSessionTimeout' in self ? int(self['minSessionTimeout']) : 2 * ('tickTime' in self ? int(self['tickTime']) : 2000)) <= ('maxSessionTimeout' in self ? int(self['maxSessionTimeout']) : 20 * ('tickTime' in self ? int(self['tickTime']) : 2000))"
                 - message: a key may not be set (kubectl explain zke.spec.config lists the keys)
-                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'audit.enable', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (kubectl explain zke.spec.config lists the keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up logins; use spec.auth' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key.startsWith('SASLAuthenticationProvider.') ? 'the resource would show the password; use superUser with spec.auth' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' || key == 'sessionSecretFile' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the disruption budget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
+                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (kubectl explain zke.spec.config lists the keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up logins; use spec.auth' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key.startsWith('SASLAuthenticationProvider.') ? 'the resource would show the password; use superUser with spec.auth' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'sessionSecretFile' ? 'the operator introduces the secret in steps; use spec.secretSessionPasswords' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the disruption budget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
                   rule: >-
                     self.all(key, key in ['4lw.commands.whitelist',
                     'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest',
                     'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled',
-                    'allowSaslFailedClients', 'audit.enable', 'autopurge.purgeInterval',
-                    'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive',
-                    'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit',
-                    'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease',
-                    'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time',
-                    'connection_throttle_freeze_time', 'connection_throttle_global_session_weight',
-                    'connection_throttle_local_session_weight',
-                    'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled',
-                    'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck',
-                    'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceQuota',
-                    'extendedTypesEnabled', 'fastleader.maxNotificationInterval',
-                    'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'initLimit',
-                    'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms',
-                    'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms',
-                    'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes',
-                    'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs',
-                    'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX',
-                    'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns',
-                    'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout',
-                    'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize',
-                    'readonlymode.enabled', 'request_stale_latency_check',
-                    'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local',
-                    'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method',
-                    'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites',
-                    'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols',
-                    'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites',
-                    'ssl.quorum.crl', 'ssl.quorum.enabledProtocols',
-                    'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive',
-                    'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb',
-                    'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute'])
+                    'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable',
+                    'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog',
+                    'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount',
+                    'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio',
+                    'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count',
+                    'connection_throttle_fill_time', 'connection_throttle_freeze_time',
+                    'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight',
+                    'connection_throttle_renew_session_weight', 'connection_throttle_tokens',
+                    'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry',
+                    'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes',
+                    'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval',
+                    'fastleader.minNotificationInterval', 'fsync.warningthresholdms',
+                    'globalOutstandingLimit', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer',
+                    'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms',
+                    'jvm.pause.warn-threshold.ms', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal',
+                    'largeRequestMaxBytes', 'largeRequestThreshold',
+                    'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch',
+                    'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns',
+                    'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes',
+                    'minSessionTimeout', 'netty.server.outstandingHandshake.limit',
+                    'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check',
+                    'request_throttle_drop_stale', 'request_throttle_max_requests',
+                    'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb',
+                    'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup',
+                    'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols',
+                    'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp',
+                    'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols',
+                    'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit',
+                    'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb',
+                    'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs',
+                    'znode.container.maxPerMinute'])
               image:
                 description: |-
                   Image of zk-server. It overrides `version`. In local mode, `local:PATH` names a binary on this machine, relative
@@ -1707,6 +1710,11 @@ spec:
                           type: object
                       type: object
                     type: array
+                  egress:
+                    description: |-
+                      Whether the policies also cover the connections that members and agents open. A namespace that denies egress by default
+                      needs that. Members may then reach only each other, DNS and the old ensemble of a migration.
+                    type: boolean
                   enabled:
                     default: false
                     description: >-
@@ -4224,6 +4232,11 @@ spec:
                       revision.
                     type: boolean
                 type: object
+              secretSessionPasswords:
+                description: |-
+                  Whether members derive the passwords of sessions from a secret. Otherwise, as with the Java server, a client that knows
+                  the id of a session can take it over. A change takes three rolling restarts, and ends no session.
+                type: boolean
               service:
                 default:
                   type: ClusterIP
@@ -4546,6 +4559,29 @@ spec:
                 - fieldPath: .log
                   message: "cannot be added or removed: logs would be left behind"
                   rule: has(self.log) == has(oldSelf.log)
+              tenants:
+                description: The other namespaces whose ZkNodes may use this ensemble.
+                items:
+                  description: Another namespace whose ZkNodes may use the ensemble.
+                  properties:
+                    namespace:
+                      description: The name of the namespace.
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    path:
+                      description: >-
+                        Its ZkNodes may have this path, or paths below it. They can take over and
+                        delete all data there. `/` allows every path.
+                      maxLength: 255
+                      pattern: ^(/|(/[^/, ]+)+)$
+                      type: string
+                  required:
+                  - namespace
+                  - path
+                  type: object
+                maxItems: 256
+                type: array
               tls:
                 description: |-
                   Where members use TLS. Certificates are in Secrets with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager

@@ -76,9 +76,20 @@ spec:
                 description: "With `reclaimPolicy: Delete`, delete the znodes even if this resource did not create the path."
                 type: boolean
               ensemble:
-                description: A ZkEnsemble in this namespace. It is immutable.
+                description: The name of a ZkEnsemble. It is immutable.
                 maxLength: 40
                 pattern: ^[a-z][-a-z0-9]*$
+                type: string
+                x-kubernetes-validations:
+                - message: "is immutable: create another ZkNode"
+                  rule: self == oldSelf
+              ensembleNamespace:
+                description: >-
+                  The namespace of the ensemble, if it is another one. `spec.tenants` of the
+                  ensemble must allow it. It is immutable.
+                maxLength: 63
+                nullable: true
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
                 x-kubernetes-validations:
                 - message: "is immutable: create another ZkNode"
@@ -143,7 +154,8 @@ spec:
               secretName:
                 description: |-
                   The Secret with `username` and `password` of the application. The operator creates it if it is missing, and never
-                  changes or deletes it. The default is `NAME-zookeeper`.
+                  changes or deletes it. The default is `NAME-zookeeper`. An existing Secret of another name needs the label
+                  `zkensemble.dev/credentials: "true"`.
                 maxLength: 253
                 nullable: true
                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -152,13 +164,17 @@ spec:
             - ensemble
             - path
             type: object
+            x-kubernetes-validations:
+            - fieldPath: .ensembleNamespace
+              message: "is immutable: create another ZkNode"
+              rule: has(self.ensembleNamespace) == has(oldSelf.ensembleNamespace)
           status:
             description: What the operator found.
             nullable: true
             properties:
               conditions:
                 default: []
-                description: The conditions `Ready` and `Adopted`.
+                description: The conditions `Ready`, `Adopted` and `ForeignQuota`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -225,6 +241,12 @@ spec:
                 type: string
               secretVersion:
                 description: The `resourceVersion` of the Secret whose password is in force.
+                nullable: true
+                type: string
+              unlabelledSecret:
+                description: >-
+                  The Secret that this resource may use without a label, because it did so with
+                  an earlier operator. Empty if there is none.
                 nullable: true
                 type: string
             type: object

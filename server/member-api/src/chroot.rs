@@ -26,15 +26,19 @@ pub enum ChrootRequest {
 #[serde(deny_unknown_fields)]
 pub struct Chroot {
     pub path: String,
-    /// `USER:PASSWORD` of the `digest` identity that gets all permissions.
-    pub owner: String,
+    /// The `digest` identity that gets all permissions: `USER:HASH`, with SHA-1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// In place of `identity`, its `USER:PASSWORD`. Earlier servers and operators know only this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
     /// Further entries.
     pub acl: Vec<AclEntry>,
     /// Limits by their names in `zookeeper_limits`, such as `countHardLimit`. Empty for no quota.
     pub quota: BTreeMap<String, i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claimant: Option<Claimant>,
-    /// How long the identity before `owner` keeps its permissions.
+    /// How long the identity before this one keeps its permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_seconds: Option<u32>,
 }
@@ -82,8 +86,12 @@ pub struct ChrootState {
     pub created: bool,
     /// Nothing proves that the claimant created the node.
     pub adopted: bool,
-    /// More nodes need another ACL than one request changes.
+    /// The same request has more to do.
     pub unfinished: bool,
     /// When the previous password stops working, in milliseconds since 1970.
     pub previous_until_ms: Option<i64>,
+    /// Why the quota of the request is not in force. The rest of the request is.
+    pub quota_refusal: Option<String>,
+    /// A path above or below the chroot that has a quota.
+    pub foreign_quota: Option<String>,
 }

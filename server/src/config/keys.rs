@@ -37,6 +37,7 @@ const USED: &[&str] = &[
     "admin.serverAddress",
     "admin.serverPort",
     "admin.snapshot.enabled",
+    "announceClientAddresses",
     "audit.enable",
     "allowSaslFailedClients",
     "autopurge.purgeInterval",

@@ -20,6 +20,7 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         eager_acl_check: settings.flag("enableEagerACLCheck", false),
         extended_types,
         old_ttls,
+        announce_client_addresses: settings.flag("announceClientAddresses", true),
         enforce_quota: settings.flag("enforceQuota", false),
         reconfig_enabled: settings.flag("reconfigEnabled", false),
         standalone_enabled: settings.flag("standaloneEnabled", true),

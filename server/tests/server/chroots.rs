@@ -1,6 +1,7 @@
 //! `/operator/chroot`: changes of the password, and who may delete a chroot.
 
 use serde_json::{Value, json};
+use zk_core::config::DigestAlgorithm;
 use zk_core::pipeline::auth::id;
 use zk_jute::OpCode;
 use zk_jute::consts::perms;
@@ -22,7 +23,8 @@ impl Server {
         let dir = tempfile::tempdir().expect("directory");
         let token = dir.path().join("token");
         std::fs::write(&token, TOKEN).expect("token");
-        let mut member = Member::new(dir.path(), &format!("admin.actsTokenFile={}", token.display()));
+        let mut member =
+            Member::new(dir.path(), &format!("enforceQuota=true\nadmin.actsTokenFile={}", token.display()));
         member.start();
         Self { member, _dir: dir }
     }
@@ -243,4 +245,82 @@ fn no_client_deletes_the_chroot_of_another() {
     create(&mut other, "/apps/unmanaged");
     let delete = Request::Delete { path: "/apps/unmanaged".into(), version: -1 };
     server.member.client().call(OpCode::Delete, &delete).expect("the parent decides, as upstream");
+}
+
+/// A request of the present operator, with a hard limit of znodes. Returns the state.
+fn limit(server: &Server, path: &str, owner: &str, count: Option<i64>) -> Value {
+    let quota = count.map_or(json!({}), |count| json!({ "countHardLimit": count }));
+    let chroot =
+        json!({ "path": path, "identity": DigestAlgorithm::Sha1.id(owner), "acl": [], "quota": quota });
+    let answers = (0..5).map(|_| server.post(&json!({ "ensure": chroot })));
+    let (status, answer) =
+        { answers }.find(|(_, answer)| answer["state"]["unfinished"] != true).expect("an end");
+    assert_eq!(status, 200, "{answer}");
+    answer["state"].clone()
+}
+
+/// What `setquota` does. Returns whether the server took it.
+fn set_quota(client: &mut Client, path: &str, stats: &str) -> bool {
+    let folder = format!("/zookeeper/quota{path}");
+    folder.match_indices('/').skip(2).for_each(|(end, _)| drop(client.create(&folder[..end], b"")));
+    let _ = client.create(&folder, b"");
+    let taken =
+        client.create(&format!("{folder}/zookeeper_limits"), b"count=-1,bytes=-1=;countHardLimit=1").is_ok();
+    let path = format!("{folder}/zookeeper_stats");
+    let data = Some(stats.to_owned().into());
+    let _ = client.create(&path, b"count=0,bytes=0");
+    let _ = client.call(OpCode::SetData, &Request::SetData { path: path.into(), data, version: -1 });
+    taken
+}
+
+fn removes_quota(client: &mut Client, path: &str) -> bool {
+    let path = format!("/zookeeper/quota{path}/zookeeper_limits").into();
+    client.call(OpCode::Delete, &Request::Delete { path, version: -1 }).is_ok()
+}
+
+/// Fault: a client without a login stopped the writes of an application with a quota inside its chroot or above it.
+#[test]
+fn no_client_sets_a_quota_on_a_chroot() {
+    let server = Server::new();
+    let mut other = server.member.client();
+    for folder in ["/apps", "/apps/one", "/apps/one/inner"] {
+        other.create(&format!("/zookeeper/quota{folder}"), b"").expect("the folders are open at first");
+    }
+    limit(&server, "/apps/one", "app:x", None);
+    limit(&server, "/two", "app:x", None);
+    for path in ["/apps", "/apps/one", "/apps/one/inner", "/two", "/two/inner"] {
+        assert!(!set_quota(&mut other, path, "count=0,bytes=0"), "{path}");
+    }
+}
+
+/// Fault: the nodes of an earlier quota stayed open, so `delquota` without a login lifted the limit.
+#[test]
+fn no_client_lifts_or_blocks_the_quota_of_a_chroot() {
+    let server = Server::new();
+    let mut other = server.member.client();
+    other.create("/app", b"").expect("create");
+    assert!(set_quota(&mut other, "/app", "count=-100,bytes=0"));
+    other.create_ephemeral("/zookeeper/quota/blocked").expect("create");
+    for path in ["/app", "/blocked"] {
+        limit(&server, path, "app:x", Some(2));
+        assert!(!removes_quota(&mut other, path), "{path}");
+        let mut own = server.client("app:x");
+        assert_eq!([1, 2].map(|n| own.create(&format!("{path}/{n}"), b"").is_ok()), [true, false], "{path}");
+    }
+}
+
+/// Fault: a quota below the path kept a leaked password valid.
+#[test]
+fn a_foreign_quota_is_reported_and_keeps_no_password_from_changing() {
+    let server = Server::new();
+    let mut other = server.member.client();
+    assert!(set_quota(&mut other, "/app/inner", "count=0,bytes=0"));
+    let state = limit(&server, "/app", "app:old", None);
+    assert!(state["foreign_quota"] == "/app/inner" && state["quota_refusal"].is_null(), "{state}");
+    let state = limit(&server, "/app", "app:new", Some(9));
+    assert!(state["quota_refusal"].to_string().contains("/app/inner has a quota"), "{state}");
+    assert!(server.reads("app:new", "/app") && removes_quota(&mut other, "/app/inner"));
+    let state = limit(&server, "/app", "app:new", Some(9));
+    assert!(state["foreign_quota"].is_null() && state["quota_refusal"].is_null(), "{state}");
+    assert!(!set_quota(&mut other, "/app/inner", "count=0,bytes=0"));
 }

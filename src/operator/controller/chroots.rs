@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::{OptionFuture, join};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::core::DeserializeGuard;
@@ -17,7 +18,7 @@ use tracing::{info, warn};
 use zk_crd::ZkNode;
 
 use super::shared::Shared;
-use crate::kube::PAGE_SIZE;
+use crate::kube::{PAGE_SIZE, has_finalizer};
 
 /// The operator watches neither Secrets nor znodes. It notices their changes after this time.
 const STEADY: Duration = Duration::from_secs(10);
@@ -27,25 +28,61 @@ const CHANGING: Duration = Duration::from_secs(5);
 const PASS_LIMIT: Duration = Duration::from_secs(60);
 const WORKERS: u16 = 4;
 
+/// Kubernetes waits 5 s before it deletes the contents of a namespace.
+const NAMESPACE_CHECK: Duration = Duration::from_secs(2);
+
 type Guarded = DeserializeGuard<ZkNode>;
 
-/// Runs passes until `stop`. A pass can be cancelled at any moment.
-pub(super) async fn run(api: Api<Guarded>, shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+struct Context {
+    shared: Arc<Shared>,
+    store: Store<Guarded>,
+    in_one_namespace: bool,
+}
+
+/// Runs passes over the resources of `namespace`, or of all namespaces, until `stop`. A pass can be cancelled at any moment.
+pub(super) async fn run(
+    api: Api<Guarded>,
+    namespace: Option<&str>,
+    shared: Arc<Shared>,
+    mut stop: watch::Receiver<bool>,
+) {
     let passes = async {
         wait_for_definition(&api).await;
         let controller = Controller::new(api, watcher::Config::default().page_size(PAGE_SIZE));
-        let context = Arc::new((shared, controller.store()));
+        let context =
+            Arc::new(Context { shared, store: controller.store(), in_one_namespace: namespace.is_some() });
         let passes = controller.with_config(Config::default().concurrency(WORKERS)).run(
             pass,
             |_, never, _| match *never {},
-            context,
+            context.clone(),
         );
-        passes.for_each(|_| async {}).await;
+        let guard = OptionFuture::from(namespace.map(|namespace| guard(namespace, &context)));
+        join(passes.for_each(|_| async {}), guard).await;
     };
     tokio::select! {
         () = passes => {}
         _ = stop.wait_for(|stop| *stop) => {}
     }
+}
+
+/// A namespace loses the operator's Role together with its resources. So the finalizers have to go before that.
+async fn guard(namespace: &str, context: &Context) {
+    let cluster = &context.shared.cluster;
+    loop {
+        sleep(NAMESPACE_CHECK).await;
+        let all = context.store.state();
+        let nodes = readable(&all);
+        if nodes.iter().any(|node| has_finalizer(node))
+            && timeout(CHANGING, cluster.is_terminating(namespace)).await == Ok(true)
+            && timeout(PASS_LIMIT, cluster.release_nodes(&nodes)).await.is_err()
+        {
+            warn!(namespace, "some znodes of the deleted namespace stay");
+        }
+    }
+}
+
+fn readable(all: &[Arc<Guarded>]) -> Vec<&ZkNode> {
+    all.iter().filter_map(|node| node.0.as_ref().ok()).collect()
 }
 
 /// Ensembles need neither the definition of `ZkNode` nor the right to read it.
@@ -61,18 +98,19 @@ async fn wait_for_definition(api: &Api<Guarded>) {
     }
 }
 
-async fn pass(
-    object: Arc<Guarded>,
-    context: Arc<(Arc<Shared>, Store<Guarded>)>,
-) -> Result<Action, Infallible> {
-    if let Some(pause) = context.0.metrics.watches.retry_after() {
+async fn pass(object: Arc<Guarded>, context: Arc<Context>) -> Result<Action, Infallible> {
+    if let Some(pause) = context.shared.metrics.watches.retry_after() {
         return Ok(Action::requeue(pause));
     }
-    let all = context.1.state();
-    let others: Vec<&ZkNode> = all.iter().filter_map(|other| other.0.as_ref().ok()).collect();
+    let all = context.store.state();
+    let others = readable(&all);
     let passed = async {
         let node = object.0.as_ref().map_err(|invalid| anyhow::anyhow!("{invalid}"))?;
-        anyhow::Ok(timeout(PASS_LIMIT, context.0.cluster.pass_node(node, &others)).await??)
+        let cluster = &context.shared.cluster;
+        if context.in_one_namespace && timeout(PASS_LIMIT, cluster.would_hold_namespace(node)).await? {
+            return Ok(true);
+        }
+        anyhow::Ok(timeout(PASS_LIMIT, cluster.pass_node(node, &others)).await??)
     };
     let done = passed.await.unwrap_or_else(|error| {
         warn!(namespace = object.namespace(), zknode = object.name_any(), %error, "pass failed");

@@ -23,6 +23,10 @@ const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duratio
 /// facts.
 const PASS_LIMIT: Duration = Duration::from_secs(120);
 
+/// With this, at most 20 passes a second are for idle ensembles.
+const IDLE_PER_ENSEMBLE: Duration = Duration::from_millis(50);
+const IDLE_MAX: Duration = Duration::from_secs(50);
+
 /// A resource that this version may be unable to read. Such a resource must not stop the watch.
 pub(super) type Guarded = DeserializeGuard<ZkEnsemble>;
 
@@ -52,11 +56,20 @@ pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Ac
     counted.ended(outcome.is_ok());
     let result = outcome?;
     known.failures.store(0, Ordering::Relaxed);
-    let wait = spread(result.again);
-    let PassResult { status, facts, steps, again } = result;
+    let PassResult { status, facts, steps, mut again, idle } = result;
+    if idle {
+        again = again.max(idle_pause(shared.metrics.ensemble_count()));
+    }
+    let wait = spread(again);
     let ensemble = ZkEnsemble { status: Some(status), ..ensemble.clone() };
     shared.metrics.found(Finding { ensemble, facts, steps, again });
     Ok(Action::requeue(wait))
+}
+
+/// Without writes, members neither diverge nor fill their disks, and a watch reports a member that stops serving. So a large
+/// fleet can look at idle ensembles less often.
+fn idle_pause(ensembles: usize) -> Duration {
+    IDLE_PER_ENSEMBLE.saturating_mul(u32::try_from(ensembles).unwrap_or(u32::MAX)).min(IDLE_MAX)
 }
 
 /// Cancels a pass after `limit`, so that it cannot occupy its worker forever.

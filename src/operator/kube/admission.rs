@@ -12,9 +12,10 @@ use kube::api::{DynamicObject, PostParams};
 use kube::core::Status;
 use serde_json::Value;
 use zk_crd::SKIP_DRY_RUN;
-use zk_plan::admission::{creations, fits_without};
+use zk_plan::admission::{Replaced, creations, fits_without};
 use zk_plan::template::objects::{Blueprint, Component, Kind};
 use zk_plan::{MemberId, PendingRestarts, Plan, Refusal, Revision, Step};
+use zk_probe::backoff::Backoff;
 
 use super::seen::Seen;
 use super::{Cluster, Error};
@@ -24,20 +25,46 @@ const ABSENT: Duration = Duration::from_secs(5);
 /// How long a refusal counts before the next dry run.
 const VALID: Duration = Duration::from_secs(10);
 /// The same if a member was stopped for the template. Its dry run had passed, so the next one may pass in vain too.
-const VALID_AFTER_STOP: Duration = Duration::from_secs(300);
+const AFTER_STOP: Backoff =
+    Backoff { first: Duration::from_secs(300), longest: Duration::from_secs(4 * 3600) };
+/// How long a passed dry run counts. A slow webhook can make the facts of its own pass too old for a step.
+const PASSED: Duration = Duration::from_secs(20);
 
 /// The recent refusals, each with its end, and since when pods have been absent.
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     refusals: BTreeMap<Revision, (Refusal, Instant)>,
     absent: BTreeMap<MemberId, Instant>,
+    /// The last trial that passed before a step, and when.
+    passed: Option<(Trial, Instant)>,
+    /// The last revision for which members were stopped in vain, and how often.
+    stopped_in_vain: (Revision, u32),
 }
 
 /// A pod to try.
+#[derive(Debug, PartialEq, Eq)]
 struct Trial {
     member: MemberId,
     revision: Revision,
-    valid: Duration,
+    occasion: Occasion,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Occasion {
+    /// The pod does not appear.
+    Absent,
+    /// It does not appear after the operator has stopped the one before it.
+    Stopped,
+    /// The operator is about to stop the member.
+    Restart,
+    /// It is about to delete the member's claims too.
+    Move,
+}
+
+impl Occasion {
+    const fn precedes_step(self) -> bool {
+        matches!(self, Self::Restart | Self::Move)
+    }
 }
 
 impl Admission {
@@ -61,21 +88,33 @@ impl Admission {
             wanted.filter(|id| !seen.pods.contains_key(id) && seen.sets.contains_key(&Component::of(*id)));
         self.absent = absent.map(|id| (id, self.absent.get(&id).copied().unwrap_or(seen.at))).collect();
         let overdue = self.absent.iter().filter(|(_, since)| since.elapsed() >= ABSENT);
+        let trial =
+            |member, revision: &Revision, occasion| Trial { member, revision: revision.clone(), occasion };
         let overdue = overdue.map(|(id, _)| match seen.observed.members.contains_key(id) {
-            true => Trial { member: *id, revision: plan.objects.revision.clone(), valid: VALID_AFTER_STOP },
-            false => Trial { member: *id, revision: plan.template.clone(), valid: VALID },
+            true => trial(*id, &plan.objects.revision, Occasion::Stopped),
+            false => trial(*id, &plan.template, Occasion::Absent),
         });
         // Only a pass that has read the objects anew carries out steps.
-        let stopped = plan
-            .steps
-            .iter()
-            .filter(|step| seen.fresh && matches!(step, Step::Restart { .. } | Step::Move { .. }));
-        let stopped = stopped.filter_map(Step::member).map(|member| Trial {
-            member,
-            revision: plan.objects.revision.clone(),
-            valid: VALID,
+        let steps = plan.steps.iter().filter(|_| seen.fresh).filter_map(|step| match step {
+            Step::Restart { member, .. } => Some(trial(*member, &plan.objects.revision, Occasion::Restart)),
+            Step::Move { member, .. } => Some(trial(*member, &plan.objects.revision, Occasion::Move)),
+            _ => None,
         });
-        overdue.chain(stopped).filter(|trial| !self.refusals.contains_key(&trial.revision)).collect()
+        let passed = self.passed.as_ref().filter(|(_, at)| at.elapsed() < PASSED).map(|(trial, _)| trial);
+        let open = |trial: &Trial| !self.refusals.contains_key(&trial.revision) && Some(trial) != passed;
+        overdue.chain(steps).filter(open).collect()
+    }
+
+    fn refuse(&mut self, trial: Trial, message: String) {
+        let mut valid = VALID;
+        if trial.occasion == Occasion::Stopped {
+            let (revision, count) = &self.stopped_in_vain;
+            let before = if *revision == trial.revision { *count } else { 0 };
+            valid = AFTER_STOP.pause(before);
+            self.stopped_in_vain = (trial.revision.clone(), before.saturating_add(1));
+        }
+        let refusal = Refusal { member: trial.member, message };
+        self.refusals.insert(trial.revision, (refusal, Instant::now() + valid));
     }
 }
 
@@ -83,7 +122,7 @@ impl Cluster {
     /// Tries the pods on which `plan` depends. Returns whether there is a new refusal, which needs another plan.
     ///
     /// # Errors
-    /// The API server gave no verdict.
+    /// The API server did not answer.
     pub(super) async fn try_pods(
         &self,
         blueprint: &Blueprint<'_>,
@@ -97,9 +136,11 @@ impl Cluster {
         }
         for trial in admission.trials(plan, seen) {
             if let Some(message) = self.try_member(blueprint, seen, &trial).await? {
-                let refusal = Refusal { member: trial.member, message };
-                admission.refusals.insert(trial.revision, (refusal, Instant::now() + trial.valid));
+                admission.refuse(trial, message);
                 return Ok(true);
+            }
+            if trial.occasion.precedes_step() {
+                admission.passed = Some((trial, Instant::now()));
             }
         }
         Ok(false)
@@ -118,20 +159,26 @@ impl Cluster {
             self.set_at(blueprint, seen, component, &trial.revision, &PendingRestarts::default()).await?;
         let name = blueprint.layout.address(blueprint.ensemble.name(), trial.member).name;
         let (claims, pod) = creations(&set.body, &uid, &name);
-        let is_new =
-            |claim: &Value| !seen.claims.iter().any(|known| claim["metadata"]["name"] == known.name_any());
-        let claims =
-            claims.into_iter().filter(is_new).map(|claim| (Kind::of::<PersistentVolumeClaim>(), claim));
-        for (kind, object) in claims.chain([(Kind::of::<Pod>(), pod)]) {
+        let known =
+            |claim: &Value| seen.claims.iter().find(|known| claim["metadata"]["name"] == known.name_any());
+        let claims = claims.into_iter().filter_map(|claim| {
+            let old = known(&claim).map(Replaced::Claim);
+            let created = old.is_none() || trial.occasion == Occasion::Move;
+            created.then(|| (Kind::of::<PersistentVolumeClaim>(), claim, old))
+        });
+        let pod = (Kind::of::<Pod>(), pod, seen.pods.get(&trial.member).map(Replaced::Pod));
+        for (kind, object, old) in claims.chain([pod]).collect::<Vec<_>>() {
             let object: DynamicObject = serde_json::from_value(object).map_err(Error::Object)?;
             let params = PostParams { dry_run: true, ..PostParams::default() };
             match self.applier(blueprint.ensemble).api(kind).create(&params, &object).await {
                 Ok(_) => {}
                 Err(kube::Error::Api(status)) if says_nothing(&status) => {}
-                Err(kube::Error::Api(status)) if is_refusal(&status) => {
-                    let fits =
-                        seen.pods.get(&trial.member).is_some_and(|old| fits_without(&status.message, old));
-                    return Ok((!fits).then(|| status.message.clone()));
+                Err(kube::Error::Api(status))
+                    if old.is_some_and(|old| fits_without(&status.message, old)) => {}
+                // Without a verdict no member stops, and the rest of the pass goes on.
+                Err(kube::Error::Api(status)) => {
+                    let counts = is_refusal(&status) || trial.occasion.precedes_step();
+                    return Ok(counts.then(|| status.message.clone()));
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -151,4 +198,23 @@ fn says_nothing(status: &Status) -> bool {
 /// A webhook chooses its own code, and one that cannot be reached gives 500.
 fn is_refusal(status: &Status) -> bool {
     matches!(status.code, 400 | 403 | 422) || status.message.contains("webhook")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a quota that the dry run could not judge made the operator stop a member every five minutes.
+    #[test]
+    fn each_stop_in_vain_doubles_the_pause() {
+        let mut admission = Admission::default();
+        let mut minutes = |revision: &str| {
+            let revision = Revision::recorded(revision);
+            let trial =
+                Trial { member: MemberId(1), revision: revision.clone(), occasion: Occasion::Stopped };
+            admission.refuse(trial, String::new());
+            (admission.refusals[&revision].1 - Instant::now()).as_secs().div_ceil(60)
+        };
+        assert_eq!(["a", "a", "a", "b"].map(&mut minutes), [5, 10, 20, 5]);
+    }
 }

@@ -1,9 +1,11 @@
 //! One pass over one `ZkNode`.
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use futures::future::join_all;
 use hyper::StatusCode;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::api::{Api, Patch, PatchParams, PostParams};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
@@ -63,13 +65,66 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &node.namespace().unwrap_or_default())
     }
 
+    async fn ensemble_of(&self, node: &ZkNode) -> Result<Option<ZkEnsemble>, kube::Error> {
+        Api::namespaced(self.client.clone(), node.ensemble_namespace()).get_opt(&node.spec.ensemble).await
+    }
+
+    /// `all` may lack the resources of other namespaces. They matter when `node` takes its path, or deletes it.
+    async fn check_path(&self, node: &ZkNode, ensemble: &ZkEnsemble, all: &[&ZkNode]) -> anyhow::Result<()> {
+        let decides = !node.owns_path() || node.metadata.deletion_timestamp.is_some();
+        let mut others = Vec::new();
+        for namespace in chroot::rival_namespaces(node, ensemble).into_iter().filter(|_| decides) {
+            match Api::<ZkNode>::namespaced(self.client.clone(), namespace).list(&ListParams::default()).await
+            {
+                // The operator does not watch that namespace.
+                Err(kube::Error::Api(status)) if status.is_forbidden() => {}
+                listed => others.extend(listed?.items),
+            }
+        }
+        let all: Vec<&ZkNode> = all.iter().copied().chain(&others).collect();
+        chroot::check_path(node, ensemble, &all).map_err(|why| anyhow!(why))
+    }
+
+    /// Whether Kubernetes deletes this namespace. False if the operator cannot tell.
+    pub async fn is_terminating(&self, namespace: &str) -> bool {
+        let found = Api::<Namespace>::all(self.client.clone()).get_metadata(namespace).await;
+        found.is_ok_and(|found| found.metadata.deletion_timestamp.is_some())
+    }
+
+    /// Whether a pass would add the finalizer in a terminating namespace.
+    pub async fn would_hold_namespace(&self, node: &ZkNode) -> bool {
+        node.spec.reclaim_policy == NodeReclaimPolicy::Delete
+            && !has_finalizer(node)
+            && self.is_terminating(&node.namespace().unwrap_or_default()).await
+    }
+
+    /// Lets the resources of a terminating namespace go, while the operator still has its Role there. Then it deletes their
+    /// data in the ensembles of other namespaces.
+    pub async fn release_nodes(&self, all: &[&ZkNode]) {
+        let waiting = all.iter().filter(|node| has_finalizer(node));
+        let released = waiting.clone().map(async |node| {
+            if let Err(error) = set_finalizer(&self.beside(node), node, false).await {
+                warn!(namespace = node.namespace(), zknode = node.name_any(), %error, "the finalizer stays");
+            }
+        });
+        join_all(released).await;
+        for node in waiting
+            .filter(|node| node.owns_path() && node.namespace().as_deref() != Some(node.ensemble_namespace()))
+        {
+            let mut node = ZkNode::clone(node);
+            node.metadata.deletion_timestamp.get_or_insert(Time(Timestamp::now()));
+            if node.spec.reclaim_policy == NodeReclaimPolicy::Delete
+                && let Err(error) = self.delete_data(&node, all).await
+            {
+                warn!(namespace = node.namespace(), zknode = node.name_any(), path = node.spec.path, %error, "the znodes stay");
+            }
+        }
+    }
+
     async fn provide(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<Applied> {
-        chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
-        let (spec, name) = (&node.spec, node.config_map_name());
-        let ensemble: Option<ZkEnsemble> = self.beside(node).get_opt(&spec.ensemble).await?;
-        let ensemble = ensemble.with_context(|| {
-            format!("spec.ensemble: this namespace has no ZkEnsemble {}: create it", spec.ensemble)
-        })?;
+        let ensemble = chroot::allowing(node, self.ensemble_of(node).await?).map_err(|why| anyhow!(why))?;
+        self.check_path(node, &ensemble, all).await?;
+        let name = node.config_map_name();
         let maps: Api<ConfigMap> = self.beside(node);
         let present = maps.get_opt(&name).await?;
         let is_ours =
@@ -85,7 +140,9 @@ impl Cluster {
         if state.is_none() {
             chroot::check_secret_for_old_server(node, secret_version.as_deref(), &fingerprint)
                 .map_err(|why| anyhow!(why))?;
-            send(&leader, node, &ChrootRequest::Ensure(wanted(node, &owner)?)).await?.context(TOO_OLD)?;
+            send(&leader, node, &ChrootRequest::Ensure(Chroot { owner: Some(owner), ..wanted(node)? }))
+                .await?
+                .context(TOO_OLD)?;
         }
         let data = chroot::connection(node, &ensemble);
         if present.and_then(|map| map.data).as_ref() != Some(&data) {
@@ -105,12 +162,13 @@ impl Cluster {
         owner: &str,
     ) -> anyhow::Result<Option<ChrootState>> {
         let request = ChrootRequest::Ensure(Chroot {
+            identity: Some(chroot::identity(owner)),
             claimant: Some(chroot::claimant(node)),
             previous_password_seconds: node
                 .spec
                 .previous_password_seconds
                 .map(|seconds| seconds.max(0).unsigned_abs()),
-            ..wanted(node, owner)?
+            ..wanted(node)?
         });
         for _ in 0..REQUESTS_MAX {
             match send(leader, node, &request).await?.and_then(|answer| answer.state) {
@@ -143,14 +201,19 @@ impl Cluster {
         let (secrets, name): (Api<Secret>, _) =
             (self.beside(node), node.secret_name().map_err(|why| anyhow!(why))?);
         let secret = match secrets.get_opt(&name).await? {
-            Some(secret) => secret,
+            Some(secret) => {
+                chroot::check_secret(node, &name, secret.labels()).map_err(|why| anyhow!(why))?;
+                secret
+            }
             // A new password would lock out the running application.
             None if node.owns_path() => bail!(
                 "spec.secretName: there is no Secret {name} any more: create it with username and password"
             ),
             None => {
                 let values = json!({ "username": node.name_any(), "password": zk_probe::token()? });
-                let new = json!({ "metadata": { "name": name }, "type": "kubernetes.io/basic-auth", "stringData": values });
+                let metadata = json!({ "name": name, "labels": { chroot::CREDENTIALS_LABEL: "true" } });
+                let new =
+                    json!({ "metadata": metadata, "type": "kubernetes.io/basic-auth", "stringData": values });
                 secrets.create(&PostParams::default(), &serde_json::from_value(new)?).await?
             }
         };
@@ -165,12 +228,13 @@ impl Cluster {
     }
 
     async fn delete_data(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
-        let ensemble: Option<ZkEnsemble> = self.beside(node).get_opt(&node.spec.ensemble).await?;
+        // A tenant that the ensemble no longer allows leaves its data.
+        let ensemble = chroot::allowing(node, self.ensemble_of(node).await?).ok();
         let Some(ensemble) = ensemble.filter(|ensemble| ensemble.metadata.deletion_timestamp.is_none())
         else {
             return Ok(());
         };
-        chroot::check_path(node, all).map_err(|why| anyhow!(why))?;
+        self.check_path(node, &ensemble, all).await?;
         let leader = self.leader(&ensemble).await?;
         let (path, delete_adopted) = (&node.spec.path, node.spec.delete_adopted);
         let mut request = ChrootRequest::Reclaim(Reclaim {
@@ -206,7 +270,12 @@ impl Cluster {
         let waits = || format!("ensemble {name} has no leader of its own: see `kubectl zk status {name}`");
         let leader =
             ensemble.status.as_ref().and_then(|status| status.leader.as_ref()).with_context(waits)?;
-        let pods = self.cache.pods(&(namespace.clone(), name.to_owned()));
+        let mut pods = self.cache.pods(&(namespace.clone(), name.to_owned()));
+        // With `--namespace`, the cache has only the namespace of the ZkNode.
+        if pods.is_empty() {
+            let named = ListParams::default().fields(&format!("metadata.name={leader}"));
+            pods = Api::namespaced(self.client.clone(), &namespace).list(&named).await?.items;
+        }
         let pod = pods.iter().find(|pod| pod.metadata.name.as_ref() == Some(leader)).with_context(waits)?;
         let (host, id) = address(pod).zip(member_of_pod(ensemble.numbering(), leader)).with_context(waits)?;
         let secret = Api::namespaced(self.client.clone(), &namespace).get(&token_secret_name(name)).await?;
@@ -222,13 +291,12 @@ impl Cluster {
 }
 
 /// The fields that every server knows.
-fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
+fn wanted(node: &ZkNode) -> anyhow::Result<Chroot> {
     let entries = node.spec.acl.iter().cloned();
     let acl =
         entries.map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions });
     Ok(Chroot {
         path: node.spec.path.clone(),
-        owner: owner.to_owned(),
         acl: acl.collect(),
         quota: serde_json::from_value(json!(node.spec.quota))?,
         ..Chroot::default()
@@ -256,6 +324,11 @@ async fn send(
         );
     }
     Ok(Some(answer))
+}
+
+/// Whether the deletion of `node` waits for the operator.
+pub fn has_finalizer(node: &ZkNode) -> bool {
+    node.finalizers().iter().any(|name| name == FINALIZER)
 }
 
 async fn set_finalizer(api: &Api<ZkNode>, node: &ZkNode, wanted: bool) -> Result<(), Error> {

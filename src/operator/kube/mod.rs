@@ -47,6 +47,7 @@ mod unwatched;
 mod upgrade_slots;
 
 pub use self::cache::{Cache, PAGE_SIZE};
+pub use self::chroot::has_finalizer;
 pub use self::cluster::Cluster;
 pub use self::error::{Error, api_message};
 pub use self::nodes::watch_nodes;

@@ -9,10 +9,10 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tracing::{debug, warn};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
-    Blueprint, Component, Kind, Manifest, POD_MONITOR, revision_of_config, stateful_set, stateful_set_name,
-    token_secret,
+    Blueprint, Component, Kind, Manifest, POD_MONITOR, revision_of_config, session_secret, stateful_set,
+    stateful_set_name, token_secret,
 };
-use zk_plan::{HeldTemplate, PendingRestarts, Plan, QuorumTls, Revision};
+use zk_plan::{HeldTemplate, PendingRestarts, Plan, Revision, Stage};
 
 use super::apply::{Applier, missing};
 use super::context::PassContext;
@@ -41,7 +41,7 @@ impl Cluster {
     ) -> Result<Manifest, Error> {
         let ensemble = blueprint.ensemble;
         // This operator may render another template for the same resource. That template has its own revision.
-        if *revision == Revision::at(ensemble, QuorumTls::of(revision)) {
+        if *revision == Revision::at(ensemble, Stage::of(revision)) {
             let blueprint = Blueprint { revision: revision.clone(), ..blueprint.clone() };
             return Ok(stateful_set(&blueprint, component, None, pending));
         }
@@ -104,6 +104,9 @@ impl PassContext<'_> {
         }
         if seen.token.is_none() {
             self.applier().create(&token_secret(&blueprint, &zk_probe::token()?)).await?;
+        }
+        if self.ensemble.spec.secret_session_passwords && !seen.has_session_secret {
+            self.applier().create(&session_secret(&blueprint, &zk_probe::token()?)).await?;
         }
         let mut manifests = blueprint.manifests();
         let mut held = BTreeSet::new();

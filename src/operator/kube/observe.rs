@@ -123,6 +123,7 @@ impl Cluster {
             configs,
             claims,
             token: unwatched.token.clone(),
+            has_session_secret: unwatched.has_session_secret,
             marks,
             fresh,
             assigned_ids: self.assigned_ids().await?,

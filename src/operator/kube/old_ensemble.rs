@@ -1,6 +1,6 @@
 //! Observes the old ensemble of a migration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
@@ -8,12 +8,22 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use zk_crd::ZkEnsemble;
-use zk_plan::{MemberId, OldEnsemble, POD_ADMIN_PORT, old_pods};
+use zk_plan::{Ending, MemberId, OldEnsemble, POD_ADMIN_PORT, old_pods};
 
+use super::apply::controller;
 use super::seen::Seen;
 use super::{Cluster, Error};
 
 const LIMIT: Duration = Duration::from_secs(4);
+
+/// What Kubernetes does with the pod of an old voter.
+enum Fate {
+    /// It runs the pod, or will start it. The text says how to stop that.
+    Runs(String),
+    Ends(Ending),
+    /// The pod is gone for good, or the operator may not look into its namespace.
+    Absent,
+}
 
 impl Cluster {
     pub(super) async fn old_ensemble(
@@ -35,36 +45,54 @@ impl Cluster {
         let pods = if ensemble.wants_promotion() && !asked.is_empty() {
             old_pods(ensemble)
         } else {
-            BTreeSet::new()
+            BTreeMap::new()
         };
-        let (reports, to_stop) = tokio::join!(
+        let (reports, fates) = tokio::join!(
             join_all(asked.into_iter().map(ask)),
-            try_join_all(pods.into_iter().map(|pod| self.how_to_stop(pod)))
+            try_join_all(pods.values().map(|(namespace, pod)| self.fate(namespace, pod)))
         );
-        let to_stop: BTreeSet<String> = to_stop?.into_iter().flatten().collect();
+        let (mut to_stop, mut ending) = (BTreeSet::new(), BTreeMap::new());
+        for (id, fate) in pods.keys().zip(fates?) {
+            match fate {
+                Fate::Runs(remedy) => drop(to_stop.insert(remedy)),
+                Fate::Ends(how) => drop(ending.insert(*id, how)),
+                Fate::Absent => {}
+            }
+        }
         Ok(OldEnsemble {
             reports: reports.into_iter().flatten().collect(),
             to_stop: to_stop.into_iter().collect(),
+            ending,
         })
     }
 
-    /// None if Kubernetes does not run the pod and will not start it. That tells a stopped voter from one that has crashed or
-    /// is out of reach. None too if the operator may not look into its namespace.
-    async fn how_to_stop(&self, (namespace, pod): (String, String)) -> Result<Option<String>, Error> {
+    /// Tells a stopped voter from one that has crashed or is out of reach.
+    async fn fate(&self, namespace: &str, pod: &str) -> Result<Fate, Error> {
         let looked = async {
-            let name = pod.rsplit_once('-').map_or(pod.as_str(), |(set, _)| set);
+            let name = pod.rsplit_once('-').map_or(pod, |(set, _)| set);
             let set: Option<StatefulSet> =
-                Api::namespaced(self.client.clone(), &namespace).get_opt(name).await?;
-            if set.is_some_and(|set| set.spec.and_then(|spec| spec.replicas) != Some(0)) {
-                return Ok(Some(format!("`kubectl -n {namespace} scale statefulset {name} --replicas=0`")));
+                Api::namespaced(self.client.clone(), namespace).get_opt(name).await?;
+            let replicas = set.map(|set| set.spec.and_then(|spec| spec.replicas));
+            if replicas.is_some_and(|replicas| replicas != Some(0)) {
+                return Ok(Fate::Runs(format!(
+                    "`kubectl -n {namespace} scale statefulset {name} --replicas=0`"
+                )));
             }
             let named = ListParams::default().fields(&format!("metadata.name={pod}"));
-            let found = Api::<Pod>::namespaced(self.client.clone(), &namespace).list_metadata(&named).await?;
-            let runs = found.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
-            Ok(runs.then(|| format!("remove pod {namespace}/{pod} for good")))
+            let found = Api::<Pod>::namespaced(self.client.clone(), namespace).list_metadata(&named).await?;
+            Ok(match found.items.first().map(|pod| &pod.metadata) {
+                None => Fate::Absent,
+                Some(pod) if pod.deletion_timestamp.is_some() => Fate::Ends(Ending::Terminating),
+                Some(pod)
+                    if replicas.is_some() && controller(pod).is_some_and(|owner| owner.name == name) =>
+                {
+                    Fate::Ends(Ending::Queued)
+                }
+                Some(_) => Fate::Runs(format!("remove pod {namespace}/{pod} for good")),
+            })
         };
         match looked.await {
-            Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
+            Err(kube::Error::Api(status)) if status.code == 403 => Ok(Fate::Absent),
             other => Ok(other?),
         }
     }

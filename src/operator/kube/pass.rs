@@ -67,6 +67,8 @@ pub struct PassResult {
     pub steps: Vec<&'static str>,
     /// Time until the next pass, unless something changes before.
     pub again: Duration,
+    /// Whether the ensemble is in its wanted state, and no client has written since the last pass.
+    pub idle: bool,
 }
 
 impl Cluster {
@@ -139,7 +141,8 @@ impl Cluster {
         published?;
         let again = pause(&ensemble, &plan, why.is_some(), now);
         let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
-        Ok(PassResult { status: plan.status, facts, steps, again })
+        let idle = again == STEADY && ensemble.status.is_some_and(|before| before.zxid == plan.status.zxid);
+        Ok(PassResult { status: plan.status, facts, steps, again, idle })
     }
 
     /// Observes `ensemble`, and computes the plan.

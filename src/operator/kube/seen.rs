@@ -31,6 +31,7 @@ pub(super) struct Seen {
     pub(super) record: Option<Record>,
     /// The token for requests that change a member. None before it was created.
     pub(super) token: Option<String>,
+    pub(super) has_session_secret: bool,
     /// The existing objects that belong to this resource.
     pub(super) marks: Marks,
     /// Whether the objects were read from the API server in this pass, and not taken from the watches.

@@ -153,7 +153,12 @@ impl PassContext<'_> {
         let claims: Api<PersistentVolumeClaim> =
             Api::namespaced(self.cluster.client.clone(), self.namespace());
         // Kubernetes deletes the claims after the pod, because it keeps claims that are in use.
-        for claim in claims_of(pod, &seen.claims) {
+        let mut own: Vec<_> = claims_of(pod, &seen.claims).collect();
+        // A new claim for data ends the request. So it goes last, and the next pass repeats a deletion that failed.
+        own.sort_by_key(|claim| {
+            claim.metadata.name.as_ref().is_some_and(|name| name.starts_with(DATA_CLAIM))
+        });
+        for claim in own {
             let name = claim.metadata.name.clone().unwrap_or_default();
             let deleted = delete_only(&claims, &name, claim.metadata.uid.as_deref(), DeleteParams::default());
             deleted.await.map_err(|source| Error::Volume { name, source })?;

@@ -7,7 +7,7 @@ use kube::api::{Api, ListParams};
 use serde_json::Value;
 use zk_crd::{KUBECTL_RESTARTED_AT, ZkEnsemble};
 use zk_plan::template::objects::{Component, REVISION, selector_text};
-use zk_plan::{Revision, Timestamp};
+use zk_plan::{Release, Revision, Stage, Timestamp};
 
 use super::apply::controller;
 use super::{Cluster, Error};
@@ -26,13 +26,24 @@ pub(super) fn note_restart(ensemble: &mut ZkEnsemble, sets: &[StatefulSet], now:
         let annotations = set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref()?;
         let text = annotations.get(KUBECTL_RESTARTED_AT)?;
         // The same annotation in `spec.podTemplate` has changed the revision already.
-        let own = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT);
-        let time = Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok()?;
-        (own.is_none() && now.duration_since(time).as_secs().abs() < 3600).then_some(time)
+        let own = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT) == Some(text);
+        Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok().filter(|_| !own)
     };
-    if let Some((time, status)) = sets.iter().filter_map(marked).max().zip(ensemble.status.as_mut()) {
-        let before = status.rollout.restarted_at.as_ref().map_or(time, |before| before.0);
-        status.rollout.restarted_at = Some(Time(time.max(before)));
+    let Some((time, status)) = sets.iter().filter_map(marked).max().zip(ensemble.status.as_ref()) else {
+        return;
+    };
+    if status.rollout.restarted_at.as_ref().is_some_and(|before| before.0 >= time) {
+        return;
+    }
+    let mut noted = ensemble.clone();
+    noted.status.get_or_insert_default().rollout.restarted_at = Some(Time(time));
+    // An older definition of the resource drops the time from the status. The revision still shows it.
+    let (rollout, revision) = (&status.rollout, Revision::recorded(&status.rollout.revision));
+    let releases = [Release::own().clone(), Release::recorded(rollout.last_completed_release.as_deref())];
+    let honoured =
+        releases.iter().any(|release| Revision::by(release, &noted, Stage::of(&revision)) == revision);
+    if honoured || now.duration_since(time).as_secs().abs() < 3600 {
+        *ensemble = noted;
     }
 }
 

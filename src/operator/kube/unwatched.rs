@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 use zk_crd::ZkEnsemble;
-use zk_plan::secrets_of;
 use zk_plan::template::objects::{POD_MONITOR, TOKEN_KEY, token_secret_name};
+use zk_plan::{secrets_of, session_secret_name};
 
 use super::apply::{Applied, Mark};
 use super::{Cluster, Error};
@@ -22,6 +22,8 @@ pub(super) struct UnwatchedObjects {
     pub(super) token: Option<String>,
     /// Secrets that members need and that do not exist.
     pub(super) missing_secrets: Vec<String>,
+    /// Whether the resource asks for the secret of session passwords, and it exists.
+    pub(super) has_session_secret: bool,
     pub(super) monitor: Option<Mark>,
     /// The Secrets that were looked up.
     secrets: Vec<String>,
@@ -32,6 +34,7 @@ impl UnwatchedObjects {
     /// Whether the result can still be used if the operator does nothing.
     pub(super) fn is_current(&self, ensemble: &ZkEnsemble, applied: &Applied) -> bool {
         self.token.is_some()
+            && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
             && self.secrets.iter().map(String::as_str).eq(secrets_of(ensemble))
             && self.monitor.as_ref() == applied.mark(POD_MONITOR, ensemble.name())
@@ -58,6 +61,8 @@ impl Cluster {
         Ok(UnwatchedObjects {
             token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
             missing_secrets: missing_secrets(&secrets, ensemble).await?,
+            has_session_secret: ensemble.spec.secret_session_passwords
+                && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             monitor,
             secrets: secrets_of(ensemble).into_iter().map(str::to_owned).collect(),
             at: Instant::now(),

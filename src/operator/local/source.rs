@@ -26,9 +26,12 @@ fn look(path: &Path) -> Look {
 
 fn read(text: &str) -> anyhow::Result<ZkEnsemble> {
     let ensemble = strict::read(text)?;
-    for (field, set) in
-        [("backup", ensemble.spec.backup.is_some()), ("bootstrap", ensemble.spec.bootstrap.is_some())]
-    {
+    let spec = &ensemble.spec;
+    for (field, set) in [
+        ("backup", spec.backup.is_some()),
+        ("bootstrap", spec.bootstrap.is_some()),
+        ("secretSessionPasswords", spec.secret_session_passwords),
+    ] {
         anyhow::ensure!(!set, "spec.{field}: works only on Kubernetes: remove it for local mode");
     }
     Ok(ensemble)

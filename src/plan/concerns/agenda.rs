@@ -61,8 +61,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Decision {
             break;
         }
         // Another concern may wait for the present leader to settle. If the leader moved meanwhile, the two concerns would hand over
-        // back and forth without end.
-        if concern == Concern::LeadersNode && !decision.waiting.is_empty() {
+        // back and forth without end. A request of a user may wait for an hour, and a failing node cannot.
+        let blocks = |(other, _): &(Concern, String)| !matches!(other, Concern::Move | Concern::Lead);
+        if concern == Concern::LeadersNode && decision.waiting.iter().any(blocks) {
             continue;
         }
         match ask(scene) {

@@ -3,7 +3,7 @@
 //! The members first observe the old ensemble. A write that it acknowledged may have reached only one of them, so the
 //! promotion needs all, and the one with the newest data must lead. It has four steps, each derived from facts:
 //!
-//! 1. When no old voter runs, fence all members. Their histories no longer change.
+//! 1. When the old voters can form no quorum any more, fence all members. Their histories no longer change.
 //! 2. Promote all. The first promotion is the point of no return.
 //! 3. Unfence the newest member, and only as many others as a quorum needs. So no election can miss it.
 //! 4. When a leader serves, unfence the rest.
@@ -145,10 +145,10 @@ impl Migration<'_> {
                  the logs of both sides have the cause"
             ));
         }
-        let answering = old_reports::answering(seen);
-        if !answering.is_empty() {
+        let remaining = old_reports::remaining(seen);
+        if !remaining.is_empty() {
             return Err(format!(
-                "the old voters {answering:?} still answer, and no member follows them: unless you are stopping them, read their logs"
+                "the old voters {remaining:?} still run, and no member follows them: unless you are stopping them, read their logs"
             ));
         }
         if !self.ensemble.wants_promotion() {

@@ -19,5 +19,6 @@ pub(crate) mod rollout;
 pub(crate) mod rollout_state;
 pub(crate) mod scaling;
 pub(crate) mod scene;
+mod sessions;
 pub(crate) mod storage;
 pub(crate) mod turn;

@@ -2,7 +2,7 @@
 //!
 //! The member gives up a good copy of the data. So it passes the gates of both a restart and a resync.
 
-use zk_crd::{MOVE, Phase, RequestKind, RequestState};
+use zk_crd::{MOVE, Phase, RequestKind, RequestState, thousandths};
 
 use super::fencing::leader_first;
 use super::gate;
@@ -10,6 +10,7 @@ use super::replace::only_voter;
 use super::requests::{self, Timed};
 use super::scene::Scene;
 use super::turn::Turn;
+use crate::observation::facts::MemberFacts;
 use crate::observation::view::{Seat, Standing};
 use crate::step::Step;
 
@@ -39,6 +40,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     }
     if seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0) {
         return wait("each node that can run it has a voter, so add a node");
+    }
+    if outgrew_new_volume(scene, seat) {
+        return wait("its data does not fit into a new volume, so raise spec.storage.size");
     }
     if seat.leads() {
         return leader_first(scene, id, WHAT, |_| true);
@@ -90,4 +94,14 @@ pub(crate) fn origin(scene: &Scene<'_>, request: &Timed) -> Option<String> {
 
 fn node(seat: &Seat<'_>) -> Option<String> {
     Some(seat.node()?.name.clone())
+}
+
+/// A new volume has the size in the resource, also if the old one has grown.
+fn outgrew_new_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let used =
+        scene.observed.volumes.get(&seat.id).zip(seat.facts().and_then(MemberFacts::disk_used_percent));
+    let sizes = used.zip(thousandths(&scene.ensemble.spec.storage.size));
+    sizes.is_some_and(|((volume, percent), (_, size))| {
+        u128::from(volume.capacity / 100 * percent) > size / 1000
+    })
 }

@@ -16,16 +16,16 @@ use zk_member_api::Role;
 use super::bootstrap::Bootstrap;
 use super::gate::{self, Closed};
 use super::handover::{Handover, hand_over};
-use super::migration;
 use super::rollout_state::Rollout;
 use super::turn::Concern;
+use super::{migration, sessions};
 use crate::membership::MemberId;
 use crate::observation::observed::{Hold, Observed, Process};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::step::Step;
-use crate::template::quorum_tls::QuorumTls;
 use crate::template::revision::Revision;
 use crate::template::secrets;
+use crate::template::stage::Stage;
 
 /// Decides the next step. If the rollout waits for longer than its deadline, its phase is `Stalled`, whatever it waits
 /// for. It continues without a request when it can.
@@ -49,12 +49,12 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         let message = format!("the operator takes no steps while the annotation {PAUSE} is \"true\"");
         return Rollout::idle(Phase::Paused, None, message);
     }
-    let lacking = secrets::lacking(ensemble, QuorumTls::of(&view.target), &observed.missing_secrets);
+    let lacking = secrets::lacking(ensemble, Stage::of(&view.target), &observed.missing_secrets);
     let missing_secret = lacking.map(|secret| Rollout::idle(Phase::Waiting, None, secrets::missing(secret)));
     let refused = observed.refusals.get(&view.target);
     if observed.membership.is_none() {
         if let Some(waits) = missing_secret {
-            return waits;
+            return Rollout { phase: Phase::Bootstrapping, ..waits };
         }
         let next = match ensemble.spec.old_ensemble() {
             Some(old) => migration::decide(ensemble, old, view, observed, now),
@@ -87,7 +87,8 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         return Rollout::idle(Phase::Stalled, Some(id), message);
     }
     let dead = dead(view, observed, now).map(|rollout| rollout.of(Concern::LostMembers));
-    dead.unwrap_or_else(|| live(ensemble, view, observed, now))
+    dead.or_else(|| sessions::wait(ensemble, view, observed, now))
+        .unwrap_or_else(|| live(ensemble, view, observed, now))
 }
 
 /// The revision that a lost member is created from. The loss of a member must neither continue a rollout that is held

@@ -146,7 +146,7 @@ impl Scaling<'_> {
             return Turn::closed(first, WHAT, &Closed::Held(first));
         }
         // The rollout restarts members only, so scaling restarts this guest.
-        if !follows && let Some(step) = try_again(guest) {
+        if !follows && let Some(step) = try_again(scene, guest) {
             return step.into();
         }
         if !follows || resync::suspect(scene, guest) {
@@ -186,7 +186,7 @@ impl Scaling<'_> {
                 Err(closed) => Turn::closed(id, WHAT, &closed),
             };
         }
-        if let Some(step) = try_again(guest) {
+        if let Some(step) = try_again(scene, guest) {
             return step.into();
         }
         let lacks = guest.standing.lacks().unwrap_or_default();
@@ -274,10 +274,10 @@ impl Scaling<'_> {
 }
 
 /// Restarts a guest that has not joined, if its template has changed. A guest has no vote, so no gate applies.
-fn try_again(guest: &Seat<'_>) -> Option<Step> {
+fn try_again(scene: &Scene<'_>, guest: &Seat<'_>) -> Option<Step> {
     let uid = guest.observed?.uid.clone();
     let reason = "it has not joined, and its template has changed".to_owned();
-    let due = guest.outdated && !guest.stops();
+    let due = guest.outdated && !guest.stops() && !scene.observed.refusals.contains_key(&scene.view.target);
     due.then_some(Step::Restart { member: guest.id, uid, successor: None, reason })
 }
 

@@ -5,6 +5,6 @@ pub(crate) mod facts;
 pub(crate) mod history;
 pub(crate) mod observed;
 pub(crate) mod old_reports;
-pub(crate) mod tls_progress;
+pub(crate) mod stage_progress;
 pub(crate) mod upgrade;
 pub(crate) mod view;

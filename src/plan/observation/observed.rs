@@ -81,6 +81,17 @@ pub struct OldEnsemble {
     pub reports: BTreeMap<MemberId, Source>,
     /// What the user must do so that the platform no longer runs its voters. Known only when a promotion is wanted.
     pub to_stop: Vec<String>,
+    /// The voters whose pods still exist, and that the platform ends for good.
+    pub ending: BTreeMap<i64, Ending>,
+}
+
+/// How far the end of an old voter's pod is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It waits for the pods before it.
+    Queued,
+    /// It was told to stop.
+    Terminating,
 }
 
 impl Observed {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_crd::ZkEnsemble;
 use zk_member_api::{SourceServer, SourceSummary, Zxid};
 
-use super::observed::OldEnsemble;
+use super::observed::{Ending, OldEnsemble};
 use crate::template::old_servers::FIELD;
 
 fn servers(old: &OldEnsemble) -> impl Iterator<Item = &SourceServer> {
@@ -16,11 +16,24 @@ fn summaries(old: &OldEnsemble) -> BTreeMap<i64, &SourceSummary> {
     servers(old).filter_map(|server| Some((server.id, server.summary.as_ref()?))).collect()
 }
 
-/// The voters that any member reaches.
-pub(crate) fn answering(old: &OldEnsemble) -> Vec<i64> {
-    let ids: BTreeSet<i64> =
-        servers(old).filter(|server| server.voter && server.answers).map(|server| server.id).collect();
-    ids.into_iter().collect()
+/// The voters that may still run: a member reaches them, or their pods were not told to stop yet.
+///
+/// Empty if they can never be a quorum again: they are a minority that serves no client, and the platform ends each of them. A
+/// StatefulSet that stops one pod after another keeps its last voter for as long as that pod's hooks take.
+pub(crate) fn remaining(old: &OldEnsemble) -> Vec<i64> {
+    let ids = |which: fn(&SourceServer) -> bool| -> BTreeSet<i64> {
+        servers(old).filter(|server| server.voter && which(server)).map(|server| server.id).collect()
+    };
+    let mut remaining = ids(|server| server.answers);
+    remaining.extend(old.ending.iter().filter(|(_, how)| **how == Ending::Queued).map(|(id, _)| id));
+    // The old ensemble may have removed voters that the resource still lists.
+    let announced =
+        old.reports.values().map(|report| report.announced_voters.len()).filter(|count| *count > 0);
+    let voters = announced.chain([ids(|_| true).len()]).min().unwrap_or_default();
+    let powerless = 2 * remaining.len() < voters
+        && remaining.iter().all(|id| old.ending.contains_key(id))
+        && ids(|server| server.summary.is_some()).is_empty();
+    if powerless { Vec::new() } else { remaining.into_iter().collect() }
 }
 
 /// None if no server reports its connections.
@@ -72,6 +85,9 @@ pub(crate) fn advice(ensemble: &ZkEnsemble, old: &OldEnsemble) -> String {
     let name = ensemble.name();
     let step = match (ensemble.wants_promotion(), old.to_stop.is_empty()) {
         (false, _) => format!("run `kubectl zk promote {name}`"),
+        (true, true) if !old.ending.is_empty() => {
+            "wait until Kubernetes has stopped the old voters".to_owned()
+        }
         (true, true) => "stop all old voters, and keep them from starting again".to_owned(),
         (true, false) => format!("stop the old voters: {}", old.to_stop.join(", ")),
     };

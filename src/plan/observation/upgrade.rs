@@ -7,10 +7,10 @@
 use zk_crd::ZkEnsemble;
 
 use super::observed::Observed;
-use super::tls_progress;
-use crate::template::quorum_tls::QuorumTls;
+use super::stage_progress;
 use crate::template::release::Release;
 use crate::template::revision::Revision;
+use crate::template::stage::Stage;
 
 /// How far an ensemble is on the way to the template of this operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,9 +26,9 @@ pub enum Upgrade {
 /// How far `ensemble` is.
 #[must_use]
 pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
-    let step = tls_progress::next(ensemble, observed);
-    let new = Revision::at(ensemble, step);
-    if kept(ensemble, step).is_none_or(|kept| kept == new) {
+    let stage = stage_progress::next(ensemble, observed);
+    let new = Revision::at(ensemble, stage);
+    if kept(ensemble, stage).is_none_or(|kept| kept == new) {
         Upgrade::None
     } else if observed.members.values().any(|member| member.revision == new) {
         Upgrade::Begun
@@ -41,26 +41,26 @@ pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
 #[must_use]
 pub fn was_upgrading(ensemble: &ZkEnsemble) -> bool {
     let Some(rollout) = ensemble.status.as_ref().map(|status| &status.rollout) else { return false };
-    let step = QuorumTls::of(&Revision::recorded(&rollout.revision));
-    kept(ensemble, step).is_some_and(|kept| kept.as_str() != rollout.revision)
+    let stage = Stage::of(&Revision::recorded(&rollout.revision));
+    kept(ensemble, stage).is_some_and(|kept| kept.as_str() != rollout.revision)
 }
 
-/// The revision that members should have at `step`.
-pub(crate) fn target(ensemble: &ZkEnsemble, observed: &Observed, step: QuorumTls) -> Revision {
-    let held = observed.hold.as_ref().and_then(|_| kept(ensemble, step));
-    held.unwrap_or_else(|| Revision::at(ensemble, step))
+/// The revision that members should have at `stage`.
+pub(crate) fn target(ensemble: &ZkEnsemble, observed: &Observed, stage: Stage) -> Revision {
+    let held = observed.hold.as_ref().and_then(|_| kept(ensemble, stage));
+    held.unwrap_or_else(|| Revision::at(ensemble, stage))
 }
 
 /// The last revision that all members ran, if the resource still asks for that template.
-fn kept(ensemble: &ZkEnsemble, step: QuorumTls) -> Option<Revision> {
+fn kept(ensemble: &ZkEnsemble, stage: Stage) -> Option<Revision> {
     let rollout = &ensemble.status.as_ref()?.rollout;
     let release = Release::recorded(rollout.last_completed_release.as_deref());
-    let kept = Revision::by(&release, ensemble, step);
+    let kept = Revision::by(&release, ensemble, stage);
     (rollout.last_completed.as_deref() == Some(kept.as_str())).then_some(kept)
 }
 
 /// The operator's release for `revision`, for the status. `before` is the release in the last status.
 pub(crate) fn release_of(ensemble: &ZkEnsemble, revision: &Revision, before: Option<&str>) -> Option<String> {
-    let own = *revision == Revision::at(ensemble, QuorumTls::of(revision));
+    let own = *revision == Revision::at(ensemble, Stage::of(revision));
     if own { Some(Release::own().to_string()) } else { before.map(str::to_owned) }
 }

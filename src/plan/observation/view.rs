@@ -11,7 +11,7 @@ use zk_member_api::{Role, Zxid};
 
 use super::facts::{MemberFacts, is_promoted};
 use super::observed::{Node, Observed, ObservedMember, Process};
-use super::{tls_progress, upgrade};
+use super::{stage_progress, upgrade};
 use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
 
@@ -103,7 +103,7 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn new(ensemble: &ZkEnsemble, observed: &'a Observed) -> Self {
         let membership = committed(ensemble, observed);
-        let target = upgrade::target(ensemble, observed, tls_progress::next(ensemble, observed));
+        let target = upgrade::target(ensemble, observed, stage_progress::next(ensemble, observed));
         let leadership = leadership(&membership, observed);
         let max_lag = ensemble.spec.rollout.max_lag_zxids;
         let seat = |id| seat(id, &membership, observed, &leadership, &target, max_lag);

@@ -11,6 +11,7 @@ use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
 use crate::concerns::{bootstrap, resync, scaling, storage};
+use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
 use crate::observation::view::{Standing, View};
@@ -185,9 +186,17 @@ fn storage(scene: &Scene<'_>) -> Verdict {
 
 /// The first member whose files are faulty.
 fn files(view: &View<'_>) -> Option<(Reason, String)> {
+    // A migration gives members other ids, and only the resource remembers that.
+    let has_first_ids = view.membership.voters.contains(&MemberId(1));
+    let remedy = if has_first_ids && view.seats.iter().all(|seat| seat.unusable() || seat.facts().is_none()) {
+        ". If the volumes are those of a migrated ensemble, do not resync: set storage.reclaimPolicy to Retain, delete this \
+         resource, and create it again with its spec.bootstrap.ensemble"
+    } else {
+        ""
+    };
     let unusable = view.seats.iter().find_map(|seat| {
         let why = seat.facts()?.data_error.as_ref()?;
-        Some((Reason::DataUnusable, (seat.id, format!("its data cannot be used: {why}"))))
+        Some((Reason::DataUnusable, (seat.id, format!("its data cannot be used: {why}{remedy}"))))
     });
     let epochs = view.seats.iter().find_map(|seat| Some((seat.id, seat.facts()?.epoch_trouble()?)));
     let own = view.seats.iter().find_map(|seat| {

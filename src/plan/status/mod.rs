@@ -25,7 +25,7 @@ use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::observed::{Hold, Process};
 use crate::observation::view::{Leadership, Seat, Standing, View};
-use crate::observation::{tls_progress, upgrade};
+use crate::observation::{stage_progress, upgrade};
 use crate::step::Step;
 use crate::template::objects::{Component, selector_text};
 
@@ -60,7 +60,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         configuration: observed.membership.is_some().then(|| configuration(&view.membership)),
         rollout: cursor(scene, &old),
         handover: handover::remember(ensemble, followed, steps, now),
-        quorum_secret: tls_progress::remember(ensemble, observed, |revision| view.knows(revision)),
+        quorum_secret: stage_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         begun_empty: recovery::remember(scene, steps),
         requests: requests::status(scene, decision),
         refusal: None,

@@ -3,9 +3,9 @@
 pub(crate) mod fnv;
 pub mod objects;
 pub(crate) mod old_servers;
-pub(crate) mod quorum_tls;
 pub(crate) mod release;
 pub(crate) mod revision;
 pub(crate) mod secrets;
+pub(crate) mod stage;
 pub(crate) mod template_hash;
 pub(crate) mod zoo_cfg;

@@ -1,6 +1,6 @@
 //! Reads `spec.bootstrap.ensemble.servers`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use zk_core::config::Membership;
 use zk_crd::{MAX_VOTERS, OldEnsembleSpec, ZkEnsemble};
@@ -46,9 +46,9 @@ pub(crate) fn settings(ensemble: &ZkEnsemble) -> Vec<(String, String)> {
     lines.chain(secrets::migration_settings(old)).collect()
 }
 
-/// Namespace and name of each old voter whose host name has the form that pods have.
+/// By id, namespace and name of each old voter whose host name has the form that pods have.
 #[must_use]
-pub fn old_pods(ensemble: &ZkEnsemble) -> BTreeSet<(String, String)> {
+pub fn old_pods(ensemble: &ZkEnsemble) -> BTreeMap<i64, (String, String)> {
     let servers = ensemble.spec.old_ensemble().and_then(|old| parse(old).ok()).unwrap_or_default();
     let pod = |id| {
         let host = &servers.line(id)?.election.first()?.host;
@@ -60,5 +60,5 @@ pub fn old_pods(ensemble: &ZkEnsemble) -> BTreeSet<(String, String)> {
             _ => None,
         }
     };
-    servers.voters().filter_map(pod).collect()
+    servers.voters().filter_map(|id| Some((id.0, pod(id)?))).collect()
 }

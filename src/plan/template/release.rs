@@ -11,7 +11,7 @@ use zk_crd::ZkEnsemble;
 
 use super::fnv::Fnv;
 use super::objects::rendered;
-use super::quorum_tls::QuorumTls;
+use super::stage::Stage;
 
 /// The operator's part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,15 @@ pub struct Release {
 /// The release of the first operators, which recorded none.
 const FIRST: &str = "0.1.0-";
 
+/// The templates of the releases whose members always announced their client addresses.
+const ANNOUNCING: [&str; 2] = ["", "287d86daca"];
+
 impl Release {
+    /// Whether the template depends on `spec.service`.
+    pub(crate) fn hides_client_addresses(&self) -> bool {
+        !ANNOUNCING.contains(&self.template.as_str())
+    }
+
     /// The release of this operator.
     #[must_use]
     pub fn own() -> &'static Self {
@@ -59,6 +67,7 @@ fn template() -> Option<String> {
         "storage": { "log": { "size": "1Gi" } },
         "tls": { "client": { "secretName": "client" }, "quorum": { "secretName": "quorum" } },
         "auth": { "secretName": "auth" },
+        "service": { "type": "NodePort" },
     });
     let mut hash = Fnv::default();
     for spec in [json!({ "image": "image" }), all] {
@@ -69,8 +78,8 @@ fn template() -> Option<String> {
             "spec": spec,
         }))
         .ok()?;
-        for step in QuorumTls::ALL {
-            let (pods, settings) = rendered(&ensemble, step);
+        for stage in Stage::all() {
+            let (pods, settings) = rendered(&ensemble, stage);
             pods.iter().for_each(|pod| hash.value(pod));
             hash.field(&settings);
         }
@@ -86,7 +95,7 @@ mod tests {
     /// ensembles at a time. Change the text if that is what you want.
     #[test]
     fn the_template_changes_on_purpose_only() {
-        assert_eq!(Release::own().template, "287d86daca");
+        assert_eq!(Release::own().template, "8636129579");
     }
 
     #[test]

@@ -3,11 +3,12 @@
 //! The operator does not read these Secrets. The platform provides their files to the members, and members reload
 //! changed certificates by themselves. So the content of a Secret is not part of the template.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use zk_crd::{AuthSpec, ClientAuth, ClientTlsSpec, OldEnsembleSpec, ZkEnsemble};
+use zk_crd::{ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, OldEnsembleSpec, ZkEnsemble};
 
-use super::quorum_tls::{self, QuorumTls};
+use super::stage::{self, Level, Stage};
 use crate::layout::{Purpose, pod_secret};
 
 /// The files of a Secret of type `kubernetes.io/tls`, as cert-manager writes them.
@@ -22,12 +23,34 @@ pub(crate) fn client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
     ensemble.spec.tls.as_ref()?.client.as_ref()
 }
 
-/// The Secrets that members at `step` need.
-pub(crate) fn needed(ensemble: &ZkEnsemble, step: QuorumTls) -> Vec<(Purpose, &str)> {
+/// The operator's Secret for session passwords. The name of an ensemble has no dot, so no token has this name.
+#[must_use]
+pub fn session_secret_name(ensemble: &str) -> String {
+    format!("{ensemble}.sessions{ACTS_SUFFIX}")
+}
+
+/// The key in that Secret with the `sessionSecretFile` of this level.
+pub(crate) const fn session_key(level: Level) -> &'static str {
+    match level {
+        Level::Off | Level::Accepted => "accepted",
+        Level::Preferred => "preferred",
+        Level::Required => "required",
+    }
+}
+
+/// The Secrets that members at `stage` need.
+pub(crate) fn needed(ensemble: &ZkEnsemble, stage: Stage) -> Vec<(Purpose, Cow<'_, str>)> {
+    let own = (stage.sessions > Level::Off)
+        .then(|| (Purpose::Sessions, session_secret_name(ensemble.name()).into()));
+    of_user(ensemble, stage).map(|(purpose, secret)| (purpose, secret.into())).chain(own).collect()
+}
+
+/// Those of them that the resource names.
+fn of_user(ensemble: &ZkEnsemble, stage: Stage) -> impl Iterator<Item = (Purpose, &str)> {
     let client = client_tls(ensemble).map(|client| (Purpose::Client, client.secret_name.as_str()));
-    let quorum = quorum_secret(ensemble, step);
+    let quorum = quorum_secret(ensemble, stage);
     let auth = ensemble.spec.auth.as_ref().map(|auth| (Purpose::Auth, auth.secret_name.as_str()));
-    [client, quorum.map(|secret| (Purpose::Quorum, secret)), auth].into_iter().flatten().collect()
+    [client, quorum.map(|secret| (Purpose::Quorum, secret)), auth].into_iter().flatten()
 }
 
 /// The Secrets that members need while they observe the old ensemble.
@@ -43,7 +66,7 @@ pub(crate) fn for_migration(ensemble: &ZkEnsemble) -> Vec<(Purpose, &str)> {
 /// The settings with which pods connect to the old ensemble.
 pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<(String, String)> {
     let mut all = match old.tls {
-        Some(_) => quorum(QuorumTls::Required, &pod_secret(Purpose::OldTls)),
+        Some(_) => quorum(Level::Required, &pod_secret(Purpose::OldTls)),
         None => vec![pair("sslQuorum", "false"), pair("portUnification", "false")],
     };
     if old.auth.is_some() {
@@ -56,23 +79,23 @@ pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<(String, String)>
     all
 }
 
-/// The Secret with the certificate for other members and for the admin port, if members have it at `step`.
-pub(crate) fn quorum_secret(ensemble: &ZkEnsemble, step: QuorumTls) -> Option<&str> {
-    quorum_tls::secret(ensemble).filter(|_| step != QuorumTls::Plain)
+/// The Secret with the certificate for other members and for the admin port, if members have it at `stage`.
+pub(crate) fn quorum_secret(ensemble: &ZkEnsemble, stage: Stage) -> Option<&str> {
+    stage::secret(ensemble).filter(|_| stage.tls > Level::Off)
 }
 
 /// The Secrets that members need now, or will need on the way to what the resource asks for. A pod does not start while
 /// one of its Secrets is missing.
 #[must_use]
 pub fn secrets_of(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
-    let named = needed(ensemble, QuorumTls::Required).into_iter().map(|(_, secret)| secret);
+    let named = of_user(ensemble, Stage::tls(Level::Required)).map(|(_, secret)| secret);
     let old = for_migration(ensemble).into_iter().filter(|_| !ensemble.has_begun()).map(|(_, secret)| secret);
-    named.chain(quorum_tls::remembered(ensemble)).chain(old).collect()
+    named.chain(stage::remembered(ensemble)).chain(old).collect()
 }
 
-/// The first of the `absent` Secrets that members at `step` need in order to start.
-pub(crate) fn lacking<'a>(ensemble: &'a ZkEnsemble, step: QuorumTls, absent: &[String]) -> Option<&'a str> {
-    let mut needed = needed(ensemble, step).into_iter().map(|(_, secret)| secret);
+/// The first of the `absent` Secrets that members at `stage` need in order to start.
+pub(crate) fn lacking<'a>(ensemble: &'a ZkEnsemble, stage: Stage, absent: &[String]) -> Option<&'a str> {
+    let mut needed = of_user(ensemble, stage).map(|(_, secret)| secret);
     needed.find(|secret| absent.iter().any(|absent| absent == secret))
 }
 
@@ -86,17 +109,20 @@ pub(crate) fn missing(secret: &str) -> String {
 /// The revisions of all releases contain the result, so it must not change for a resource that exists.
 pub(crate) fn settings(
     ensemble: &ZkEnsemble,
-    step: QuorumTls,
+    stage: Stage,
     directory: impl Fn(Purpose, &str) -> String,
 ) -> Vec<(String, String)> {
     let mut all = Vec::new();
-    for (purpose, secret) in needed(ensemble, step) {
-        let directory = directory(purpose, secret);
+    for (purpose, secret) in needed(ensemble, stage) {
+        let directory = directory(purpose, &secret);
         match purpose {
             Purpose::Client => {
                 all.extend(client_tls(ensemble).into_iter().flat_map(|tls| client(tls, &directory)))
             }
-            Purpose::Quorum => all.extend(quorum(step, &directory)),
+            Purpose::Quorum => all.extend(quorum(stage.tls, &directory)),
+            Purpose::Sessions => {
+                all.push(pair("sessionSecretFile", &format!("{directory}/{}", session_key(stage.sessions))))
+            }
             Purpose::Auth => all.extend(ensemble.spec.auth.iter().flat_map(|auth| login(auth, &directory))),
             Purpose::OldTls | Purpose::OldAuth => {}
         }
@@ -118,11 +144,11 @@ fn client(tls: &ClientTlsSpec, directory: &str) -> Vec<(String, String)> {
     all
 }
 
-fn quorum(step: QuorumTls, directory: &str) -> Vec<(String, String)> {
+fn quorum(level: Level, directory: &str) -> Vec<(String, String)> {
     let flag = |key: &str, on: bool| pair(key, if on { "true" } else { "false" });
     let mut all = vec![
-        flag("sslQuorum", step >= QuorumTls::Preferred),
-        flag("portUnification", step < QuorumTls::Required),
+        flag("sslQuorum", level >= Level::Preferred),
+        flag("portUnification", level < Level::Required),
         flag("sslQuorumReloadCertFiles", true),
         // A certificate of the same authority does not by itself make a server a member.
         flag("ssl.quorum.hostnameVerification", true),

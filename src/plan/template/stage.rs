@@ -1,63 +1,92 @@
-//! How members connect to each other, and the steps from plain text to TLS and back.
+//! The steps in which an ensemble introduces or removes TLS between members, and the secret of session passwords.
 //!
-//! Members of one ensemble must be able to connect to each other at every moment of a rolling restart. So TLS is
-//! introduced in steps: first every member accepts it, then every member connects with it, and then every member
-//! refuses plain text. Only neighbouring steps are compatible. Each step has its own template and its own rollout, and
-//! the next one begins when the last is complete. The revision of a template contains its step. So the members
-//! themselves show how far they are, and the operator needs no memory of it.
+//! Members must be compatible at every moment of a rolling restart. So first every member accepts the new form, then
+//! every member uses it, and then every member refuses the old one. Only neighbouring levels are compatible. Each has its
+//! own template and its own rollout, and the next one begins when the last is complete. The revision of a template
+//! contains its levels. So the members themselves show how far they are, and the operator needs no memory of it.
 
 use zk_crd::ZkEnsemble;
 
 use super::revision::Revision;
 
-/// How a member connects to the others.
+/// How far a member has moved from the old form to the new one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum QuorumTls {
-    /// Without TLS.
+pub enum Level {
+    /// It knows only the old form.
     #[default]
-    Plain,
-    /// It connects without TLS and accepts both.
+    Off,
+    /// It uses the old form and accepts both.
     Accepted,
-    /// It connects with TLS and accepts both.
+    /// It uses the new form and accepts both.
     Preferred,
-    /// It connects with TLS and accepts nothing else.
+    /// It uses the new form and accepts nothing else.
     Required,
 }
 
-impl QuorumTls {
-    /// Every step, in order.
-    pub const ALL: [Self; 4] = [Self::Plain, Self::Accepted, Self::Preferred, Self::Required];
-
-    /// The last step, which the resource asks for.
-    #[must_use]
-    pub fn wanted(ensemble: &ZkEnsemble) -> Self {
-        let quorum = ensemble.spec.tls.as_ref().and_then(|tls| tls.quorum.as_ref());
-        if quorum.is_some() { Self::Required } else { Self::Plain }
-    }
-
-    /// The suffix of this step's revisions. Revisions without TLS have none, as before there was TLS.
-    pub(crate) fn mark(self) -> &'static str {
-        match self {
-            Self::Plain => "",
-            Self::Accepted => "-tls1",
-            Self::Preferred => "-tls2",
-            Self::Required => "-tls3",
-        }
-    }
-
-    /// The step of a revision.
-    #[must_use]
-    pub fn of(revision: &Revision) -> Self {
-        let marked = |step: &Self| *step != Self::Plain && revision.as_str().ends_with(step.mark());
-        Self::ALL.into_iter().find(marked).unwrap_or_default()
-    }
+impl Level {
+    /// Every level, in order.
+    pub const ALL: [Self; 4] = [Self::Off, Self::Accepted, Self::Preferred, Self::Required];
 
     pub(crate) fn above(self) -> Self {
-        Self::ALL.into_iter().find(|step| *step > self).unwrap_or(self)
+        Self::ALL.into_iter().find(|level| *level > self).unwrap_or(self)
     }
 
     pub(crate) fn below(self) -> Self {
-        Self::ALL.into_iter().rfind(|step| *step < self).unwrap_or(self)
+        Self::ALL.into_iter().rfind(|level| *level < self).unwrap_or(self)
+    }
+
+    /// `Off` has no mark, so a new feature changes no existing revision.
+    fn mark(self, feature: &str) -> String {
+        if self == Self::Off { String::new() } else { format!("-{feature}{}", self as u8) }
+    }
+
+    fn of(revision: &Revision, feature: &str) -> Self {
+        let digit =
+            revision.as_str().split('-').find_map(|part| part.strip_prefix(feature)?.parse::<usize>().ok());
+        digit.and_then(|digit| Self::ALL.get(digit).copied()).unwrap_or_default()
+    }
+}
+
+/// The levels of one template.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stage {
+    /// TLS between members.
+    pub tls: Level,
+    /// Session passwords from a secret.
+    pub sessions: Level,
+}
+
+impl Stage {
+    /// Every combination.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Level::ALL.into_iter().flat_map(|tls| Level::ALL.map(|sessions| Self { tls, sessions }))
+    }
+
+    /// The stage with only TLS.
+    #[must_use]
+    pub const fn tls(tls: Level) -> Self {
+        Self { tls, sessions: Level::Off }
+    }
+
+    /// The last stage, which the resource asks for.
+    #[must_use]
+    pub fn wanted(ensemble: &ZkEnsemble) -> Self {
+        let level = |on| if on { Level::Required } else { Level::Off };
+        Self {
+            tls: level(ensemble.spec.tls.as_ref().is_some_and(|tls| tls.quorum.is_some())),
+            sessions: level(ensemble.spec.secret_session_passwords),
+        }
+    }
+
+    /// The suffix of this stage's revisions.
+    pub(crate) fn mark(self) -> String {
+        self.sessions.mark("s") + &self.tls.mark("tls")
+    }
+
+    /// The stage of a revision.
+    #[must_use]
+    pub fn of(revision: &Revision) -> Self {
+        Self { tls: Level::of(revision, "tls"), sessions: Level::of(revision, "s") }
     }
 }
 
@@ -78,18 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_revision_tells_its_step_and_steps_have_an_order() {
-        for step in QuorumTls::ALL {
-            assert_eq!(QuorumTls::of(&Revision::recorded(&format!("0123456789{}", step.mark()))), step);
-            assert!(step.below() <= step && step <= step.above());
+    fn a_revision_tells_its_stage_and_levels_have_an_order() {
+        for stage in Stage::all() {
+            assert_eq!(Stage::of(&Revision::recorded(&format!("0123456789{}", stage.mark()))), stage);
         }
-        assert_eq!(
-            (QuorumTls::Plain.above(), QuorumTls::Required.below()),
-            (QuorumTls::Accepted, QuorumTls::Preferred)
-        );
-        assert_eq!(
-            (QuorumTls::Plain.below(), QuorumTls::Required.above()),
-            (QuorumTls::Plain, QuorumTls::Required)
-        );
+        assert_eq!(Level::ALL.map(Level::above), [1, 2, 3, 3].map(|index| Level::ALL[index]));
+        assert_eq!(Level::ALL.map(Level::below), [0, 0, 1, 2].map(|index| Level::ALL[index]));
     }
 }

@@ -7,28 +7,28 @@ use zk_crd::{KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canoni
 
 use super::fnv::Fnv;
 use super::objects::normal;
-use super::quorum_tls::QuorumTls;
 use super::release::Release;
 use super::revision::Revision;
 use super::secrets;
+use super::stage::Stage;
 use super::zoo_cfg::{first_settings, restored_defaults};
 
 impl Revision {
-    /// The revision of the template that `ensemble` asks for, after the last step of [`QuorumTls`].
+    /// The revision of the template that `ensemble` asks for, after the last stage of [`Stage`].
     #[must_use]
     pub fn of(ensemble: &ZkEnsemble) -> Self {
-        Self::at(ensemble, QuorumTls::wanted(ensemble))
+        Self::at(ensemble, Stage::wanted(ensemble))
     }
 
-    /// The revision of the template at this step.
+    /// The revision of the template at this stage.
     #[must_use]
-    pub fn at(ensemble: &ZkEnsemble, step: QuorumTls) -> Self {
-        Self::by(Release::own(), ensemble, step)
+    pub fn at(ensemble: &ZkEnsemble, stage: Stage) -> Self {
+        Self::by(Release::own(), ensemble, stage)
     }
 
     /// The revision that an operator of `release` gives to the template.
     #[must_use]
-    pub fn by(release: &Release, ensemble: &ZkEnsemble, step: QuorumTls) -> Self {
+    pub fn by(release: &Release, ensemble: &ZkEnsemble, stage: Stage) -> Self {
         let mut hash = Fnv::default();
         hash.field(&ensemble.spec.image_at(&release.version));
         for (key, value) in first_settings(ensemble) {
@@ -36,7 +36,7 @@ impl Revision {
             hash.field(value);
         }
         // Only the names of the Secrets count, because the paths of their files depend on the platform.
-        for (key, value) in secrets::settings(ensemble, step, |_, secret| secret.to_owned()) {
+        for (key, value) in secrets::settings(ensemble, stage, |_, secret| secret.to_owned()) {
             hash.field(&key);
             hash.field(&value);
         }
@@ -73,7 +73,10 @@ impl Revision {
             // An empty field means no requests. Without the field, the operator's defaults apply.
             hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });
         }
-        Self::recorded(&(hash.text() + step.mark()))
+        if release.hides_client_addresses() && ensemble.spec.service.is_external() {
+            hash.field("external");
+        }
+        Self::recorded(&(hash.text() + &stage.mark()))
     }
 }
 

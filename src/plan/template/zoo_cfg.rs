@@ -12,8 +12,8 @@ use zk_crd::ZkEnsemble;
 use zk_member_api::Zxid;
 
 use super::old_servers;
-use super::quorum_tls::QuorumTls;
 use super::secrets::{self, client_tls};
+use super::stage::Stage;
 use crate::layout::{
     ACTS_DIR, LOG_VOLUME_DIR, Layout, POD_ADMIN_PORT, POD_DATA_DIR, POD_SECURE_PORT, TOKEN_KEY, pod_secret,
 };
@@ -43,6 +43,9 @@ const LATER_DEFAULTS: &[(&str, &str)] = &[
 /// operator's token needs neither.
 const POD_DEFAULTS: &[(&str, &str)] =
     &[("admin.restore.enabled", "false"), ("admin.snapshot.enabled", "false")];
+
+/// Further defaults if clients may be outside of the cluster. Curator would replace its connect string with the names of pods.
+const EXTERNAL_DEFAULTS: &[(&str, &str)] = &[("announceClientAddresses", "false")];
 
 /// Settings that the operator depends on. Users cannot change them.
 const FIXED: &[(&str, &str)] = &[
@@ -76,11 +79,11 @@ pub(crate) fn restored_defaults(ensemble: &ZkEnsemble) -> impl Iterator<Item = &
     LATER_DEFAULTS.iter().map(|(key, _)| *key).filter(restored)
 }
 
-/// The whole `zoo.cfg` of member `id` at this step.
+/// The whole `zoo.cfg` of member `id` at this stage.
 #[must_use]
 pub fn zoo_cfg(
     ensemble: &ZkEnsemble,
-    step: QuorumTls,
+    stage: Stage,
     membership: &Membership,
     layout: &Layout,
     id: MemberId,
@@ -94,7 +97,7 @@ pub fn zoo_cfg(
     for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS]) {
         line(key, value);
     }
-    for (key, value) in secrets::settings(ensemble, step, |purpose, secret| layout.secret(purpose, secret)) {
+    for (key, value) in secrets::settings(ensemble, stage, |purpose, secret| layout.secret(purpose, secret)) {
         line(&key, &value);
     }
     if client_tls(ensemble).is_some() {
@@ -132,12 +135,13 @@ pub fn pod_directories(ensemble: &ZkEnsemble) -> (&'static str, Option<String>) 
 }
 
 /// The `zoo.cfg` that all pods of one revision share. `directory` contains it and the file with the members.
-pub(crate) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &str) -> String {
+pub(crate) fn pod_settings(ensemble: &ZkEnsemble, stage: Stage, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
-    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS]) {
+    let external = if ensemble.spec.service.is_external() { EXTERNAL_DEFAULTS } else { &[] };
+    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS, external]) {
         let _ = writeln!(text, "{key}={value}");
     }
-    for (key, value) in secrets::settings(ensemble, step, |purpose, _| pod_secret(purpose)) {
+    for (key, value) in secrets::settings(ensemble, stage, |purpose, _| pod_secret(purpose)) {
         let _ = writeln!(text, "{key}={value}");
     }
     if client_tls(ensemble).is_some() {
@@ -149,7 +153,7 @@ pub(crate) fn pod_settings(ensemble: &ZkEnsemble, step: QuorumTls, directory: &s
         let _ = writeln!(text, "dataLogDir={log}");
     }
     let _ = writeln!(text, "dynamicConfigFile={directory}/zoo.cfg.dynamic");
-    if secrets::quorum_secret(ensemble, step).is_some() {
+    if secrets::quorum_secret(ensemble, stage).is_some() {
         // The operator sends its token with TLS. Kubelets and Prometheus go on without.
         text.push_str("admin.portUnification=true\n");
     }

@@ -20,9 +20,10 @@ SETTINGS += ["quorumListenOnAllIPs=true", "fastleader.maxNotificationInterval=10
 
 
 class Bitnami:
-    def __init__(self, namespace):
+    def __init__(self, namespace, order="Parallel", last_lingers_s=0):
+        """With `OrderedReady`, pods stop one after another. A hook can keep the last one running."""
         host_address()
-        self.namespace = namespace
+        self.namespace, self.order, self.last_lingers_s = namespace, order, last_lingers_s
         self.jvm = f"{Path(shutil.which('java')).resolve()} {JVM_OPTIONS} -Dsun.net.inetaddr.negative.ttl=0 -Dsun.net.inetaddr.ttl=0 -cp '/jars/*'"
 
     def servers(self, role=""):
@@ -33,7 +34,7 @@ class Bitnami:
         ports = [{"name": "client", "port": 2181}]
         claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}}}
         stateful_set = {
-            "replicas": 3, "serviceName": f"{NAME}-headless", "podManagementPolicy": "Parallel", "selector": {"matchLabels": LABELS},
+            "replicas": 3, "serviceName": f"{NAME}-headless", "podManagementPolicy": self.order, "selector": {"matchLabels": LABELS},
             "template": {"metadata": {"labels": LABELS}, "spec": self.pod("jaas.conf" in (files or {}))}, "volumeClaimTemplates": [claim],
         }
         headless = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": LABELS, "ports": ports}
@@ -53,9 +54,10 @@ class Bitnami:
         mounts = [{"name": "data", "mountPath": "/bitnami/zookeeper"}, {"name": "conf", "mountPath": "/conf"}]
         mounts += [{"name": f"host-{n}", "mountPath": path, "readOnly": True} for n, path in enumerate(borrowed)]
         volumes = [{"name": f"host-{n}", "hostPath": {"path": str(path)}} for n, path in enumerate(borrowed.values())]
+        hook = {"preStop": {"exec": {"command": ["bash", "-c", f"[[ $HOSTNAME != *-0 ]] || sleep {self.last_lingers_s}"]}}}
         return {
             "securityContext": {"runAsUser": 1001, "fsGroup": 1001},
-            "containers": [{"name": "zookeeper", "image": IMAGE, "command": ["bash", "-ec", script], "volumeMounts": mounts}],
+            "containers": [{"name": "zookeeper", "image": IMAGE, "command": ["bash", "-ec", script], "volumeMounts": mounts} | ({"lifecycle": hook} if self.last_lingers_s else {})],
             "volumes": [{"name": "conf", "configMap": {"name": NAME}}, *volumes],
         }
 

@@ -17,9 +17,9 @@ def helm():
     return _find("helm", "helm-*")
 
 
-def released():
-    """Programs and chart of the last release."""
-    return Path(_find("zk-operator", "released-*")).parent
+def released(commit):
+    """Programs and chart of a release in versions.env."""
+    return Path(_find("zk-operator", f"released-{commit}")).parent
 
 
 def versitygw():

@@ -5,7 +5,7 @@
 
 use zk_member_api::{Source, SourceServer, SourceSummary};
 use zk_plan::volumes::old_volumes;
-use zk_plan::{MemberFacts, MemberId, Membership, OldEnsemble, Plan, Role, Step, Zxid};
+use zk_plan::{Ending, MemberFacts, MemberId, Membership, OldEnsemble, Plan, Role, Step, Zxid};
 
 use super::{Fake, FakeMember, OldVoters, Quality, State, Store};
 
@@ -55,9 +55,8 @@ impl Fake {
             Step::Fence { member, reason } => self.member(member.0).store.fenced = Some(reason.clone()),
             Step::Unfence { member, .. } => self.member(member.0).store.fenced = None,
             Step::Promote { member, members, version } => {
-                assert_eq!(
-                    self.origin.old_voters,
-                    OldVoters::Stopped,
+                assert!(
+                    matches!(self.origin.old_voters, OldVoters::Stopped | OldVoters::LastLingers),
                     "oracle: {step}: the old voters go on"
                 );
                 self.membership.get_or_insert_with(|| Membership::read(members, *version));
@@ -183,15 +182,21 @@ impl Fake {
 
     /// What the adapter learns about the old ensemble.
     pub(super) fn old_ensemble(&self) -> OldEnsemble {
-        let answers = self.origin.old_voters == OldVoters::Running;
-        let summary = answers.then(|| SourceSummary {
+        let state = self.origin.old_voters;
+        let summary = (state == OldVoters::Running).then(|| SourceSummary {
             version: "Zookeeper version: 3.9.3".to_owned(),
             mode: "leader".to_owned(),
             zxid: Zxid(self.origin.needed),
             clients: 0,
         });
-        let server = SourceServer { id: 1, voter: true, answers, summary };
-        let report = Source { servers: vec![server], announced_voters: vec![1] };
+        let answers = |id| state == OldVoters::Running || state == OldVoters::LastLingers && id == 1;
+        let server = |id| SourceServer { id, voter: true, answers: answers(id), summary: summary.clone() };
+        let report = Source { servers: (1..=3).map(server).collect(), announced_voters: vec![1, 2, 3] };
+        let left = match state {
+            OldVoters::LastLingers => 1,
+            OldVoters::TwoLinger => 2,
+            _ => 0,
+        };
         let asked = self
             .members
             .iter()
@@ -199,8 +204,9 @@ impl Fake {
         OldEnsemble {
             reports: asked.map(|(id, _)| (*id, report.clone())).collect(),
             to_stop: Vec::from_iter(
-                (self.origin.old_voters != OldVoters::Stopped).then(|| "scale it".to_owned()),
+                matches!(state, OldVoters::Running | OldVoters::Crashed).then(|| "scale it".to_owned()),
             ),
+            ending: (1..=left).map(|id| (id, Ending::Queued)).collect(),
         }
     }
 }

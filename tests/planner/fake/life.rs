@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zk_plan::{MemberId, QuorumTls, ResyncPhase, Revision};
+use zk_plan::{MemberId, ResyncPhase, Revision, Stage};
 
 use super::{Fake, FakeMember, Quality, State, Store, TICK};
 
@@ -245,7 +245,7 @@ impl Fake {
         let circles = able.iter().map(|first| {
             let near = |id: &&MemberId| {
                 let (first, other) = (&self.members[first].revision, &self.members[*id].revision);
-                QuorumTls::of(other) >= QuorumTls::of(first) && understand(first, other)
+                Stage::of(other).tls >= Stage::of(first).tls && understand(first, other)
             };
             able.iter().filter(near).copied().collect::<Vec<_>>()
         });
@@ -265,7 +265,7 @@ impl Fake {
 
 /// Whether members of these revisions can speak with each other.
 fn understand(one: &Revision, other: &Revision) -> bool {
-    (QuorumTls::of(one) as u8).abs_diff(QuorumTls::of(other) as u8) <= 1
+    (Stage::of(one).tls as u8).abs_diff(Stage::of(other).tls as u8) <= 1
 }
 
 impl FakeMember {

@@ -16,8 +16,8 @@ use std::sync::LazyLock;
 use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
-    History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, QuorumTls,
-    Refusal, ResyncPhase, Revision, Room, Timestamp, Volume, plan,
+    History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, Refusal,
+    ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
@@ -306,8 +306,8 @@ impl Fake {
     /// Sets a configuration key, which makes a new template of this quality.
     pub(crate) fn edit(&mut self, snap_count: u32, quality: Quality) -> Revision {
         self.spec().config.insert("snapCount".to_owned(), snap_count.to_string());
-        for step in QuorumTls::ALL {
-            self.quality.insert(Revision::at(&self.ensemble, step), quality);
+        for stage in Stage::all() {
+            self.quality.insert(Revision::at(&self.ensemble, stage), quality);
         }
         self.note_memory_limit();
         Revision::of(&self.ensemble)
@@ -324,7 +324,7 @@ impl Fake {
     fn note_memory_limit(&mut self) {
         let limits = self.ensemble.spec.resources.as_ref().and_then(|resources| resources.limits.as_ref());
         if let Some(bytes) = limits.and_then(|limits| limits.get("memory")?.0.parse().ok()) {
-            self.memory_limits.extend(QuorumTls::ALL.map(|step| (Revision::at(&self.ensemble, step), bytes)));
+            self.memory_limits.extend(Stage::all().map(|stage| (Revision::at(&self.ensemble, stage), bytes)));
         }
     }
 
@@ -439,8 +439,15 @@ impl Fake {
     /// After any edits, a member that dials without TLS finds none that requires it, nor the other way round. Only where
     /// no member has led for long there is nothing to lose.
     pub(super) fn check_understanding(&mut self) {
-        let steps = || self.members.values().map(|member| QuorumTls::of(&member.revision) as u8);
+        let steps = || self.members.values().map(|member| Stage::of(&member.revision).tls as u8);
         let apart = steps().max().unwrap_or_default() - steps().min().unwrap_or_default();
+        let sessions = || self.members.values().map(|member| Stage::of(&member.revision).sessions as u8);
+        let agree = sessions().max() <= sessions().min().map(|lowest| lowest + 1);
+        assert!(
+            self.recorded.is_none() || agree,
+            "a member refuses the session passwords of another:\n{}",
+            self.picture()
+        );
         let leaderless = self.history.leaderless_seconds(self.now);
         let stranded = leaderless.is_some_and(|seconds| seconds >= NO_LEADER_GRACE_SECONDS);
         self.parted = apart > 1 && (self.parted || stranded);

@@ -14,6 +14,10 @@ pub(crate) enum OldVoters {
     Stopped,
     /// They do not answer, and Kubernetes will start them again.
     Crashed,
+    /// They are stopped for good one after another, and the last one still answers.
+    LastLingers,
+    /// The same, but two are left. No member reaches them.
+    TwoLinger,
     Running,
 }
 

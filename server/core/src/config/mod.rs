@@ -152,6 +152,8 @@ pub struct Rules {
     ///
     /// [`understand_old_ttls`]: crate::tree::understand_old_ttls
     pub old_ttls: bool,
+    /// `announceClientAddresses`: whether clients find them in `/zookeeper/config`.
+    pub announce_client_addresses: bool,
     /// `zookeeper.enforceQuota`.
     pub enforce_quota: bool,
     /// `reconfigEnabled`. Without it this member keeps the configuration that it was started with, whatever other
@@ -211,6 +213,7 @@ impl Default for Rules {
             eager_acl_check: false,
             extended_types: false,
             old_ttls: false,
+            announce_client_addresses: true,
             enforce_quota: false,
             reconfig_enabled: false,
             standalone_enabled: true,

@@ -12,7 +12,7 @@ use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
 use super::footprint::acl_footprint;
-use super::{DataTree, Node};
+use super::{CONFIG_NODE, DataTree, Node};
 use crate::Shared;
 use crate::config::Rules;
 use crate::input::ConnId;
@@ -64,6 +64,15 @@ pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
         }
         _ => false,
     }
+}
+
+/// The configuration without the part of each line from `;` on. Curator then keeps the connect string that it was given.
+fn without_client_addresses(config: &Node) -> Response {
+    let lines = config.data().into_iter().flat_map(|text| text.split(|byte| *byte == b'\n'));
+    let lines: Vec<&[u8]> = lines.filter_map(|line| line.split(|byte| *byte == b';').next()).collect();
+    let (text, mut stat) = (lines.join(&b'\n'), config.client_stat());
+    stat.data_length = i32::try_from(text.len()).unwrap_or(stat.data_length);
+    Response::Data(Some(text.into()), stat)
 }
 
 /// Answers a read. Takes the tree's read lock and, where watches are concerned, the watches after it.
@@ -173,7 +182,9 @@ impl Reader<'_> {
     fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Found, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
         self.watch_if(watch, WatchSet::Data, path)?;
-        Ok(if node.data_len() > SMALL_DATA {
+        Ok(if !self.context.rules.announce_client_addresses && &**path == CONFIG_NODE {
+            Found::Answer(Answer::Whole(without_client_addresses(node)))
+        } else if node.data_len() > SMALL_DATA {
             Found::Entry(Entry::Data { path: path.clone(), node: node.clone() })
         } else {
             Found::Answer(Answer::Whole(Response::Data(node.data().cloned(), node.client_stat())))

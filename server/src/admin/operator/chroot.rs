@@ -21,6 +21,8 @@ pub(super) async fn change(
     Json(request): Json<ChrootRequest>,
 ) -> Result<Json<ChrootAnswer>, Refusal> {
     require_serving(&admin).await?;
+    let from_earlier_operator =
+        matches!(&request, ChrootRequest::Ensure(chroot) if chroot.identity.is_none());
     let (tree, rules) = (admin.tree(), admin.config.peer.rules.clone());
     // A walk over a large subtree must not hold up the probes on this thread.
     let writes = spawn_blocking(move || writes(&tree, &request, &rules, wall_ms())).await;
@@ -29,6 +31,10 @@ pub(super) async fn change(
     if changes > 0 {
         let written = timeout(LIMIT, carry_out(&admin, &writes)).await;
         written.map_err(|_| Refusal::unavailable("the ensemble did not answer in time"))??;
+    }
+    // Such an operator shows only errors to its user.
+    if let Some(why) = writes.state.quota_refusal.clone().filter(|_| from_earlier_operator) {
+        return Err(Refusal::invalid(why));
     }
     Ok(Json(ChrootAnswer { changes, state: Some(writes.state) }))
 }

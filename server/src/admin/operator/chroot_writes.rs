@@ -2,26 +2,23 @@
 
 use std::iter::successors;
 
-use bytes::Bytes;
-use zk_core::config::Rules;
+use zk_core::config::{DigestAlgorithm, Rules};
 use zk_core::pipeline::auth::{fixup_acl, id};
-use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, StatsTrack, chroot_record};
-use zk_core::znode::path::{name, parent, top, validate_path};
+use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, chroot_record};
+use zk_core::znode::path::{parent, top, validate_path};
 use zk_jute::OpCode;
 use zk_jute::consts::perms;
 use zk_jute::records::Acl;
-use zk_jute::request::{CreateRequest, Request};
+use zk_jute::request::Request;
 use zk_member_api::{Chroot, ChrootRequest, ChrootState, PREVIOUS_PASSWORD_SECONDS, Reclaim};
 
 use super::chroot_identities::Identities;
+use super::chroot_quota::{self, QUOTAS};
 use super::chroot_record::{Record, records_below};
 use super::session::Write;
+use super::tree_writes::{BATCH, create, create_with_parents, delete, set_acl, set_acl_if_other, subtree};
 
-/// Nodes that one request deletes, or gives another ACL.
-const BATCH: usize = 10_000;
 const PATH_MAX: usize = 1024;
-const QUOTAS: &str = "/zookeeper/quota";
-const LIMITS: &str = "zookeeper_limits";
 
 /// The writes of one request. Each list begins only when the one before it has succeeded.
 #[derive(Default)]
@@ -92,16 +89,17 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     let previous: Vec<Acl> = previous.filter(|entry| !acl.contains(entry)).collect();
     acl.extend(previous);
     let mut rest = Vec::from_iter(set_acl_if_other(tree, path, &acl));
-    rest.extend(quota(tree, chroot, rules)?);
     let created = tree.node(path).is_none();
-    let state = ChrootState {
+    let mut state = ChrootState {
         created,
         adopted: !created && record.is_adopted(tree, path),
         unfinished: below.len() == BATCH,
         previous_until_ms: record.previous_until_ms(period_ms),
+        ..ChrootState::default()
     };
+    rest.extend(chroot_quota::writes(tree, chroot, rules, &mut state));
     let acls = below.into_iter().map(|(path, acl, version)| set_acl(path, acl, version)).collect();
-    Ok(Writes { record: write_record(tree, path, &record, acl)?, rest, acls, state })
+    Ok(Writes { record: write_record(tree, path, &record, &acl)?, rest, acls, state })
 }
 
 /// Refuses a node that cannot have children, or that the server deletes by itself.
@@ -126,17 +124,19 @@ fn check_lifetime(tree: &DataTree, chroot: &Chroot) -> Result<(), String> {
 }
 
 /// One transaction creates the chroot and writes its record, so a record never names a creator that lost a race.
-fn write_record(tree: &DataTree, path: &str, record: &Record, acl: Vec<Acl>) -> Result<Vec<Write>, String> {
+fn write_record(tree: &DataTree, path: &str, record: &Record, acl: &[Acl]) -> Result<Vec<Write>, String> {
     // A record has the hashes of passwords.
     let closed = vec![Acl { perms: 0, ..Acl::open() }];
-    let mut writes = create_with_parents(tree, CHROOTS_NODE, closed.clone());
+    // Applications may share the parents. The record of a chroot protects it from a deletion, whatever their ACL is.
+    let open = [Acl::open()];
+    let mut writes = create_with_parents(tree, CHROOTS_NODE, &closed, &open);
     writes.extend(set_acl_if_other(tree, CHROOTS_NODE, &closed));
     if Record::stored(tree, path).as_ref() == Some(record) {
         return Ok(writes);
     }
     let (place, data) = (chroot_record(path), serde_json::to_vec(record).map_err(|error| error.to_string())?);
     let mut together: Vec<Request> =
-        create_with_parents(tree, path, acl).into_iter().map(|write| write.1).collect();
+        create_with_parents(tree, path, acl, &open).into_iter().map(|write| write.1).collect();
     together.push(match tree.node(&place) {
         Some(node) => {
             Request::SetData { path: place.into(), data: Some(data.into()), version: node.stat().version }
@@ -147,20 +147,21 @@ fn write_record(tree: &DataTree, path: &str, record: &Record, acl: Vec<Acl>) -> 
     Ok(writes)
 }
 
-fn set_acl_if_other(tree: &DataTree, path: &str, acl: &[Acl]) -> Option<Write> {
-    tree.node(path).filter(|node| tree.acl(node)[..] != *acl).map(|_| set_acl(path, acl.to_vec(), -1))
-}
-
-fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> Write {
-    (OpCode::SetAcl, Request::SetAcl { path: path.into(), acl: Some(acl), version })
-}
-
 /// The owner comes first.
 fn acl(chroot: &Chroot, rules: &Rules) -> Result<Vec<Acl>, String> {
     let digest = rules.digest_algorithm.ok_or(
         "secretName: the ensemble has DigestAuthenticationProvider.enabled=false: remove that setting",
     )?;
-    let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &digest.id(&chroot.owner)) }];
+    let owner = match (&chroot.identity, &chroot.owner) {
+        (Some(identity), _) if digest == DigestAlgorithm::Sha1 => identity.clone(),
+        (None, Some(owner)) => digest.id(owner),
+        _ => {
+            return Err(
+                "secretName: the request has no identity for the digestAlg of the ensemble".to_owned()
+            );
+        }
+    };
+    let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &owner) }];
     for (index, entry) in chroot.acl.iter().enumerate() {
         let granted = perms::LETTERS.iter().filter(|(letter, _)| entry.permissions.contains(*letter));
         all.push(Acl { perms: granted.map(|(_, bit)| bit).sum(), id: id(&entry.scheme, &entry.id) });
@@ -169,80 +170,4 @@ fn acl(chroot: &Chroot, rules: &Rules) -> Result<Vec<Acl>, String> {
         })?;
     }
     Ok(all)
-}
-
-/// The nodes of a quota are read-only, so that the application cannot raise its limits.
-fn quota(tree: &DataTree, chroot: &Chroot, rules: &Rules) -> Result<Vec<Write>, String> {
-    let folder = format!("{QUOTAS}{}", chroot.path);
-    let (limits, stats) = (format!("{folder}/{LIMITS}"), format!("{folder}/zookeeper_stats"));
-    let present = tree.node(&limits).map(|node| node.data().cloned());
-    if chroot.quota.is_empty() {
-        return Ok(present.iter().flat_map(|_| subtree(tree, &folder)).map(delete).collect());
-    }
-    if !rules.enforce_quota && chroot.quota.keys().any(|key| key.ends_with("HardLimit")) {
-        return Err(
-            "quota: the ensemble enforces no hard limit: set enforceQuota to \"true\" in its configuration"
-                .to_owned(),
-        );
-    }
-    let above = tree.quota_root(&chroot.path).map(|root| &**root).filter(|root| *root != chroot.path);
-    let below = subtree(tree, &folder).into_iter().find(|path| name(path) == LIMITS && *path != limits);
-    if let Some(other) = above.or_else(|| parent(below?)?.strip_prefix(QUOTAS)) {
-        return Err(format!("quota: {other} has a quota, and quotas cannot be nested: remove one of them"));
-    }
-    let unlimited = StatsTrack::default().with_counts(-1, -1);
-    let wanted = chroot.quota.iter().fold(unlimited, |all, (name, value)| all.with(name, *value));
-    let data = Some(Bytes::from(wanted.to_string()));
-    let readable = || vec![Acl { perms: perms::READ, ..Acl::open() }];
-    let mut writes = create_with_parents(tree, &folder, readable());
-    match present {
-        None => writes.push(create(&limits, data, readable())),
-        Some(present) if present == data => {}
-        Some(_) => {
-            writes.push((OpCode::SetData, Request::SetData { path: limits.into(), data, version: -1 }))
-        }
-    }
-    if tree.node(&stats).is_none() {
-        writes.push(create(
-            &stats,
-            Some(StatsTrack::default().with_counts(0, 0).to_string().into()),
-            readable(),
-        ));
-    }
-    Ok(writes)
-}
-
-/// Parents get the open ACL, because other applications may share them. The record of a chroot protects it from a
-/// deletion, whatever the ACL of its parent is.
-fn create_with_parents(tree: &DataTree, path: &str, acl: Vec<Acl>) -> Vec<Write> {
-    let missing = successors(Some(path), |path| parent(path)).take_while(|path| tree.node(path).is_none());
-    let acl = |node| if node == path { acl.clone() } else { vec![Acl::open()] };
-    let mut writes: Vec<Write> = missing.map(|node| create(node, Some(Bytes::new()), acl(node))).collect();
-    writes.reverse();
-    writes
-}
-
-fn create(path: &str, data: Option<Bytes>, acl: Vec<Acl>) -> Write {
-    let op = OpCode::Create;
-    (op, Request::Create(CreateRequest { op, path: path.into(), data, acl: Some(acl), flags: 0, ttl: 0 }))
-}
-
-fn delete(path: &str) -> Write {
-    (OpCode::Delete, Request::Delete { path: path.into(), version: -1 })
-}
-
-/// The first [`BATCH`] nodes from `root` down, children before their parents.
-fn subtree<'a>(tree: &'a DataTree, root: &'a str) -> Vec<&'a str> {
-    let open = |path: &'a str| tree.node(path).map(|node| (path, node.child_paths()));
-    let (mut stack, mut found) = (Vec::from_iter(open(root)), Vec::new());
-    while let Some((path, children)) = stack.last_mut().filter(|_| found.len() < BATCH) {
-        match children.next() {
-            Some(child) => stack.extend(open(child)),
-            None => {
-                found.push(*path);
-                stack.pop();
-            }
-        }
-    }
-    found
 }

@@ -3,6 +3,7 @@
 
 mod chroot;
 mod chroot_identities;
+mod chroot_quota;
 mod chroot_record;
 mod chroot_writes;
 mod log;
@@ -10,6 +11,7 @@ mod refusal;
 mod seed;
 mod session;
 mod source;
+mod tree_writes;
 
 use std::sync::Arc;
 

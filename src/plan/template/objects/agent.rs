@@ -10,8 +10,8 @@ use super::{Blueprint, Manifest, labels, secret};
 use crate::agent::{Job, LOG_VOLUME, PORT, SECRETS, TASK_VARIABLE, Task, VOLUME};
 use crate::layout::TOKEN_KEY;
 use crate::template::fnv::Fnv;
-use crate::template::quorum_tls::QuorumTls;
 use crate::template::secrets::{AUTHORITY, CERTIFICATE, quorum_secret};
+use crate::template::stage::{Level, Stage};
 
 /// Label of an agent's pod with the name of its Deployment.
 pub const AGENT: &str = "zkensemble.dev/agent";
@@ -56,9 +56,9 @@ pub fn runs_agent(pod: &Pod, deployment: &Manifest) -> bool {
 fn pod(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Value {
     let ensemble = blueprint.ensemble;
     let (own, members) = (&ensemble.spec.backup_agent, &ensemble.spec.pod_template);
-    // From this step on, every member has TLS on its admin port.
-    let step = QuorumTls::of(&blueprint.revision);
-    let tls = quorum_secret(ensemble, step).filter(|_| step >= QuorumTls::Preferred);
+    // From this stage on, every member has TLS on its admin port.
+    let stage = Stage::of(&blueprint.revision);
+    let tls = quorum_secret(ensemble, stage).filter(|_| stage.tls >= Level::Preferred);
     let voters = blueprint.members.voters.iter().map(|id| blueprint.layout.address(ensemble.name(), *id));
     let task = Task {
         ensemble: ensemble.name().to_owned(),

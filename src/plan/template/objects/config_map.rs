@@ -8,8 +8,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 
 use super::{Blueprint, CONFIG_DIR, Manifest, Record};
-use crate::template::quorum_tls::QuorumTls;
 use crate::template::revision::Revision;
+use crate::template::stage::Stage;
 use crate::template::zoo_cfg::{pod_settings, server_lines};
 
 /// Label with the revision whose settings the ConfigMap has.
@@ -37,7 +37,7 @@ pub(super) fn template(blueprint: &Blueprint<'_>) -> Manifest {
     let body = json!({
         "metadata": { "labels": { REVISION_LABEL: revision.as_str() } },
         "immutable": true,
-        "data": { SETTINGS: pod_settings(blueprint.ensemble, QuorumTls::of(revision), CONFIG_DIR) },
+        "data": { SETTINGS: pod_settings(blueprint.ensemble, Stage::of(revision), CONFIG_DIR) },
     });
     blueprint.manifest::<ConfigMap>(&template_name(blueprint.ensemble.name(), revision), body)
 }

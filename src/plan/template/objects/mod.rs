@@ -39,22 +39,22 @@ pub use self::labels::{
 pub use self::normal::normal;
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
-pub use self::secret::{token_secret, token_secret_name};
+pub use self::secret::{session_secret, token_secret, token_secret_name};
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
 pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
-use super::quorum_tls::QuorumTls;
 use super::revision::Revision;
+use super::stage::Stage;
 use super::zoo_cfg::pod_settings;
 use crate::layout::Layout;
 pub use crate::layout::TOKEN_KEY;
 use crate::membership::Membership;
 
-/// What members of `ensemble` start with at `step`: the template for each kind of pod, and the settings.
-pub(crate) fn rendered(ensemble: &ZkEnsemble, step: QuorumTls) -> ([Value; 2], String) {
+/// What members of `ensemble` start with at `stage`: the template for each kind of pod, and the settings.
+pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], String) {
     let blueprint = Blueprint {
         ensemble,
-        revision: Revision::recorded(step.mark()),
+        revision: Revision::recorded(&stage.mark()),
         layout: Layout::Cluster { namespace: String::new(), domain: String::new() },
         members: Membership::default(),
         record: None,
@@ -63,7 +63,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, step: QuorumTls) -> ([Value; 2], S
         avoided_node: None,
     };
     let pods = Component::ALL.map(|component| pod::template(&blueprint, component));
-    (pods, pod_settings(ensemble, step, CONFIG_DIR))
+    (pods, pod_settings(ensemble, stage, CONFIG_DIR))
 }
 
 impl Blueprint<'_> {
@@ -83,6 +83,8 @@ impl Blueprint<'_> {
             disruption_budget::body(self).map(|body| self.manifest::<PodDisruptionBudget>(name, body)),
         );
         all.extend(network_policy::body(self).map(|body| self.manifest::<NetworkPolicy>(name, body)));
+        let for_agents = network_policy::for_agents(self);
+        all.extend(for_agents.map(|body| self.manifest::<NetworkPolicy>(&format!("{name}.agents"), body)));
         all.extend(pod_monitor::body(self).map(|body| self.manifest_of(POD_MONITOR, name, body)));
         all
     }

@@ -1,31 +1,85 @@
-//! The NetworkPolicy: which pods may connect to members.
+//! The NetworkPolicies: which connections members and agents accept and open.
+
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use zk_crd::StoreSpec;
 
 use super::service::client_ports;
-use super::{Blueprint, labels};
+use super::{AGENT, Blueprint, labels};
+use crate::template::old_servers;
 
 /// Only members may use the quorum and election ports, because a server trusts whatever connects there. The admin port
 /// stays open for kubelets, Prometheus and the operator. Requests on it that change a member need a token.
 pub(super) fn body(blueprint: &Blueprint<'_>) -> Option<Value> {
-    let policy = &blueprint.ensemble.spec.network_policy;
-    let members =
-        json!({ "podSelector": { "matchLabels": labels::selector(blueprint.ensemble.name(), None) } });
-    let port = |name: &str| json!({ "port": name, "protocol": "TCP" });
+    let (policy, members) = (&blueprint.ensemble.spec.network_policy, members(blueprint));
+    if !policy.enabled {
+        return None;
+    }
     let ports: Vec<Value> = client_ports(blueprint).into_iter().map(|(name, _)| port(name)).collect();
     let mut clients = json!({ "ports": ports });
     if !policy.clients.is_empty() {
         clients["from"] = json!(policy.clients);
     }
-    policy.enabled.then(|| {
-        json!({ "spec": {
-            "podSelector": members["podSelector"],
-            "policyTypes": ["Ingress"],
-            "ingress": [
-                { "ports": [port("quorum"), port("election")], "from": [members] },
-                { "ports": [port("admin")] },
-                clients,
-            ],
-        }})
-    })
+    let peers = [port("quorum"), port("election")];
+    let ingress = json!([{ "ports": peers, "from": [members] }, { "ports": [port("admin")] }, clients]);
+    let egress =
+        [dns(), json!({ "ports": peers, "to": [members] })].into_iter().chain(old_ensemble(blueprint));
+    Some(policy_of(blueprint, &members["podSelector"], &ingress, egress.collect()))
+}
+
+/// The operator reads the report of each agent. An agent reads from members, and connects to its store.
+pub(super) fn for_agents(blueprint: &Blueprint<'_>) -> Option<Value> {
+    let spec = &blueprint.ensemble.spec;
+    if !spec.network_policy.enabled || spec.backup.is_none() && !spec.restores() {
+        return None;
+    }
+    let agents = json!({
+        "matchLabels": { labels::INSTANCE: blueprint.ensemble.name() },
+        "matchExpressions": [{ "key": AGENT, "operator": "Exists" }],
+    });
+    let restored =
+        spec.bootstrap.iter().filter_map(|bootstrap| Some(&bootstrap.backup.as_ref()?.source.store));
+    let mut stores = spec.backup.iter().map(|backup| &backup.store).chain(restored);
+    // The addresses of an object store, its proxy and its identity service are not known here.
+    let store = stores
+        .any(|store: &StoreSpec| store.volume.is_none())
+        .then(|| json!({ "ports": [{ "protocol": "TCP" }] }));
+    let egress =
+        [dns(), json!({ "ports": [port("admin")], "to": [members(blueprint)] })].into_iter().chain(store);
+    Some(policy_of(blueprint, &agents, &json!([{ "ports": [port("report")] }]), egress.collect()))
+}
+
+/// Egress is a choice of the user, because it also cuts off what the operator does not know: sidecars, a KDC.
+fn policy_of(blueprint: &Blueprint<'_>, pods: &Value, ingress: &Value, egress: Vec<Value>) -> Value {
+    let mut spec = json!({ "podSelector": pods, "policyTypes": ["Ingress"], "ingress": ingress });
+    if blueprint.ensemble.spec.network_policy.egress {
+        (spec["policyTypes"], spec["egress"]) = (json!(["Ingress", "Egress"]), egress.into());
+    }
+    json!({ "spec": spec })
+}
+
+fn members(blueprint: &Blueprint<'_>) -> Value {
+    json!({ "podSelector": { "matchLabels": labels::selector(blueprint.ensemble.name(), None) } })
+}
+
+fn port(port: impl Into<Value>) -> Value {
+    json!({ "port": port.into(), "protocol": "TCP" })
+}
+
+/// To any address, because a node may have its own cache. The DNS pods of OpenShift listen on 5353.
+fn dns() -> Value {
+    let ports =
+        [53, 5353].map(|port| ["UDP", "TCP"].map(|protocol| json!({ "port": port, "protocol": protocol })));
+    json!({ "ports": ports.concat() })
+}
+
+/// The ports of the old servers, until the members have taken over.
+fn old_ensemble(blueprint: &Blueprint<'_>) -> Option<Value> {
+    let old = blueprint.ensemble.spec.old_ensemble().filter(|_| !blueprint.ensemble.has_begun())?;
+    let servers = old_servers::parse(old).ok()?;
+    let lines = servers.members.values().map(|member| &member.line);
+    let addresses = lines.flat_map(|line| line.quorum.iter().chain(&line.election).chain(&line.client));
+    let numbers: BTreeSet<u16> = addresses.map(|address| address.port).collect();
+    Some(json!({ "ports": numbers.into_iter().map(port).collect::<Vec<_>>() }))
 }

@@ -13,9 +13,9 @@ use super::service::ports;
 use super::spread::{HOST, apart};
 use super::{Blueprint, CONFIG_DIR, Component, labels, secret};
 use crate::layout::{ACTS_DIR, LOG_VOLUME_DIR, Purpose, pod_secret};
-use crate::template::quorum_tls::QuorumTls;
 use crate::template::revision::Revision;
 use crate::template::secrets;
+use crate::template::stage::Stage;
 
 /// Annotation with the revision of the template from which the pod was made.
 pub const REVISION: &str = "zkensemble.dev/revision";
@@ -60,15 +60,16 @@ pub(super) fn template(blueprint: &Blueprint<'_>, component: Component) -> Value
     let added = &ensemble.spec.pod_template;
     let revision = &blueprint.revision;
     let (needed, for_migration) =
-        (secrets::needed(ensemble, QuorumTls::of(revision)), secrets::for_migration(ensemble));
-    let secrets = [needed, for_migration.clone()].concat();
+        (secrets::needed(ensemble, Stage::of(revision)), secrets::for_migration(ensemble));
+    let needed = needed.iter().map(|(purpose, secret)| (*purpose, secret.as_ref()));
+    let secrets: Vec<(Purpose, &str)> = needed.chain(for_migration.iter().copied()).collect();
     let mut labels = json!(added.labels);
     merge(&mut labels, labels::common(ensemble.name()));
     merge(&mut labels, labels::selector(ensemble.name(), Some(component)));
     let mut annotations = json!(added.annotations);
     annotations[REVISION] = revision.as_str().into();
     annotations["kubectl.kubernetes.io/default-container"] = CONTAINER.into();
-    if let Some(secret) = secrets::quorum_secret(ensemble, QuorumTls::of(revision)) {
+    if let Some(secret) = secrets::quorum_secret(ensemble, Stage::of(revision)) {
         annotations[ADMIN_SECRET] = secret.into();
     }
     // Revisions depend on this term. `spread` adds the others.

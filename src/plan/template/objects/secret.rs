@@ -1,5 +1,5 @@
-//! The Secret with the token that the operator needs for requests that change a member. It is created once and never
-//! changed, so it is not applied.
+//! The operator's Secrets: the token for requests that change a member, and the secret of session passwords. Each is
+//! created once and never changed, so it is not applied.
 
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
@@ -7,6 +7,8 @@ use zk_crd::ACTS_SUFFIX;
 
 use super::{Blueprint, Manifest};
 use crate::layout::TOKEN_KEY;
+use crate::template::secrets::{session_key, session_secret_name};
+use crate::template::stage::Level;
 
 /// Name of the Secret of ensemble `name`.
 #[must_use]
@@ -19,4 +21,15 @@ pub fn token_secret_name(ensemble: &str) -> String {
 pub fn token_secret(blueprint: &Blueprint<'_>, token: &str) -> Manifest {
     let body = json!({ "type": "Opaque", "stringData": { TOKEN_KEY: token } });
     blueprint.manifest::<Secret>(&token_secret_name(blueprint.ensemble.name()), body)
+}
+
+/// The Secret with a `sessionSecretFile` for each level. The first line of a file gives passwords, and all are accepted.
+#[must_use]
+pub fn session_secret(blueprint: &Blueprint<'_>, secret: &str) -> Manifest {
+    let body = json!({ "type": "Opaque", "immutable": true, "stringData": {
+        session_key(Level::Accepted): format!("upstream\n{secret}\n"),
+        session_key(Level::Preferred): format!("{secret}\nupstream\n"),
+        session_key(Level::Required): format!("{secret}\n"),
+    }});
+    blueprint.manifest::<Secret>(&session_secret_name(blueprint.ensemble.name()), body)
 }

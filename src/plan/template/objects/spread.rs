@@ -20,6 +20,7 @@ pub(super) fn apart(name: &str, component: Component, key: &str) -> Value {
 
 /// Adds the operator's terms to those that `template` has.
 pub(super) fn spread(mut template: Value, blueprint: &Blueprint<'_>, component: Component) -> Value {
+    forget_avoided_node(&mut template, blueprint);
     let mut prefer = |kind: &str, term: Value| match &mut template["spec"]["affinity"][kind][PREFERRED] {
         Value::Array(terms) if terms.contains(&term) => {}
         Value::Array(terms) => terms.push(term),
@@ -29,8 +30,22 @@ pub(super) fn spread(mut template: Value, blueprint: &Blueprint<'_>, component: 
         prefer("podAntiAffinity", apart(blueprint.ensemble.name(), component, key));
     }
     if let Some(node) = &blueprint.avoided_node {
-        let other = json!({ "key": "metadata.name", "operator": "NotIn", "values": [node] });
-        prefer("nodeAffinity", json!({ "weight": 100, "preference": { "matchFields": [other] } }));
+        prefer("nodeAffinity", avoid(&json!(node)));
     }
     template
+}
+
+fn avoid(node: &Value) -> Value {
+    let other = json!({ "key": "metadata.name", "operator": "NotIn", "values": [node] });
+    json!({ "weight": 100, "preference": { "matchFields": [other] } })
+}
+
+/// A template from the history of a StatefulSet may have the term of an earlier move.
+fn forget_avoided_node(template: &mut Value, blueprint: &Blueprint<'_>) {
+    let path = format!("/spec/affinity/nodeAffinity/{PREFERRED}");
+    let Some(Value::Array(terms)) = template.pointer_mut(&path) else { return };
+    let affinity = json!(blueprint.ensemble.spec.pod_template.affinity);
+    let users =
+        |term: &Value| affinity["nodeAffinity"][PREFERRED].as_array().is_some_and(|all| all.contains(term));
+    terms.retain(|term| *term != avoid(&term["preference"]["matchFields"][0]["values"][0]) || users(term));
 }

@@ -73,7 +73,7 @@ pub fn stateful_set(
             // The claims must outlive the set. `volumes::claim_owners` applies `storage.reclaimPolicy`.
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": labels::selector(ensemble.name(), Some(component)) },
-            "template": template.unwrap_or_else(|| spread(pod::template(blueprint, component), blueprint, component)),
+            "template": spread(template.unwrap_or_else(|| pod::template(blueprint, component)), blueprint, component),
             "volumeClaimTemplates": claims,
         },
     });

@@ -12,8 +12,8 @@ use zk_member_api::Zxid;
 
 use super::*;
 use crate::membership::MemberId;
-use crate::template::quorum_tls::QuorumTls;
 use crate::template::revision::Revision;
+use crate::template::stage::{Level, Stage};
 
 /// A spec that asks for every object and sets every field.
 const EVERYTHING: &str = "observers: 1, resources: { limits: { memory: 1Gi } }, metrics: { podMonitor: true }, \
@@ -386,31 +386,33 @@ fn all_services_have_the_same_ip_families() {
 fn each_step_to_tls_is_a_template_of_its_own() {
     let ensemble = ensemble("tls: { quorum: { secretName: q } }");
     let mut revisions: Vec<Revision> =
-        QuorumTls::ALL.into_iter().map(|step| Revision::at(&ensemble, step)).collect();
+        Level::ALL.into_iter().map(|step| Revision::at(&ensemble, Stage::tls(step))).collect();
     assert_eq!(revisions[0], Revision::of(&self::ensemble("")));
     assert_eq!(revisions[3], Revision::of(&ensemble));
     revisions.dedup();
     assert_eq!(revisions.len(), 4);
     let settings = |step| {
-        let blueprint = Blueprint { revision: Revision::at(&ensemble, step), ..blueprint(&ensemble) };
+        let blueprint =
+            Blueprint { revision: Revision::at(&ensemble, Stage::tls(step)), ..blueprint(&ensemble) };
         let template = config_map::template(&blueprint);
         template.body["data"]["zoo.cfg"].as_str().expect("text").to_owned()
     };
-    assert!(!settings(QuorumTls::Plain).contains("ssl"));
-    let (accepts, dials) = (settings(QuorumTls::Accepted), settings(QuorumTls::Preferred));
+    assert!(!settings(Level::Off).contains("ssl"));
+    let (accepts, dials) = (settings(Level::Accepted), settings(Level::Preferred));
     assert!(accepts.contains("\nsslQuorum=false\nportUnification=true\n"), "{accepts}");
     assert!(dials.contains("\nsslQuorum=true\nportUnification=true\n"), "{dials}");
     assert!(dials.contains("\nssl.quorum.keyStore.location=/etc/zookeeper-tls-quorum/tls.crt\n"), "{dials}");
-    assert!(settings(QuorumTls::Required).contains("\nsslQuorum=true\nportUnification=false\n"));
+    assert!(settings(Level::Required).contains("\nsslQuorum=true\nportUnification=false\n"));
     // The pod says whose certificate its admin port shows, so that the operator sends its token to no one else.
-    for step in QuorumTls::ALL {
-        let blueprint = Blueprint { revision: Revision::at(&ensemble, step), ..blueprint(&ensemble) };
+    for step in Level::ALL {
+        let blueprint =
+            Blueprint { revision: Revision::at(&ensemble, Stage::tls(step)), ..blueprint(&ensemble) };
         let pod: Pod =
             serde_json::from_value(pod::template(&blueprint, Component::Voter)).expect("a template");
         let secure = settings(step).contains("\nadmin.portUnification=true\n");
         assert_eq!(
             (admin_secret(&pod), secure),
-            if step == QuorumTls::Plain { (None, false) } else { (Some("q"), true) }
+            if step == Level::Off { (None, false) } else { (Some("q"), true) }
         );
     }
 }
