@@ -166,6 +166,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         .namespaces
         .is_empty()
         .then(|| tokio::spawn(watch_nodes(client.clone(), writer, report.metrics.watches.clone())));
+    let stores = chroots::Stores::default();
     join_all(scopes.into_iter().map(|scope| {
         let cache = Arc::new(Cache::default());
         let shared = Arc::new(Shared {
@@ -174,7 +175,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
         });
-        let chroots = chroots::run(api(client, scope), scope, shared.clone(), stop.clone());
+        let chroots = chroots::run(api(client, scope), scope, (shared.clone(), stores.clone()), stop.clone());
         join(watch_scope(client, scope, args.concurrency, shared, cache, stop.clone()), chroots)
     }))
     .await;

@@ -56,7 +56,7 @@ pub fn allowing(node: &ZkNode, ensemble: Option<ZkEnsemble>) -> Result<ZkEnsembl
     ensemble.filter(|ensemble| is_allowed(node, ensemble)).ok_or_else(|| {
         format!(
             "spec.ensembleNamespace: {theirs} has no ZkEnsemble {name} that allows this path: ask its owner to add \
-             {{namespace: {own}, path: {path}}} to spec.tenants"
+             {{namespace: {own}, path: {path}}} to spec.tenants. The operator must watch that namespace too"
         )
     })
 }
@@ -209,7 +209,8 @@ pub fn warning(node: &ZkNode, state: &ChrootState) -> Option<(&'static str, Stri
 
 fn foreign_quota(other: &str) -> String {
     format!(
-        "{other} has a quota that can limit this application: to remove it, run `delquota {other}` in zk-cli"
+        "{other} has a quota that can limit this application: run `delquota {other}` in zk-cli. If a deleted ZkNode left it, \
+ that needs the super user, or for a moment a ZkNode with that path and no quota in place of this one"
     )
 }
 

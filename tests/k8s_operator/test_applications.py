@@ -139,7 +139,25 @@ def test_a_team_uses_the_ensemble_of_another_namespace_and_its_own_can_be_delete
     expect(team, "to spec.tenants", "far", quota={"count": 9})
     pytest.raises(AssertionError, expect, team, "", "app", ensembleNamespace=None).match("immutable")
     assert team.get("configmap", "app-zookeeper")["data"]["ZOOKEEPER"] == f"zoo.{namespace.name}.svc.cluster.local:2181/team/app"
+    # A former tenant keeps its path.
+    zoo.apply(tenants=[])
+    namespace.apply(node("late", "/team/app"))
+    expect(namespace, f"overlaps with /team/app of ZkNode app in {team.name}", "late")
+    namespace.kubectl("delete", "zknode", "late")
+    zoo.apply(tenants=[{"namespace": team.name, "path": "/team"}])
     with logged_in(zoo.address(), credentials(team, "app")) as zk:
         zk.create("/team/app/data")
         kubectl("delete", "namespace", team.name, "--timeout=50s")
         wait_until(lambda: zk.get_children("/team") == ["platform"], 30, "the data of the team is deleted", pause_s=0.5)
+
+
+def test_a_resource_can_be_deleted_after_the_namespace_of_its_ensemble(crd, namespace):
+    """Fault: the operator had lost its Role there, and waited for ever."""
+    owner = Namespace("owner")
+    Release(namespace, f"watchNamespaces={{{namespace.name},{owner.name}}}").put(CHART)
+    ZkEnsemble(owner, replicas=1, tenants=[{"namespace": namespace.name, "path": "/"}]).apply().wait_rolled_out()
+    namespace.apply(node("app", "/app", ensembleNamespace=owner.name))
+    expect(namespace, READY, "app")
+    kubectl("delete", "namespace", owner.name, "--timeout=50s")
+    namespace.kubectl("delete", "zknode", "app", "--timeout=30s")
+    assert "DataRetained" in namespace.reasons("app")

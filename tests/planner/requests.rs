@@ -65,6 +65,19 @@ fn a_lost_majority_is_given_back_from_the_copy_that_a_person_named() {
     assert!(fake.done() && fake.members.values().all(|member| member.store.data == 7), "{}", fake.picture());
 }
 
+/// Fault: a request that was done gave up writes again at the next loss, without a user.
+#[test]
+fn a_recovery_happens_once() {
+    let mut fake = lost_majority();
+    recover(&mut fake, 1, 1);
+    fake.run(160);
+    assert!(fake.done(), "{}", fake.picture());
+    let before = fake.acts().len();
+    [2, 3].into_iter().for_each(|id| fake.wipe(MemberId(id)));
+    let planned = fake.run(160);
+    assert_eq!((fake.acts().len(), answer(&planned).0), (before, RequestState::Done), "{:?}", fake.acts());
+}
+
 /// Fault: a member that refused to begin empty counted as one that had begun, and the recovery waited for ever.
 #[test]
 fn a_recovery_goes_on_after_a_member_has_refused_its_step() {

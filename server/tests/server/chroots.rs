@@ -315,6 +315,7 @@ fn a_foreign_quota_is_reported_and_keeps_no_password_from_changing() {
     let server = Server::new();
     let mut other = server.member.client();
     assert!(set_quota(&mut other, "/app/inner", "count=0,bytes=0"));
+    assert!(limit(&server, "/odd/zookeeper_limits", "app:x", Some(9))["quota_refusal"].is_string());
     let state = limit(&server, "/app", "app:old", None);
     assert!(state["foreign_quota"] == "/app/inner" && state["quota_refusal"].is_null(), "{state}");
     let state = limit(&server, "/app", "app:new", Some(9));

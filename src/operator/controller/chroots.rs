@@ -12,6 +12,7 @@ use kube::core::DeserializeGuard;
 use kube::runtime::controller::{Action, Config, Controller};
 use kube::runtime::reflector::Store;
 use kube::runtime::watcher;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -33,24 +34,39 @@ const NAMESPACE_CHECK: Duration = Duration::from_secs(2);
 
 type Guarded = DeserializeGuard<ZkNode>;
 
+/// The resources of all watched namespaces. Their paths may be in one ensemble.
+pub(super) type Stores = Arc<Mutex<Vec<Store<Guarded>>>>;
+
 struct Context {
     shared: Arc<Shared>,
     store: Store<Guarded>,
+    stores: Stores,
     in_one_namespace: bool,
+}
+
+impl Context {
+    fn all(&self) -> Vec<Arc<Guarded>> {
+        self.stores.lock().iter().flat_map(Store::state).collect()
+    }
 }
 
 /// Runs passes over the resources of `namespace`, or of all namespaces, until `stop`. A pass can be cancelled at any moment.
 pub(super) async fn run(
     api: Api<Guarded>,
     namespace: Option<&str>,
-    shared: Arc<Shared>,
+    (shared, stores): (Arc<Shared>, Stores),
     mut stop: watch::Receiver<bool>,
 ) {
     let passes = async {
         wait_for_definition(&api).await;
         let controller = Controller::new(api, watcher::Config::default().page_size(PAGE_SIZE));
-        let context =
-            Arc::new(Context { shared, store: controller.store(), in_one_namespace: namespace.is_some() });
+        stores.lock().push(controller.store());
+        let context = Arc::new(Context {
+            shared,
+            store: controller.store(),
+            stores,
+            in_one_namespace: namespace.is_some(),
+        });
         let passes = controller.with_config(Config::default().concurrency(WORKERS)).run(
             pass,
             |_, never, _| match *never {},
@@ -74,7 +90,7 @@ async fn guard(namespace: &str, context: &Context) {
         let nodes = readable(&all);
         if nodes.iter().any(|node| has_finalizer(node))
             && timeout(CHANGING, cluster.is_terminating(namespace)).await == Ok(true)
-            && timeout(PASS_LIMIT, cluster.release_nodes(&nodes)).await.is_err()
+            && timeout(PASS_LIMIT, cluster.release_nodes(&nodes, &readable(&context.all()))).await.is_err()
         {
             warn!(namespace, "some znodes of the deleted namespace stay");
         }
@@ -102,7 +118,7 @@ async fn pass(object: Arc<Guarded>, context: Arc<Context>) -> Result<Action, Inf
     if let Some(pause) = context.shared.metrics.watches.retry_after() {
         return Ok(Action::requeue(pause));
     }
-    let all = context.store.state();
+    let all = context.all();
     let others = readable(&all);
     let passed = async {
         let node = object.0.as_ref().map_err(|invalid| anyhow::anyhow!("{invalid}"))?;

@@ -25,6 +25,8 @@ use super::{Cluster, Error, api_message, unwatched};
 const FINALIZER: &str = "zkensemble.dev/delete-data";
 /// Requests of one pass for a deletion or a new password. Each changes thousands of znodes.
 const REQUESTS_MAX: usize = 20;
+/// How long a terminating namespace waits for the deletion of znodes.
+const PATIENCE_SECONDS: i64 = 120;
 const TOO_OLD: &str = "the servers are too old for the request: update their image";
 
 impl Cluster {
@@ -37,17 +39,16 @@ impl Cluster {
         let deletes = node.spec.reclaim_policy == NodeReclaimPolicy::Delete;
         let result = if node.metadata.deletion_timestamp.is_none() {
             set_finalizer(&api, node, deletes).await?;
-            self.provide(node, all).await
+            self.provide(node, all).await.map_err(message)
         } else if deletes
             && node.owns_path()
-            && let Err(error) = self.delete_data(node, all).await
+            && let Err(why) = self.delete_data(node, all).await.map_err(message)
+            && !self.gives_up(node, &why).await
         {
-            Err(error.context("the data is not deleted yet (to keep it, set reclaimPolicy to Retain)"))
+            Err(format!("the data is not deleted yet (to keep it, set reclaimPolicy to Retain): {why}"))
         } else {
             return set_finalizer(&api, node, false).await.map(|()| true);
         };
-        let result =
-            result.map_err(|error| error.downcast_ref().map_or_else(|| format!("{error:#}"), api_message));
         let status = chroot::status(node, &result, Timestamp::now());
         if node.status.as_ref() != Some(&status) {
             let mut patch = json!({ "status": status });
@@ -65,11 +66,40 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &node.namespace().unwrap_or_default())
     }
 
-    async fn ensemble_of(&self, node: &ZkNode) -> Result<Option<ZkEnsemble>, kube::Error> {
-        Api::namespaced(self.client.clone(), node.ensemble_namespace()).get_opt(&node.spec.ensemble).await
+    /// Whether the data has to stay, so that the deletion of the namespace can end.
+    async fn gives_up(&self, node: &ZkNode, why: &str) -> bool {
+        let since = node
+            .metadata
+            .deletion_timestamp
+            .as_ref()
+            .map(|time| Timestamp::now().duration_since(time.0).as_secs());
+        let over = since >= Some(PATIENCE_SECONDS)
+            && self.is_terminating(&node.namespace().unwrap_or_default()).await;
+        if over {
+            warn!(
+                namespace = node.namespace(),
+                zknode = node.name_any(),
+                path = node.spec.path,
+                error = why,
+                "the znodes stay"
+            );
+        }
+        over
     }
 
-    /// `all` may lack the resources of other namespaces. They matter when `node` takes its path, or deletes it.
+    async fn ensemble_of(&self, node: &ZkNode) -> Result<Option<ZkEnsemble>, kube::Error> {
+        let foreign = node.namespace().as_deref() != Some(node.ensemble_namespace());
+        match Api::namespaced(self.client.clone(), node.ensemble_namespace())
+            .get_opt(&node.spec.ensemble)
+            .await
+        {
+            // The operator does not watch that namespace, or it was deleted with its Role.
+            Err(kube::Error::Api(status)) if status.is_forbidden() && foreign => Ok(None),
+            other => other,
+        }
+    }
+
+    /// Right after a start, `all` may lack the resources of other namespaces. They matter when `node` takes its path, or deletes it.
     async fn check_path(&self, node: &ZkNode, ensemble: &ZkEnsemble, all: &[&ZkNode]) -> anyhow::Result<()> {
         let decides = !node.owns_path() || node.metadata.deletion_timestamp.is_some();
         let mut others = Vec::new();
@@ -100,8 +130,8 @@ impl Cluster {
 
     /// Lets the resources of a terminating namespace go, while the operator still has its Role there. Then it deletes their
     /// data in the ensembles of other namespaces.
-    pub async fn release_nodes(&self, all: &[&ZkNode]) {
-        let waiting = all.iter().filter(|node| has_finalizer(node));
+    pub async fn release_nodes(&self, own: &[&ZkNode], all: &[&ZkNode]) {
+        let waiting = own.iter().filter(|node| has_finalizer(node));
         let released = waiting.clone().map(async |node| {
             if let Err(error) = set_finalizer(&self.beside(node), node, false).await {
                 warn!(namespace = node.namespace(), zknode = node.name_any(), %error, "the finalizer stays");
@@ -228,10 +258,14 @@ impl Cluster {
     }
 
     async fn delete_data(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
-        // A tenant that the ensemble no longer allows leaves its data.
         let ensemble = chroot::allowing(node, self.ensemble_of(node).await?).ok();
         let Some(ensemble) = ensemble.filter(|ensemble| ensemble.metadata.deletion_timestamp.is_none())
         else {
+            let note = format!(
+                "the znodes of {} stay: the ensemble is gone, or does not allow this ZkNode",
+                node.spec.path
+            );
+            self.warn(node, "DataRetained", note).await;
             return Ok(());
         };
         self.check_path(node, &ensemble, all).await?;
@@ -265,9 +299,11 @@ impl Cluster {
         let (name, namespace) = (ensemble.name(), ensemble.namespace().unwrap_or_default());
         ensure!(
             !ensemble.reconciliation_paused(),
-            "ensemble {name} is paused: run `kubectl zk resume {name}`"
+            "ensemble {name} is paused: run `kubectl zk -n {namespace} resume {name}`"
         );
-        let waits = || format!("ensemble {name} has no leader of its own: see `kubectl zk status {name}`");
+        let waits = || {
+            format!("ensemble {name} has no leader of its own: see `kubectl zk -n {namespace} status {name}`")
+        };
         let leader =
             ensemble.status.as_ref().and_then(|status| status.leader.as_ref()).with_context(waits)?;
         let mut pods = self.cache.pods(&(namespace.clone(), name.to_owned()));
@@ -288,6 +324,10 @@ impl Cluster {
             token: unwatched::token(&secret).unwrap_or_default(),
         })
     }
+}
+
+fn message(error: anyhow::Error) -> String {
+    error.downcast().map_or_else(|error| format!("{error:#}"), |error| api_message(&error))
 }
 
 /// The fields that every server knows.

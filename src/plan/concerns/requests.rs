@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{FENCE, RECOVER, RESYNC, ZkEnsemble};
+use zk_crd::{FENCE, RECOVER, RESYNC, RequestKind, RequestState, ZkEnsemble};
 
 use crate::membership::MemberId;
 
@@ -73,7 +73,7 @@ pub(crate) fn timed(ensemble: &ZkEnsemble, key: &str) -> Option<Result<Timed, St
 
 /// The member whose data to keep, if the annotation names one and has not expired.
 pub(crate) fn recover(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Recover, String>> {
-    let value = ensemble.annotation(RECOVER)?;
+    let value = ensemble.annotation(RECOVER).filter(|_| !is_recovered(ensemble))?;
     let Some((survivor, expiry)) = at(value) else {
         return Some(Err(format!("{value:?} is not SURVIVING-ID@EXPIRY such as 2@2027-01-31T12:00:00Z")));
     };
@@ -84,6 +84,16 @@ pub(crate) fn recover(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Re
         Err(format!("it expires only at {expiry}: name a time within {MAX_EXPIRY_HOURS} hours"))
     } else {
         Ok(Recover { survivor, value: value.to_owned() })
+    })
+}
+
+/// Whether the request for a recovery is done. It must not give up writes again in the next outage.
+pub(crate) fn is_recovered(ensemble: &ZkEnsemble) -> bool {
+    let mut rows = ensemble.status.iter().flat_map(|status| &status.requests);
+    rows.any(|row| {
+        row.name == RequestKind::Recover
+            && row.state == RequestState::Done
+            && Some(row.value.as_str()) == ensemble.annotation(RECOVER)
     })
 }
 

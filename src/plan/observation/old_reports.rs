@@ -30,7 +30,10 @@ pub(crate) fn remaining(old: &OldEnsemble) -> Vec<i64> {
     let announced =
         old.reports.values().map(|report| report.announced_voters.len()).filter(|count| *count > 0);
     let voters = announced.chain([ids(|_| true).len()]).min().unwrap_or_default();
-    let powerless = 2 * remaining.len() < voters
+    // If the network keeps the members from a voter that runs, a terminating one may run too.
+    let reached = remaining == ids(|server| server.answers);
+    let running = if reached { remaining.len() } else { old.ending.len() };
+    let powerless = 2 * running < voters
         && remaining.iter().all(|id| old.ending.contains_key(id))
         && ids(|server| server.summary.is_some()).is_empty();
     if powerless { Vec::new() } else { remaining.into_iter().collect() }

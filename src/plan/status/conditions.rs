@@ -124,7 +124,9 @@ fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
         (true, Reason::SecretMissing, secrets::missing(secret))
     } else if let Some((reason, text)) = away(scene, down) {
         (true, reason, text)
-    } else if let Some((reason, text)) = storage::refusal(view).or_else(|| memory::trouble(scene)) {
+    } else if let Some((reason, text)) =
+        storage::refusal(view).or_else(|| memory::trouble(scene)).or_else(|| refused(scene))
+    {
         (true, reason, text)
     } else {
         (false, Reason::AsExpected, String::new())

@@ -36,11 +36,13 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
         Err(why) => refused(why),
         Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
     });
+    let recovered = || (RequestState::Done, "a leader was elected".to_owned());
     let recover = requests::recover(ensemble, scene.now).map(|request| match request {
         Err(why) => refused(why),
-        _ if scene.view.leader().is_some() => (RequestState::Done, "a leader serves".to_owned()),
+        _ if scene.view.leader().is_some() => recovered(),
         _ => waits(Concern::Recovery),
     });
+    let recover = recover.or_else(|| requests::is_recovered(ensemble).then(recovered));
     let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
     let all = [
         (RequestKind::Fence, FENCE, fence),

@@ -206,7 +206,9 @@ impl Fake {
             to_stop: Vec::from_iter(
                 matches!(state, OldVoters::Running | OldVoters::Crashed).then(|| "scale it".to_owned()),
             ),
-            ending: (1..=left).map(|id| (id, Ending::Queued)).collect(),
+            ending: (1..=left)
+                .map(|id| (id, if id == 1 { Ending::Queued } else { Ending::Terminating }))
+                .collect(),
         }
     }
 }

@@ -73,6 +73,11 @@ fn refusal(chroot: &Chroot, rules: &Rules, foreign: Option<&str>) -> Option<Stri
                 .to_owned(),
         );
     }
+    if !chroot.quota.is_empty() && chroot.path.split('/').any(|part| [LIMITS, STATS].contains(&part)) {
+        return Some(format!(
+            "quota: a path with {LIMITS} or {STATS} in it cannot have one: use another path"
+        ));
+    }
     let other = foreign.filter(|_| !chroot.quota.is_empty())?;
     Some(format!("quota: {other} has a quota, and quotas cannot be nested: remove one of them"))
 }
