@@ -34,7 +34,8 @@ def passes(policies, source, target, port, protocol="TCP"):
 
 def test_the_policies_allow_each_needed_connection(crd, namespace):
     Release(namespace, f"watchNamespaces={{{namespace.name}}}", "networkPolicy.enabled=true", "networkPolicy.egress=true").put(CHART)
-    backup = {"destinationPath": "s3://backups", "endpointURL": "http://127.0.0.1:9", "s3Credentials": {key: {"name": "s3", "key": key} for key in ("accessKeyId", "secretAccessKey")}}
+    keys = {key: {"name": "s3", "key": key} for key in ("accessKeyId", "secretAccessKey")}
+    backup = {"destinationPath": "s3://backups", "endpointURL": "http://127.0.0.1:9", "s3Credentials": keys}
     zoo = ZkEnsemble(namespace, networkPolicy={"enabled": True, "egress": True}, backup=backup).apply().wait_rolled_out()
     wait_until(lambda: namespace.list("pods", "-l", "zkensemble.dev/agent"), 60, "the agent", pause_s=0.5)
     (agent,), (operator,) = (namespace.list("pods", "-l", label).values() for label in ("zkensemble.dev/agent", "app.kubernetes.io/name=zk-operator"))

@@ -55,9 +55,10 @@ class Bitnami:
         mounts += [{"name": f"host-{n}", "mountPath": path, "readOnly": True} for n, path in enumerate(borrowed)]
         volumes = [{"name": f"host-{n}", "hostPath": {"path": str(path)}} for n, path in enumerate(borrowed.values())]
         hook = {"preStop": {"exec": {"command": ["bash", "-c", f"[[ $HOSTNAME != *-0 ]] || sleep {self.last_lingers_s}"]}}}
+        container = {"name": "zookeeper", "image": IMAGE, "command": ["bash", "-ec", script], "volumeMounts": mounts}
         return {
             "securityContext": {"runAsUser": 1001, "fsGroup": 1001},
-            "containers": [{"name": "zookeeper", "image": IMAGE, "command": ["bash", "-ec", script], "volumeMounts": mounts} | ({"lifecycle": hook} if self.last_lingers_s else {})],
+            "containers": [container | ({"lifecycle": hook} if self.last_lingers_s else {})],
             "volumes": [{"name": "conf", "configMap": {"name": NAME}}, *volumes],
         }
 
