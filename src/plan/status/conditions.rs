@@ -70,6 +70,9 @@ fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
             Reason::MembersOutdated,
             format!("members {outdated:?} have yet to be brought to revision {}", view.target),
         )
+    } else if scene.observed.membership.is_none() {
+        // Only after that does the planner compare the members with the resource.
+        (Reason::Bootstrapping, "the operator records the first members".to_owned())
     } else if scaling::due(scene) {
         (scale.2, scale.3.clone())
     } else {

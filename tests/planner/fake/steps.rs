@@ -1,7 +1,7 @@
 //! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth.
 
 use zk_crd::RESYNC;
-use zk_plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
+use zk_plan::{Change, MemberId, NO_LEADER_GRACE_SECONDS, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, FakeMember, State, Store};
 
@@ -122,7 +122,9 @@ impl Fake {
         let dead = matches!(member.state, State::Dead(_));
         assert!(dead || self.refuses(&target, true).is_none(), "no member stops for a pod that is refused");
         self.check_unproven(id, &target);
-        if self.leader == Some(id) {
+        // A member that was elected after a long outage and has not answered since cannot be known as the leader.
+        let outage = self.history.leaderless_seconds(self.now) >= Some(NO_LEADER_GRACE_SECONDS);
+        if self.leader == Some(id) && !(outage && member.unreachable > 0) {
             self.check_leader_last(id);
             assert_eq!(
                 successor.is_some(),
