@@ -121,8 +121,9 @@ pub fn check_secret(node: &ZkNode, name: &str, labels: &BTreeMap<String, String>
 /// The first pass records the Secret that an earlier operator has used for the present spec.
 fn unlabelled_secret(node: &ZkNode) -> String {
     let recorded = node.status.as_ref().and_then(|status| status.unlabelled_secret.clone());
-    let unchanged =
-        node.condition("Ready").is_some_and(|ready| ready.observed_generation == node.metadata.generation);
+    // An older definition of the resource drops the record. So a failed pass must not count as a use.
+    let ready = node.condition("Ready").filter(|ready| ready.holds() == Some(true));
+    let unchanged = ready.is_some_and(|ready| ready.observed_generation == node.metadata.generation);
     recorded
         .or_else(|| node.spec.secret_name.clone().filter(|_| unchanged && node.owns_path()))
         .unwrap_or_default()
@@ -210,7 +211,7 @@ pub fn warning(node: &ZkNode, state: &ChrootState) -> Option<(&'static str, Stri
 fn foreign_quota(other: &str) -> String {
     format!(
         "{other} has a quota that can limit this application: run `delquota {other}` in zk-cli. If a deleted ZkNode left it, \
- that needs the super user, or for a moment a ZkNode with that path and no quota in place of this one"
+         that needs the super user, or for a moment a ZkNode with that path and no quota in place of this one"
     )
 }
 

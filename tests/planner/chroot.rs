@@ -113,6 +113,8 @@ fn a_resource_uses_only_a_secret_that_is_marked_or_that_it_used_before() {
     let mut old = new.clone();
     let status = old.status.as_mut().expect("a status");
     (status.unlabelled_secret, status.connection_string) = (None, Some("zoo:2181/app".to_owned()));
+    assert!(!may_use(&old, "database"), "it was not ready");
+    old.status.as_mut().expect("a status").conditions[0].status = "True".to_owned();
     let mut edited_at_once = old.clone();
     edit(&mut old, "database", 1);
     edit(&mut old, "other", 2);
