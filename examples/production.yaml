@@ -6,7 +6,7 @@ metadata:
 spec:
   replicas: 5
   # With a version named here, an upgrade of the operator restarts no member.
-  version: 0.1.0
+  version: 0.2.0
   resources:
     requests:
       cpu: "1"

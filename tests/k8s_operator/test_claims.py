@@ -8,6 +8,7 @@ from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.operators import Operator
+from zkharness.places import VERSION
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -78,7 +79,7 @@ def test_the_resource_takes_over_the_claims_of_the_first_release_without_a_resta
         released = Operator(namespace, tmp_path / "released.log").start()
     try:
         # A new operator leaves the template of an ensemble alone if that names its version.
-        zoo = with_a_node(ZkEnsemble(namespace, replicas=1, observers=1, storage=DELETE, version="0.1.0"))
+        zoo = with_a_node(ZkEnsemble(namespace, replicas=1, observers=1, storage=DELETE, version=VERSION))
         wait_owners(namespace, ("StatefulSet",))
         zoo.apply(observers=0)
         namespace.wait_ready(1)

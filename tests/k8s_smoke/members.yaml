@@ -50,7 +50,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: zookeeper
-          image: ghcr.io/zkensemble/zk-server:0.1.0
+          image: ghcr.io/zkensemble/zk-server:0.2.0
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 
 ---
 # Source: zk-operator/templates/rbac.yaml
@@ -23,9 +23,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -211,9 +211,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -231,9 +231,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zkensemble.dev]
@@ -250,9 +250,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -273,9 +273,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -297,9 +297,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -320,9 +320,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 spec:
   selector:
     app.kubernetes.io/name: zk-operator
@@ -343,9 +343,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.1.0
+    helm.sh/chart: zk-operator-0.2.0
 spec:
   replicas: 1
   selector:
@@ -358,9 +358,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.1.0
+        helm.sh/chart: zk-operator-0.2.0
     spec:
       serviceAccountName: zk-operator
       securityContext:
@@ -369,7 +369,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: zk-operator
-          image: "ghcr.io/zkensemble/zk-operator:0.1.0"
+          image: "ghcr.io/zkensemble/zk-operator:0.2.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -385,7 +385,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
-              value: "ghcr.io/zkensemble/zk-operator:0.1.0"
+              value: "ghcr.io/zkensemble/zk-operator:0.2.0"
           ports:
             - name: metrics
               containerPort: 8080

@@ -1,19 +1,19 @@
 """Java servers on the test cluster, with the names, paths, ids and user of Bitnami's chart. The JVM is that of this machine."""
 
-import re
 import shutil
 from pathlib import Path
 
 from . import java
 from .kubernetes import host_address
-from .servers import JVM_OPTIONS, REPO, mode, wait_until
+from .places import VERSION
+from .servers import JVM_OPTIONS, mode, wait_until
 
 NAME = "old-zookeeper"
 LABELS = {"app.kubernetes.io/name": "zookeeper", "app.kubernetes.io/instance": "old"}
 SELECTOR = ("-l", "app.kubernetes.io/instance=old")
 DATA = "/bitnami/zookeeper/data"
 # Any image with a shell will do.
-IMAGE = "ghcr.io/zkensemble/zk-server:" + re.search(r'^version = "(.*)"', (REPO / "Cargo.toml").read_text(), re.M)[1]
+IMAGE = f"ghcr.io/zkensemble/zk-server:{VERSION}"
 SETTINGS = ["tickTime=500", "initLimit=40", "syncLimit=20", "preAllocSize=64", f"dataDir={DATA}", "reconfigEnabled=false", "4lw.commands.whitelist=srvr,mntr,ruok"]
 # A start does not wait for DNS, and sessions outlast the start of three JVMs on a small machine.
 SETTINGS += ["quorumListenOnAllIPs=true", "fastleader.maxNotificationInterval=1000", "maxSessionTimeout=60000"]
