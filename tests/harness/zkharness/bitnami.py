@@ -5,7 +5,7 @@ from pathlib import Path
 
 from . import java
 from .kubernetes import host_address
-from .places import VERSION
+from .places import REPO, VERSION
 from .servers import JVM_OPTIONS, mode, wait_until
 
 NAME = "old-zookeeper"
