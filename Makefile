@@ -13,7 +13,7 @@ RUN_TESTS := python3 tests/harness/run_tests.py
 BENCH_SECS ?= 2
 
 .DEFAULT_GOAL := help
-.PHONY: help quickstart check test test-full e2e acceptance image package bench fmt deny setup build clean
+.PHONY: help quickstart check test test-full e2e acceptance deploy release publish image site package bench fmt deny advisories setup build clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
@@ -43,10 +43,26 @@ acceptance: build ## suites of other projects against both servers; ACCEPTANCE="
 	@$(SETUP) acceptance
 	@ZK_SERVER_BIN=$(TARGET)/release/zk-server python3 tests/acceptance/run.py $(ACCEPTANCE)
 
-image: build ## images of server and operator as OCI archives, without a container engine
+deploy: ## the operator and an ensemble in kubectl's cluster: one of kind, or any with REGISTRY=HOST/PATH
+	@$(SETUP) deploy
+	@packaging/release.py deploy
+
+release: ## images, chart, install.yaml, packages, the plugin, checksums and SBOMs, in target/dist
+	@$(SETUP) release
+	@packaging/release.py release
+
+publish: ## the above, then pushes images and chart to REGISTRY=HOST/PATH and signs them with COSIGN_KEY
+	@$(SETUP) release
+	@packaging/release.py publish
+
+image: ## images of server and operator for this machine, as archives in target/images
 	@$(SETUP) image
-	@python3 tests/harness/image.py
+	@packaging/release.py image
 	@[ ! -e "$$(tests/cluster/cluster.py kubeconfig)" ] || tests/cluster/cluster.py load-image $(TARGET)/images/*.tar
+
+site: ## the manual as a web site with search, in target/site
+	@$(SETUP) site
+	@. tests/harness/common.sh && "$$ZKE_CACHE/mdbook-$$MDBOOK_VERSION/bin/mdbook" build
 
 package: build ## a Debian package and a tar archive of the server, with upstream's scripts
 	@python3 packaging/package.py --binaries $(TARGET)/release --output $(TARGET)/packages
@@ -60,6 +76,10 @@ fmt: setup-build ## rewrite the sources in the project's format
 deny: ## licences, duplicate crates and sources of the dependencies
 	@$(SETUP) deny
 	@$(RUN_TESTS) full --only deny
+
+advisories: ## known vulnerabilities of the dependencies; it fetches RustSec's database
+	@$(SETUP) deny
+	@. tests/harness/common.sh && "$$DENY_DIR/bin/cargo-deny" --all-features --workspace check advisories
 
 setup: ## install what the tests need
 	@$(SETUP) test

@@ -6,83 +6,72 @@ The Debian package is named `zookeeper`, so it upgrades Debian's package. Under 
 """
 
 import argparse
-import os
-import platform
-import shutil
-import subprocess
+import re
 import tempfile
-import tomllib
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-REPO = HERE.parent
-PROJECT: dict[str, str] = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]["package"]
+from archives import Tree, compressed, write
+from programs import stripped
+from project import HERE, PROJECT, REPO, VERSION, Architecture, commit_time, main_of, run
+
 PROGRAMS = ("zk-server", "zk-cli")
 
 
-def run(*command: str | Path) -> str:
-    return subprocess.check_output(command, text=True).strip()
-
-
-def install(source: Path, target: Path) -> None:
-    run("install", "-D", "-m", "755" if os.access(source, os.X_OK) else "644", source, target)
-
-
-def fill(home: Path, docs: Path, binaries: Path) -> None:
-    """Writes what both forms contain."""
-    for script in (HERE / "bin").iterdir():
-        install(script, home / "bin" / script.name)
+def shared(home: str, docs: str, places: str, programs: Path, architecture: Architecture) -> Tree:
+    """What both forms contain. `places` is the folder of the programs."""
+    tree = Tree()
+    tree.copy(HERE / "bin", f"{home}/bin")
+    tree.copy(REPO / "docs", docs)
     for program in PROGRAMS:
-        run("strip", "--strip-debug", "-o", home / "bin" / program, binaries / program)
-    for page in (REPO / "docs").iterdir():
-        install(page, docs / page.name)
+        tree.add(f"{places}/{program}", stripped(programs / program, architecture), 0o755)
+    return tree
 
 
-def archive(binaries: Path, output: Path, scratch: Path) -> Path:
-    home = scratch / f"zkensemble-{PROJECT['version']}-bin"
-    fill(home, home / "docs", binaries)
-    install(REPO / "examples/standalone.cfg", home / "conf/zoo_sample.cfg")
-    install(REPO / "LICENSE", home / "LICENSE.txt")
-    path = output / f"{home.name}-{platform.machine()}.tar.gz"
-    run("tar", "--sort=name", "--owner=0", "--group=0", "-czf", path, "-C", scratch, home.name)
-    return path
+def archive(programs: Path, architecture: Architecture, version: str, output: Path) -> Path:
+    home = f"zkensemble-{version}-bin"
+    tree = shared(home, f"{home}/docs", f"{home}/bin", programs, architecture)
+    tree.copy(REPO / "examples/standalone.cfg", f"{home}/conf/zoo_sample.cfg")
+    tree.copy(REPO / "LICENSE", f"{home}/LICENSE.txt")
+    return write(output / f"{home}-{architecture.machine}.tar.gz", compressed(tree.tar(commit_time())))
 
 
-def debian(binaries: Path, output: Path, scratch: Path) -> Path:
-    root = scratch / "debian"
-    home, docs = root / "usr/share/zookeeper", root / "usr/share/doc/zookeeper"
-    fill(home, docs, binaries)
-    install(REPO / "examples/standalone.cfg", home / "zoo_sample.cfg")
-    install(REPO / "LICENSE", docs / "copyright")
-    install(HERE / "debian/zookeeper.service", root / "usr/lib/systemd/system/zookeeper.service")
-    for folder in ("usr/bin", "var/lib/zookeeper", "var/log/zookeeper"):
-        (root / folder).mkdir(parents=True)
-    for program in PROGRAMS:
-        shutil.move(home / "bin" / program, root / "usr/bin")
-        (home / "bin" / program).symlink_to(f"/usr/bin/{program}")
-    (home / "conf").symlink_to("/etc/zookeeper/conf")
-    (home / "logs").symlink_to("/var/log/zookeeper")
+def oldest_libc(programs: Path) -> str:
+    """The newest version that a symbol of the programs needs."""
+    symbols = run("readelf", "--version-info", *(programs / program for program in PROGRAMS))
+    return ".".join(map(str, max(tuple(map(int, version.split("."))) for version in re.findall(r"Name: GLIBC_([\d.]+)", symbols))))
+
+
+def debian(programs: Path, architecture: Architecture, version: str, output: Path) -> Path:
+    home, docs = "usr/share/zookeeper", "usr/share/doc/zookeeper"
+    tree = shared(home, docs, "usr/bin", programs, architecture)
+    tree.copy(REPO / "examples/standalone.cfg", f"{home}/zoo_sample.cfg")
+    tree.copy(REPO / "LICENSE", f"{docs}/copyright")
+    tree.copy(HERE / "debian/zookeeper.service", "usr/lib/systemd/system/zookeeper.service")
+    tree.folders |= {"var/lib/zookeeper": (0o755, 0, 0), "var/log/zookeeper": (0o755, 0, 0)}
+    tree.links |= {f"{home}/bin/{program}": f"/usr/bin/{program}" for program in PROGRAMS}
+    tree.links |= {f"{home}/conf": "/etc/zookeeper/conf", f"{home}/logs": "/var/log/zookeeper"}
     for script in ("preinst", "postinst", "prerm"):
-        install(HERE / "debian" / script, root / "DEBIAN" / script)
-    architecture = run("dpkg", "--print-architecture")
-    control = (HERE / "debian/control").read_text().format(architecture=architecture, libc=platform.libc_ver()[1], **PROJECT)
-    (root / "DEBIAN/control").write_text(control)
-    path = output / f"zkensemble_{PROJECT['version']}_{architecture}.deb"
-    run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", root, path)
+        tree.copy(HERE / "debian" / script, f"DEBIAN/{script}")
+    # For dpkg, a version with `~` comes before the release, and one with `-` after it.
+    fields = PROJECT | {"version": version.replace("-", "~"), "architecture": architecture, "libc": oldest_libc(programs)}
+    tree.add("DEBIAN/control", (HERE / "debian/control").read_text().format(**fields))
+    path, time = output / f"zkensemble_{version}_{architecture}.deb", commit_time()
+    with tempfile.TemporaryDirectory() as scratch:
+        root = Path(scratch, "root")
+        root.mkdir()
+        run("tar", "--no-same-owner", "-xf", write(Path(scratch, "root.tar"), tree.tar(time)), "-C", root)
+        run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", root, path, environment={"SOURCE_DATE_EPOCH": str(time)})
     return path
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Writes the tar archive and the Debian package.")
+    parser = argparse.ArgumentParser(description="Writes the tar archive and the Debian package for this machine.")
     parser.add_argument("--binaries", type=Path, required=True, help="folder of zk-server and zk-cli")
     parser.add_argument("--output", type=Path, required=True, help="folder for the packages")
     options = parser.parse_args()
-    os.umask(0o022)
-    options.output.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory() as scratch:
-        for write in (archive, debian):
-            print(write(options.binaries, options.output, Path(scratch)))
+    for form in (archive, debian):
+        print(form(options.binaries, Architecture.native(), VERSION, options.output))
 
 
 if __name__ == "__main__":
-    main()
+    main_of(main)

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parent / "harness"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "packaging"))
 
 from zkharness import servers  # noqa: E402
 from zkharness.kubernetes import Namespace, kubectl  # noqa: E402

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the suites of other projects against our server and against the Java server.
 
-    run.py [--only SUITE,..] [--server ours|java] [SUITE::TEST..]
+    run.py [--only SUITE,..] [--server ours|java] [--trial] [SUITE::TEST..]
 
 Both servers are tried at the same time, so that neither has the quieter machine; a test that fails is tried once more when all
 others are done. What came of a whole suite is written to docs/compatibility.md; named tests run alone, and replace what came of them
@@ -34,6 +34,7 @@ def arguments():
     parser = argparse.ArgumentParser(description="Runs the suites of other projects against ZooKeeper servers.")
     parser.add_argument("--only", default="", help=f"suites to run, by comma: {', '.join(suite.name for suite in SUITES)}")
     parser.add_argument("--server", choices=(OURS, JAVA), help="one server instead of both")
+    parser.add_argument("--trial", action="store_true", help="do not record the results")
     parser.add_argument("tests", nargs="*", metavar="SUITE::TEST", help="single tests, as they are named when they fail")
     chosen = parser.parse_args()
     named = {name.partition("::")[0] for name in chosen.tests} | set(filter(None, chosen.only.split(",")))
@@ -88,7 +89,8 @@ def summary(outcomes):
 class Results:
     """The results of each suite with each server. Each is printed and written when it arrives."""
 
-    def __init__(self):
+    def __init__(self, trial=False):
+        self.trial = trial
         self.found = {}
         self._lock = Lock()
 
@@ -99,7 +101,7 @@ class Results:
             before = self.found.get((suite.name, server), {})
             self.found[suite.name, server] = {test: outcome for test, outcome in before.items() if not concerns(test, tests)} | outcomes
             print(f"{suite.name} with {server}: {summary(outcomes.values())} ({time.monotonic() - start:.0f} s)", flush=True)
-            if whole := remembered(suite, server, tests, outcomes):
+            if not self.trial and (whole := remembered(suite, server, tests, outcomes)):
                 document.update(suite, server, whole, SUITES)
 
     def failed(self, suite, server):
@@ -114,7 +116,7 @@ def main():
         suite, _, test = name.partition("::")
         tests[suite] += (test,)
     servers = [chosen.server] if chosen.server else [JAVA, OURS]
-    results, began = Results(), time.monotonic()
+    results, began = Results(chosen.trial), time.monotonic()
 
     def try_all(server):
         for suite in suites:

@@ -7,7 +7,7 @@ shows kubelets that the API calls them.
 import json
 import secrets
 
-from machine import BIN, HERE, KUBERNETES, run
+from machine import BIN, HERE, KUBE, KUBERNETES, run
 
 DOMAIN = "cluster.local"
 # A second domain of the same cluster, for tests of another cluster domain.
@@ -71,7 +71,7 @@ def serve_api(machine):
     keys = place.dir / "api"
     # What a test writes need not survive a power cut of the host.
     machine.serve("etcd", BIN / "etcd", "--unsafe-no-fsync", *flags(data_dir=machine.dir / "etcd", log_level="warn"))
-    machine.serve("kube-apiserver", BIN / "kube-apiserver", *flags(
+    machine.serve("kube-apiserver", KUBE / "kube-apiserver", *flags(
         etcd_servers="http://127.0.0.1:2379", bind_address=machine.address, service_cluster_ip_range=place.services,
         authorization_mode="Node,RBAC", enable_admission_plugins="NodeRestriction", allow_privileged="true",
         token_auth_file=place.dir / "tokens.csv", tls_cert_file=f"{keys}.crt", tls_private_key_file=f"{keys}.key",
@@ -85,14 +85,14 @@ def serve_api(machine):
 def serve_controllers(machine, has_nodes):
     """Starts the daemons that need the API: controllers, scheduler and DNS."""
     place = machine.place
-    machine.serve("kube-controller-manager", BIN / "kube-controller-manager", *flags(
+    machine.serve("kube-controller-manager", KUBE / "kube-controller-manager", *flags(
         kubeconfig=kubeconfig(place, "system:kube-controller-manager"), leader_elect="false", secure_port=0,
         use_service_account_credentials="true", root_ca_file=place.dir / "ca.crt", service_account_private_key_file=place.dir / "api.key",
         node_monitor_grace_period=f"{NODE_GRACE_S}s", node_monitor_period="2s", kube_api_qps=200, kube_api_burst=300,
         # Without nodes no volume is bound and no traffic flows. With thousands of pods, these controllers would keep a core busy.
         controllers="*" if has_nodes else "*,-persistentvolume-binder,-endpoint,-endpointslice",
     ))  # fmt: skip
-    machine.serve("kube-scheduler", BIN / "kube-scheduler", *flags(
+    machine.serve("kube-scheduler", KUBE / "kube-scheduler", *flags(
         kubeconfig=kubeconfig(place, "system:kube-scheduler"), leader_elect="false", secure_port=0,
     ))  # fmt: skip
     # The proxy for traffic from the host, so that it depends on no node. A proxy needs a node name, so it uses that of the
@@ -123,6 +123,8 @@ def serve_containers(machine):
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.nri.v1.nri"]
 [plugins."io.containerd.cri.v1.images".pinned_images]
 sandbox = "localhost/pause:1"
+[plugins."io.containerd.cri.v1.images".registry]
+config_path = "{machine.place.dir / 'registries'}"
 [plugins."io.containerd.cri.v1.runtime"]
 disable_apparmor = true
 restrict_oom_score_adj = {json.dumps(not may_lower_oom_score())}
@@ -157,7 +159,7 @@ def serve_node(machine):
         "nodeStatusUpdateFrequency": "4s", "evictionPressureTransitionPeriod": "15s", "volumeStatsAggPeriod": "5s",
         "evictionHard": {"memory.available": "100Mi", "nodefs.available": "10%", "imagefs.available": "10%"},
     })  # fmt: skip
-    machine.serve("kubelet", BIN / "kubelet", *flags(config=kubelet, kubeconfig=user, hostname_override=machine.host, node_ip=machine.address))
+    machine.serve("kubelet", KUBE / "kubelet", *flags(config=kubelet, kubeconfig=user, hostname_override=machine.host, node_ip=machine.address))
     serve_services(machine, machine.host)
     machine.serve("provisioner", "python3", HERE / "provisioner.py", kubeconfig(place), machine.host)
 
@@ -171,4 +173,4 @@ def serve_services(machine, node):
         # Zero leaves the kernel's own settings, which are the host's too.
         "conntrack": {"maxPerCore": 0, "min": 0, "tcpEstablishedTimeout": "0s", "tcpCloseWaitTimeout": "0s"},
     })  # fmt: skip
-    machine.serve("kube-proxy", BIN / "kube-proxy", *flags(config=proxy, hostname_override=node))
+    machine.serve("kube-proxy", KUBE / "kube-proxy", *flags(config=proxy, hostname_override=node))

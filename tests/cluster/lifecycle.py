@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import daemons
-from machine import BIN, HERE, HIDDEN, KUBERNETES, Machine, run, wait_for
+from machine import BIN, HERE, HIDDEN, KUBE, KUBERNETES, Machine, run, wait_for
 
 READY_TIMEOUT_S = 90
 
@@ -112,6 +112,8 @@ def check_host():
         sys.exit("a cluster needs root: it makes namespaces and mounts")
     if not (BIN / "kubelet").exists():
         sys.exit(f"{KUBERNETES} is not built: tests/harness/setup.sh cluster")
+    if not KUBE.exists():
+        sys.exit(f"{KUBE} is missing: tests/harness/setup.sh oldest")
     for path in (KUBERNETES, HERE):
         if any(path.is_relative_to(hidden) for hidden in HIDDEN):
             sys.exit(f"{path}: machines hide {', '.join(HIDDEN)} behind their own; choose another place (ZKE_CACHE)")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from containers import Engine
-from image import IMAGES
+from image import made
 from zkharness.places import REPO
 from zkharness.servers import server_binary
 
@@ -23,14 +23,14 @@ def packages(tmp_path_factory):
 @pytest.fixture(scope="session")
 def unpacked(tmp_path_factory):
     """The image, and a folder with its files."""
-    image, files = IMAGES["zk-server"](Path(server_binary()).parent), tmp_path_factory.mktemp("image") / "root"
-    with tarfile.open(fileobj=io.BytesIO(image.layer())) as layer:
+    image, files = made("zk-server", Path(server_binary()).parent), tmp_path_factory.mktemp("image") / "root"
+    with tarfile.open(fileobj=io.BytesIO(image.tar())) as layer:
         layer.extractall(files, numeric_owner=True)
     return image, files
 
 
 @pytest.fixture
 def engine(unpacked, tmp_path):
-    made = Engine(*unpacked, tmp_path)
-    yield made
-    made.close()
+    running = Engine(*unpacked, tmp_path)
+    yield running
+    running.close()

@@ -7,7 +7,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from image import USER
+from oci import USER
 from zkharness.servers import logs, wait_until
 
 HOSTS = {f"zoo{number}": f"10.99.0.{number}" for number in (1, 2, 3)}
@@ -82,7 +82,7 @@ class Container:
         for folder in ("dev", "proc"):
             (self.root / folder).mkdir()
         (self.root / "dev/null").touch()
-        self.environment = dict(entry.split("=") for entry in image.config(b"")["config"]["Env"]) | environment
+        self.environment = dict(entry.split("=") for entry in image.environment) | environment
         self.chroot = [shutil.which("chroot"), f"--userspec={user or image.user}", str(self.root)]
         steps = [["mount", "--bind", str(source), f"{self.root}{path}"] for path, source in {"/dev/null": "/dev/null", **(mounts or {})}.items()]
         if read_only:

@@ -4,7 +4,8 @@ import os
 
 import pytest
 from containers import HOSTS, Container
-from image import USER
+from oci import USER
+from zkharness.kerberos import Realm
 from zkharness.servers import JAVA_SERVER, JVM_OPTIONS
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="containers need root")
@@ -112,3 +113,25 @@ def test_what_was_written_for_the_released_image_works(engine, tmp_path, given):
     assert one.until("echo conf | nc localhost 2181 | grep dataDir=") == f"dataDir={data}/version-2\n"
     assert '"drained":true' in one.exec(f"zk-server drain --config {config}")
     assert one.process.wait(30) == 0
+
+
+@pytest.mark.full
+def test_server_and_client_of_the_image_log_in_with_kerberos(engine):
+    conf = engine.volumes("zoo1", "/conf")["/conf"]
+    realm = Realm(conf)
+    try:
+        # The container cannot reach the KDC, so the client gets its ticket for the server beforehand.
+        keys = realm.keytab("zookeeper/localhost", "server")
+        realm.run("kinit", "-k", "-t", realm.keytab("bob"), "-c", conf / "tickets", "bob")
+        realm.run("kvno", "-c", conf / "tickets", "zookeeper/localhost")
+    finally:
+        realm.stop()
+    module = "com.sun.security.auth.module.Krb5LoginModule required"
+    (conf / "jaas.conf").write_text(
+        f'Server {{ {module} useKeyTab=true storeKey=true keyTab="/conf/{keys.name}" principal="zookeeper/localhost@{realm.name}"; }};\n'
+        f'Client {{ {module} useTicketCache=true ticketCache="/conf/tickets"; }};\n'
+    )
+    flag = "-Djava.security.auth.login.config=/conf/jaas.conf"
+    provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+    server = Container(engine, mounts=engine.volumes("zoo1", "/conf", "/data"), KRB5_CONFIG="/conf/krb5.conf", JVMFLAGS=flag, ZOO_CFG_EXTRA=provider)
+    assert f"sasl: bob@{realm.name}" in server.until(f"zk-cli {flag} -server localhost whoami")

@@ -347,9 +347,3 @@ REFUSED = [
 def test_a_variable_that_cannot_be_followed_stops_the_start_with_its_name(engine):
     for variables in REFUSED:
         assert list(variables)[-1] in refusal(Container(engine, **variables)), variables
-
-
-def test_both_ways_to_build_the_image_have_the_paths_of_the_other_images(unpacked):
-    recipe = (REPO / "server/Containerfile").read_text()
-    scripts = [path for path, target in unpacked[0].links.items() if target.endswith("docker-entrypoint.sh")]
-    assert scripts and [path for path in (*scripts, *unpacked[0].folders) if path != "tmp" and f" /{path}" not in recipe] == []

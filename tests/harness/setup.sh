@@ -9,7 +9,12 @@
 #   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/acceptance       (make acceptance)
 #   setup.sh cluster   Go, and a Kubernetes built with it once (about 10 minutes)
-#   setup.sh image     the tools that go into the image of the server                         (make image)
+#   setup.sh oldest    the above, and the oldest Kubernetes that the chart supports
+#   setup.sh image     Rust, and the tools that write images                                  (make image)
+#   setup.sh deploy    the above and Helm; with REGISTRY also skopeo and a cross compiler     (make deploy)
+#   setup.sh release   the above, syft, cosign                                                (make release, make publish)
+#   setup.sh release-tests  the above, a registry, an emulator of arm64, actionlint
+#   setup.sh site      mdBook                                                                 (make site)
 #   setup.sh debian    a minimal system with systemd for the tests of the package, made once (about 2 minutes)
 #   setup.sh helm      Go, and Helm built with it once (about 3 minutes)
 #   setup.sh s3        Go, and the S3 server versitygw built with it once (about 3 minutes)
@@ -21,6 +26,10 @@ set -euo pipefail
 . "$(dirname "$0")/common.sh"
 # shellcheck source=../acceptance/setup.sh
 . "$REPO_DIR/tests/acceptance/setup.sh"
+# shellcheck source=../../packaging/setup.sh
+. "$REPO_DIR/packaging/setup.sh"
+# shellcheck source=../cluster/oldest.sh
+. "$REPO_DIR/tests/cluster/oldest.sh"
 
 apt_updated=
 apt_update() {
@@ -140,12 +149,9 @@ setup_go() {
 }
 
 setup_image() {
-  [ -d /usr/share/ca-certificates/mozilla ] || apt_install ca-certificates
-  have busybox || apt_install busybox
-  have nc.openbsd || apt_install netcat-openbsd
-  have curl || apt_install curl
-  have openssl || apt_install openssl
-  [ -x /usr/sbin/gosu ] || apt_install gosu
+  have python3 || apt_install python3
+  have readelf || apt_install binutils
+  "$REPO_DIR/packaging/sysroot.py"
 }
 
 # The release of this machine, from the mirror that it uses. /java has the distribution's packages of the Java server.
@@ -171,6 +177,7 @@ setup_cluster() {
   have pkg-config || need+=(pkg-config)
   have python3 || need+=(python3)
   have ip || need+=(iproute2)
+  have openssl || need+=(openssl)
   have nft || need+=(nftables)
   have mkfs.xfs || need+=(xfsprogs)
   [ -e /usr/include/seccomp.h ] || need+=(libseccomp-dev)
@@ -273,6 +280,9 @@ setup_test() {
   setup_build
   have shellcheck || apt_install shellcheck
   have ip || apt_install iproute2
+  have openssl || apt_install openssl
+  have curl || apt_install curl
+  have nc.openbsd || apt_install netcat-openbsd
   setup_image
   setup_java
   setup_python
@@ -284,7 +294,7 @@ setup_test() {
 setup_full() {
   setup_test
   fill_deny
-  setup_cluster
+  setup_oldest
   setup_released
   setup_s3
   setup_azure
@@ -292,6 +302,8 @@ setup_full() {
   setup_debian
   setup_browser
   setup_acceptance
+  setup_release_tests
+  setup_site
 }
 
 case "${1:-test}" in
@@ -303,7 +315,12 @@ deny) setup_deny ;;
 e2e) setup_build && setup_java && setup_s3 && setup_python && setup_helm && setup_released && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_cluster; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 cluster) setup_cluster ;;
-image) setup_image ;;
+oldest) setup_oldest ;;
+image) setup_programs ;;
+deploy) setup_deploy ;;
+release) setup_release ;;
+release-tests) setup_release_tests ;;
+site) setup_site ;;
 debian) setup_debian ;;
 helm) setup_helm ;;
 s3) setup_s3 ;;
@@ -311,5 +328,5 @@ azure) setup_azure ;;
 prometheus) setup_prometheus ;;
 kerberos) setup_kerberos ;;
 released) setup_build && setup_released ;;
-*) die "usage: setup.sh build|bench|test|full|deny|e2e|acceptance|cluster|image|debian|helm|s3|azure|prometheus|kerberos|released" ;;
+*) die "usage: setup.sh build|bench|test|full|deny|e2e|acceptance|cluster|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
 esac

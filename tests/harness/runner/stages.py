@@ -52,6 +52,7 @@ KEPT = ["-o", "tmp_path_retention_policy=failed", "-o", "tmp_path_retention_coun
 PYTEST = [str(VENV_PYTHON), "-m", "pytest", "-q", "-ra", "-p", "no:cacheprovider", "--timeout=300", *KEPT]
 ON_KUBERNETES = [str(REPO / "tests/cluster/cluster.py"), "run", *PYTEST, "--durations=0", "--durations-min=1", "tests/k8s_smoke", "tests/k8s_operator"]
 SCRIPTS = ["tests/harness/setup.sh", "tests/harness/common.sh", "tests/harness/java-server.sh", "tests/cluster/build.sh", "tests/cluster/machine.sh", ".ci/run"]
+SCRIPTS += ["tests/cluster/oldest.sh"]
 SCRIPTS += sorted(str(path.relative_to(REPO)) for pattern in ("**/*.sh", "debian/p*") for path in (REPO / "packaging").glob(pattern))
 ACCEPTANCE = [sys.executable, str(REPO / "tests/acceptance/run.py")]
 
@@ -99,7 +100,7 @@ def stages(level: Level) -> list[Stage]:
         Stage("sim", check, ["cargo", "test", *SIM, "--no-fail-fast"], 7200 if full else 1200, environment={"SIM_SEEDS": seeds},
               alone="cargo test -p zk-sim --features mutants {target} -- --exact {test}"),
         Stage("ruff", test, [str(VENV_PYTHON), "-m", "ruff", "check", "--no-cache", "tests", "packaging"], 60, load=1.0, needs=(), counts=False),
-        Stage("mypy", test, [str(VENV_PYTHON), "-m", "mypy", "--strict", f"--cache-dir={LOGS / 'mypy'}", "tests/harness/run_tests.py", "packaging/package.py"],
+        Stage("mypy", test, [str(VENV_PYTHON), "-m", "mypy", "--strict", f"--cache-dir={LOGS / 'mypy'}", "tests/harness/run_tests.py", "packaging/release.py"],
               120, load=1.0, needs=(), counts=False),
         Stage("shellcheck", test, ["shellcheck", "--external-sources", "--source-path=SCRIPTDIR", "--severity=warning", *SCRIPTS], 60, load=1.0, needs=(),
               counts=False),
@@ -108,6 +109,10 @@ def stages(level: Level) -> list[Stage]:
         Stage("acceptance", whole, [*ACCEPTANCE, "--server", "ours"], 4 * 3600, load=0.8, alone="python3 tests/acceptance/run.py {test}"),
         Stage("k8s", test, [*ON_KUBERNETES, *([] if full else ["-m", "slice"])], 7200 if full else 1200, load=0.6, absent=cluster_is_absent(full),
               alone=f"tests/cluster/cluster.py run {VENV_PYTHON} -m pytest {{test}}"),
+        # It runs beside the other cluster, so it needs another number.
+        Stage("k8s_oldest", whole, [*ON_KUBERNETES, "-m", "slice"], 1800, load=1.0, absent=cluster_is_absent(full),
+              environment={"E2E_OLDEST": "1", "E2E_INDEX": str((int(os.environ.get("E2E_INDEX", "0")) + 10) % 50)},
+              alone=f"E2E_OLDEST=1 tests/cluster/cluster.py run {VENV_PYTHON} -m pytest {{test}}"),
         python_suite("interop_ensemble", 900, 0.8, full=full),
         python_suite("client_failover", 900, 1.0, full=full),
         Stage("local", test, cargo_test("--test=local"), 600, load=0.4),
@@ -123,6 +128,8 @@ def stages(level: Level) -> list[Stage]:
         Stage("hostile", test, cargo_test("--test=hostile"), 300, load=2.0),
         python_suite("runners", 60, 0.5, "harness", "acceptance", full=full),
         python_suite("chart", 300, 1.0, full=full, absent=built(HELM, "tests/harness/setup.sh helm")),
+        # In full, it builds two releases, and waits for emulator and clusters.
+        python_suite("release", 4 * 3600 if full else 120, 2.0 if full else 0.5, full=full),
         python_suite("page", 300, 2.0, full=full, level=whole),
     ]
     server = {"ZK_SERVER_BIN": str(TARGET / "debug" / "zk-server")}

@@ -1,0 +1,36 @@
+"""Builds the programs of a release, so that their bytes depend neither on the folder nor on the time."""
+
+import os
+import tempfile
+from pathlib import Path
+
+from project import REPO, TARGET, Architecture, run, say, tool
+
+
+def build(architecture: Architecture) -> Path:
+    """Returns the folder of zk-server, zk-cli, zk-operator and kubectl-zk."""
+    target = f"{architecture.machine}-unknown-linux-gnu"
+    places = {Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo")): "/cargo", REPO: "/zkensemble", TARGET: "/target"}
+    # With the component rust-src, the compiler would name the standard library by its place on this machine.
+    compiler = dict(line.split(": ", 1) for line in run("rustc", "-vV", folder=REPO).splitlines()[1:])
+    places[Path(run("rustc", "--print=sysroot", folder=REPO).strip(), "lib/rustlib/src/rust")] = f"/rustc/{compiler['commit-hash']}"
+    environment = {
+        "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(f"--remap-path-prefix={place}={name}" for place, name in places.items()),
+        "CARGO_PROFILE_RELEASE_DEBUG": "false",
+        f"CARGO_TARGET_{target.upper().replace('-', '_')}_LINKER": tool(f"{architecture.triplet}-gcc"),
+        "CFLAGS": " ".join(f"-ffile-prefix-map={place}={name}" for place, name in places.items() if " " not in str(place)),
+        # The allocator records the date of its build.
+        "SOURCE_DATE_EPOCH": "0",
+        "PATH": f"{Path(tool('cargo-auditable')).parent}:{os.environ['PATH']}",
+    }
+    say(f"building the programs for {architecture}")
+    # `auditable` writes the list of crates into each program, for the SBOM and for scanners.
+    run("cargo", "auditable", "build", "--release", "--locked", f"--target={target}", "-pzk-server", "-pzk-cli", "-pzk-operator", environment=environment, folder=REPO)
+    return TARGET / target / "release"
+
+
+def stripped(program: Path, architecture: Architecture) -> bytes:
+    """The program without debug information. The symbols stay, for backtraces and profiles."""
+    with tempfile.TemporaryDirectory() as scratch:
+        run(f"{architecture.triplet}-strip", "--strip-debug", "-o", Path(scratch, program.name), program)
+        return Path(scratch, program.name).read_bytes()

@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""The commands behind `make image`, `make release`, `make publish` and `make deploy`. docs/releasing.md explains them."""
+
+import argparse
+import contextlib
+import os
+from pathlib import Path
+
+from archives import write
+from build import build
+from deploy import deploy
+from dist import assemble
+from project import REGISTRY, TARGET, VERSION, Architecture, Failure, main_of
+from publish import publish, signer
+from registry import Registry
+
+
+def chosen_registry() -> Registry | None:
+    text = os.environ.get("REGISTRY", "")
+    return Registry.parse(text, os.environ.get("PLAIN_HTTP", "").lower() in ("1", "true", "yes")) if text else None
+
+
+def image() -> None:
+    """The names are those that the chart of the checkout has."""
+    for name, (packed,) in build([Architecture.native()]).images.items():
+        reference = f"{REGISTRY}/{name}:{VERSION}"
+        print(f"{write(TARGET / 'images' / f'{name}.tar', packed.archive(reference))}: {reference}")
+
+
+def release() -> None:
+    registry = chosen_registry() or Registry.parse(REGISTRY)
+    dist = assemble(build(Architecture), registry, TARGET / "dist")
+    print(f"{dist.folder}: {dist.tag}")
+
+
+def publish_release() -> None:
+    if not (registry := chosen_registry()):
+        raise Failure("name the registry: make publish REGISTRY=registry.example.com/team")
+    options = signer()
+    with registry.login():
+        registry.check()
+        dist = assemble(build(Architecture), registry, TARGET / "dist")
+        publish(dist, registry, options)
+    chart = f"oci://{registry.name('charts/zk-operator')} --version {dist.tag}{' --plain-http' * registry.plain_http}"
+    print(f"helm install zk-operator {chart} --namespace zk-operator --create-namespace")
+    print(f"kubectl apply --server-side -f {dist.folder / 'install.yaml'}")
+
+
+def deploy_checkout() -> None:
+    registry, values = chosen_registry(), os.environ.get("VALUES")
+    with registry.login() if registry else contextlib.nullcontext():
+        deploy(registry, Path(values) if values else None)
+
+
+def main() -> None:
+    commands = {"image": image, "release": release, "publish": publish_release, "deploy": deploy_checkout}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("command", choices=commands)
+    commands[parser.parse_args().command]()
+
+
+if __name__ == "__main__":
+    main_of(main)

@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# The tools that make, publish and check a release. tests/harness/setup.sh sources this.
+
+build_crate() { cargo install --quiet --locked --root "$2" "$1"; }
+
+build_go() { setup_go && GOBIN=$2/bin CGO_ENABLED=0 go install -trimpath -ldflags "-s -w" "$1"; }
+
+# from_conda PACKAGE=VERSION PROGRAM DIR: the programs that come this way are linked to nothing in their prefix.
+from_conda() {
+  have micromamba && micromamba create --quiet --yes --no-deps --override-channels -c conda-forge -p "$3/prefix" "$1" >/dev/null &&
+    install -D "$3/prefix/bin/$2" "$3/bin/$2"
+  local status=$?
+  rm -rf "$3/prefix"
+  return $status
+}
+
+get_tool() {
+  local name=$1 version=$2 build=$3 source=$4 dir=$5
+  say "fetching $name $version (once)"
+  from_conda "$name=$version" "$name" "$dir" || { say "building $name $version (some minutes)" && "$build" "$source" "$dir"; }
+}
+
+# setup_tool NAME VERSION build_crate|build_go SOURCE: takes conda-forge's build where micromamba is installed, because that is faster.
+setup_tool() { fill "$ZKE_CACHE/$1-$2" get_tool "$@" || die "$1 $2 could not be installed"; }
+
+# The tools of `make image`.
+setup_programs() {
+  setup_build
+  setup_image
+  fill "$ZKE_CACHE/cargo-auditable-$CARGO_AUDITABLE_VERSION" build_crate "cargo-auditable@$CARGO_AUDITABLE_VERSION" || die "cargo-auditable could not be built"
+}
+
+# setup_compiler MACHINE DEBIAN-ARCHITECTURE
+setup_compiler() {
+  have "$1-linux-gnu-gcc" || apt_install "gcc-${1/_/-}-linux-gnu" "libc6-dev-$2-cross"
+  [ -d "$(cd "$REPO_DIR" && rustc --print target-libdir --target "$1-unknown-linux-gnu")" ] ||
+    (cd "$REPO_DIR" && rustup target add "$1-unknown-linux-gnu") || die "Rust has no standard library for $1-unknown-linux-gnu"
+}
+
+setup_pushing() {
+  setup_compiler x86_64 amd64
+  setup_compiler aarch64 arm64
+  have skopeo || apt_install skopeo
+}
+
+setup_deploy() {
+  setup_programs
+  setup_helm
+  [ -z "${REGISTRY:-}" ] || setup_pushing
+}
+
+setup_release() {
+  setup_deploy
+  setup_pushing
+  setup_tool syft "$SYFT_VERSION" build_go "github.com/anchore/syft/cmd/syft@v$SYFT_VERSION"
+  setup_tool cosign "$COSIGN_VERSION" build_go "github.com/sigstore/cosign/v3/cmd/cosign@v$COSIGN_VERSION"
+}
+
+# Unpacked, not installed: the package would start a server on this machine.
+fetch_registry() {
+  (cd "$1" && apt-get download -qq -o APT::Sandbox::User=root docker-registry && dpkg -x ./*.deb . && mv usr/bin . && rm -r ./*.deb usr etc lib var)
+}
+
+setup_release_tests() {
+  setup_release
+  setup_tool actionlint "$ACTIONLINT_VERSION" build_go "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
+  have qemu-aarch64-static || apt_install qemu-user-static
+  apt_has docker-registry || apt_update
+  fill "$ZKE_CACHE/docker-registry" fetch_registry || die "Debian's docker-registry could not be fetched"
+}
+
+setup_site() {
+  setup_build
+  setup_tool mdbook "$MDBOOK_VERSION" build_crate "mdbook@$MDBOOK_VERSION"
+}

@@ -1,0 +1,45 @@
+"""A release of this checkout, and a registry."""
+
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+from making import Registry, make
+from project import TARGET, tool
+
+
+@pytest.fixture(scope="session")
+def dist(tmp_path_factory):
+    """A copy of what `make release` writes: `make publish` writes there too."""
+    make("release")
+    folder = tmp_path_factory.mktemp("release") / "dist"
+    subprocess.run(["cp", "-a", TARGET / "dist", folder], check=True)
+    return folder
+
+
+@pytest.fixture(scope="session")
+def key(tmp_path_factory):
+    """A key of cosign, without a password."""
+    folder = tmp_path_factory.mktemp("key")
+    subprocess.run([tool("cosign"), "generate-key-pair"], cwd=folder, env=os.environ | {"COSIGN_PASSWORD": ""}, check=True, capture_output=True)
+    return Path(folder, "cosign.key")
+
+
+@pytest.fixture
+def start_registry(tmp_path):
+    started = []
+
+    def start(host="127.0.0.1", login=False):
+        started.append(Registry(tmp_path / f"registry-{len(started)}", host, login))
+        return started[-1]
+
+    yield start
+    for registry in started:
+        registry.stop()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def fixtures_end_on_sigterm():
+    signal.signal(signal.SIGTERM, lambda *_: pytest.exit("stopped", 128 + signal.SIGTERM))

@@ -1,0 +1,91 @@
+"""Each way to install, on a new cluster that has no image."""
+
+import json
+import os
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from making import WITH_A_BUILD, call, make, one
+from project import REPO, TARGET, Architecture
+from zkharness import places
+from zkharness.kubernetes import CLUSTER, host_address, kubectl
+
+pytestmark = WITH_A_BUILD
+
+
+@pytest.fixture
+def cluster(dist, monkeypatch):
+    """Returns its folder. It has another number than the cluster of the other stages."""
+    monkeypatch.setenv("E2E_INDEX", str((int(os.environ.get("E2E_INDEX", "0")) + 20) % 50))
+    config = call(CLUSTER, "kubeconfig").strip()
+    for name in ("E2E_KUBECONFIG", "KUBECONFIG"):
+        monkeypatch.setenv(name, config)
+    monkeypatch.setenv("PATH", f"{places.kubernetes() / 'bin'}:{os.environ['PATH']}")
+    call(CLUSTER, "down")
+    try:
+        call(CLUSTER, "up")
+        yield places.CACHE / f"cluster-{os.environ['E2E_INDEX']}"
+    finally:
+        call(CLUSTER, "down")
+
+
+@pytest.fixture
+def registry(cluster, start_registry):
+    """The name of a registry from which the nodes pull."""
+    address = start_registry(host_address()).address
+    (cluster / "registries" / address).mkdir(parents=True)
+    (cluster / "registries" / address / "hosts.toml").write_text(f'server = "http://{address}"\n')
+    return f"{address}/team"
+
+
+def images():
+    pods = json.loads(kubectl("get", "pods", "--all-namespaces", "-o", "json"))["items"]
+    return {container["image"].rpartition(":")[0] for pod in pods for container in pod["spec"]["containers"]}
+
+
+@pytest.mark.parametrize("program", ["helm", "kubectl"])
+def test_the_command_that_publish_prints_leads_to_a_ready_ensemble(registry, key, tmp_path, program):
+    printed = make("publish", f"REGISTRY={registry}", "PLAIN_HTTP=1", COSIGN_KEY=str(key), COSIGN_PASSWORD="")
+    call(*re.search(f"^{program} .*", printed, re.M)[0].split())
+    kubectl("wait", "--for=condition=Available", "--timeout=3m", "--namespace=zk-operator", "deployment/zk-operator", timeout_s=200)
+    kubectl("apply", "-f", REPO / "examples/minimal.yaml")
+    kubectl("wait", "--for=condition=Ready", "--timeout=5m", "zke/zoo", timeout_s=320)
+    assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
+    shutil.unpack_archive(one(TARGET / "dist", f"kubectl-zk-*-{Architecture.native()}.tar.gz"), tmp_path / "plugin")
+    assert "3 of 3 voters synced" in call("kubectl", "zk", "status", "zoo", PATH=f"{tmp_path / 'plugin'}:{os.environ['PATH']}")
+
+
+def test_deploy_through_a_registry_keeps_values_and_ensemble_when_it_runs_again(registry, tmp_path):
+    assert "REGISTRY=" in make("deploy", succeeds=False)
+    (tmp_path / "values.yaml").write_text("logFormat: json\n")
+    assert re.search(r"^zoo +True +3 ", make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1", f"VALUES={tmp_path}/values.yaml"), re.M)
+    assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
+    kubectl("patch", "zke/zoo", "--type=merge", "--patch", '{"spec": {"replicas": 1}}')
+    make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1")
+    assert kubectl("get", "zke/zoo", "-o", "jsonpath={.spec.replicas}") == "1"
+    assert "--log-format=json" in kubectl("get", "--namespace=zk-operator", "deployment/zk-operator", "-o", "yaml")
+
+
+# kind needs a container engine. Like this script, it names the context and passes archives to `ctr images import`.
+KIND = f"""#!/bin/sh -e
+case "$*" in
+"create cluster") kubectl config rename-context "$(kubectl config current-context)" kind-kind ;;
+"load image-archive --name=kind "*) shift 3 && '{CLUSTER}' load-image "$@" ;;
+"delete cluster") kubectl config delete-context kind-kind ;;
+*) exit 2 ;;
+esac
+"""
+
+
+def test_the_commands_of_getting_started_print_what_the_page_shows(cluster, tmp_path):
+    (tmp_path / "kind").write_text(KIND)
+    (tmp_path / "kind").chmod(0o755)
+    config = shutil.copy(os.environ["KUBECONFIG"], tmp_path / "kubeconfig")
+    page = Path(REPO, "docs/getting-started.md").read_text().partition("\n## Other clusters")[0]
+    script = "\n".join(re.findall(r"```sh\n(.*?)```", page, re.S))
+    printed = call("bash", "-exc", script, folder=REPO, KUBECONFIG=str(config), PATH=f"{tmp_path}:{os.environ['PATH']}")
+    print(printed)
+    for expected in (r"^zoo +True +3 +3 ", "^world$", "3 of 3 voters synced", r"^zoo +True +5 +5 "):
+        assert re.search(expected, printed, re.M), expected

@@ -1,0 +1,78 @@
+"""Versions, tags and registries. These tests build nothing."""
+
+import re
+
+import chart
+import pytest
+import yaml
+from build import is_release, tag_of
+from making import call
+from oci import Image
+from project import REPO, VERSION, Architecture, Failure
+from registry import Registry
+
+
+def packed(architecture, content="program"):
+    image = Image(architecture=architecture, entrypoint=["program"])
+    image.add("usr/bin/program", content)
+    return image.packed()
+
+
+def test_all_copies_of_the_version_follow_cargo_toml():
+    found = yaml.safe_load((REPO / "charts/zk-operator/Chart.yaml").read_text())
+    assert (found["version"], found["appVersion"]) == (VERSION, VERSION)
+    assert re.search(r"^## (\S+)", (REPO / "CHANGELOG.md").read_text(), re.M)[1] == VERSION
+    named = call("git", "grep", "-hoE", r"zkensemble/zk-(server|operator):[0-9.]+", "--", "*.md", "*.yaml", folder=REPO).split()
+    assert {name.partition(":")[2] for name in named} == {VERSION}
+
+
+def test_only_the_whole_release_gets_the_plain_version():
+    both = [packed(architecture) for architecture in Architecture]
+    assert tag_of(both, released=True) == VERSION
+    others = [tag_of(both, False), tag_of(both[:1], True), tag_of([both[0], packed(Architecture.ARM64, "changed")], False)]
+    assert len({VERSION, *others}) == 4
+    assert tag_of(both, False) == others[0]
+
+
+def test_a_release_is_a_clean_checkout_of_the_tag(tmp_path):
+    def git(*arguments):
+        call("git", "-c", "user.name=a", "-c", "user.email=a@example.com", *arguments, folder=tmp_path)
+
+    assert not is_release(tmp_path)
+    git("init")
+    git("commit", "--allow-empty", "--message=first")
+    assert not is_release(tmp_path)
+    git("tag", "v0.0.1")
+    with pytest.raises(Failure, match="has the tag v0.0.1"):
+        is_release(tmp_path)
+    git("tag", f"v{VERSION}")
+    assert is_release(tmp_path)
+    (tmp_path / "new.rs").touch()
+    assert not is_release(tmp_path)
+
+
+@pytest.mark.parametrize("text", ["team", "Team/Zoo", "example.com/Team", "http://example.com", "example.com/a:1", "example.com//a", "example.com/a b", "/"])
+def test_a_wrong_registry_is_named(text):
+    with pytest.raises(Failure, match=re.escape(f"REGISTRY={text}")):
+        Registry.parse(text)
+
+
+@pytest.mark.parametrize(("text", "name"), [("localhost:5001", "localhost:5001"), (" oci://example.com/a/b-c/", "example.com/a/b-c")])
+def test_chart_and_manifest_name_the_registry_and_the_tag(tmp_path, text, name):
+    manifest = chart.manifest(chart.archive(Registry.parse(text), "9.9.9-b1", tmp_path), tmp_path).read_text()
+    objects = {found["kind"]: found for found in yaml.safe_load_all(manifest) if found}
+    (container,) = objects["Deployment"]["spec"]["template"]["spec"]["containers"]
+    images = {container["image"], *(variable["value"] for variable in container["env"] if variable["name"].endswith("_IMAGE"))}
+    assert images == {f"{name}/zk-operator:9.9.9-b1", f"{name}/zk-server:9.9.9-b1"}
+    assert objects["Namespace"]["metadata"]["name"] == objects["Deployment"]["metadata"]["namespace"]
+    assert "managed-by: Helm" not in manifest
+
+
+@pytest.mark.full
+def test_the_workflows_are_valid_and_call_only_make():
+    workflows = sorted((REPO / ".github/workflows").iterdir())
+    call("actionlint", *workflows)
+    steps = [step for path in workflows for job in yaml.safe_load(path.read_text())["jobs"].values() for step in job["steps"]]
+    targets = {re.fullmatch(r"(?:sudo [^;&|]* )?make ([a-z-]+)[^;&|\n]*", step["run"])[1] for step in steps if "run" in step}
+    assert targets == {"advisories", "publish", "test"}
+    call("make", "--dry-run", *targets, folder=REPO)
