@@ -93,6 +93,8 @@ def server(programs: Path, root: Sysroot) -> Image:
     # The server loads it when a configuration asks for Kerberos.
     kerberos = f"lib/{root.architecture.triplet}/libgssapi_krb5.so.2"
     borrow(image, root, kerberos, kerberos)
+    # The library refuses logins if it cannot write its replay cache. Engines mount this folder writable, also on a read-only root.
+    image.environment.append("KRB5RCACHEDIR=/dev/shm")
     shell(image, root)
     image.copy(HERE / "bin", "usr/bin")
     image.add("docker-entrypoint.sh", (HERE / "docker-entrypoint.sh").read_bytes(), 0o755)

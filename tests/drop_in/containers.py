@@ -79,12 +79,13 @@ class Container:
             (target if source.is_dir() else target.parent).mkdir(parents=True, exist_ok=True)
             target.touch()
         shutil.copy(engine.hosts, self.root / "etc")
-        for folder in ("dev", "proc"):
+        for folder in ("dev", "dev/shm", "proc"):
             (self.root / folder).mkdir()
         (self.root / "dev/null").touch()
         self.environment = dict(entry.split("=") for entry in image.environment) | environment
         self.chroot = [shutil.which("chroot"), f"--userspec={user or image.user}", str(self.root)]
         steps = [["mount", "--bind", str(source), f"{self.root}{path}"] for path, source in {"/dev/null": "/dev/null", **(mounts or {})}.items()]
+        steps.append(["mount", "-t", "tmpfs", "shm", f"{self.root}/dev/shm"])
         if read_only:
             steps = [["mount", "--rbind", str(self.root), str(self.root)], *steps, ["mount", "-o", "remount,bind,ro", str(self.root)]]
         steps.append(["exec", *self.chroot, *(entrypoint or [*image.entrypoint, *(command or image.command)])])

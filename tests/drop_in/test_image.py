@@ -117,6 +117,7 @@ def test_what_was_written_for_the_released_image_works(engine, tmp_path, given):
 
 @pytest.mark.full
 def test_server_and_client_of_the_image_log_in_with_kerberos(engine):
+    """Fault: the library had no folder for its replay cache."""
     conf = engine.volumes("zoo1", "/conf")["/conf"]
     realm = Realm(conf)
     try:
@@ -133,5 +134,6 @@ def test_server_and_client_of_the_image_log_in_with_kerberos(engine):
     )
     flag = "-Djava.security.auth.login.config=/conf/jaas.conf"
     provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
-    server = Container(engine, mounts=engine.volumes("zoo1", "/conf", "/data"), KRB5_CONFIG="/conf/krb5.conf", JVMFLAGS=flag, ZOO_CFG_EXTRA=provider)
+    mounts = engine.volumes("zoo1", "/conf", "/data", "/datalog", "/logs")
+    server = Container(engine, mounts=mounts, read_only=True, KRB5_CONFIG="/conf/krb5.conf", JVMFLAGS=flag, ZOO_CFG_EXTRA=provider)
     assert f"sasl: bob@{realm.name}" in server.until(f"zk-cli {flag} -server localhost whoami")

@@ -7,6 +7,7 @@ import tarfile
 import pytest
 from making import WITH_A_BUILD, call, one
 from project import REPO, VERSION, Architecture
+from zkharness.clients import assert_no_digest_mismatch
 from zkharness.servers import OURS
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -52,7 +53,7 @@ def test_it_follows_and_leads_amd64_members(emulated, make_ensemble, monkeypatch
         second.start()
     for member in ensemble.members:
         assert_nothing_lost(member.address, [writer.history for writer in (*writers, *more)])
-        assert float(member.metrics()["zk_digest_mismatches_count"]) == 0
+    assert_no_digest_mismatch(ensemble.members)
 
 
 def test_it_passes_the_suite_of_kazoo(emulated):
