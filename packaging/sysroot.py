@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The Debian packages whose files go into images, for any architecture. They come from the package sources of this machine, and are only unpacked."""
 
+import fcntl
 import hashlib
 import os
 import re
@@ -51,14 +52,16 @@ def home(architecture: Architecture) -> Path:
 def latest(architecture: Architecture) -> Sysroot:
     """Asks the package sources, so that a release has all security updates."""
     say(f"fetching Debian's packages for {architecture}")
-    home(architecture).mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=home(architecture)) as name:
+    state = home(architecture) / "apt"
+    (state / "lists/partial").mkdir(parents=True, exist_ok=True)
+    # An empty status tells apt that no package is installed. It is also the lock between runs.
+    with open(state / "status", "a") as status, tempfile.TemporaryDirectory(dir=home(architecture)) as name:
+        fcntl.flock(status, fcntl.LOCK_EX)
         scratch = Path(name)
-        for folder in ("lists/partial", "archives/partial", "root"):
+        for folder in ("archives/partial", "root"):
             (scratch / folder).mkdir(parents=True)
-        (scratch / "status").touch()
         options = {"APT::Architecture": architecture, "APT::Architectures": architecture, "APT::Sandbox::User": "root", "Debug::NoLocking": "1"}
-        options |= {"Dir::State": name, "Dir::State::status": f"{name}/status", "Dir::Cache": name}
+        options |= {"Dir::State": str(state), "Dir::State::status": status.name, "Dir::Cache": str(state), "Dir::Cache::archives": f"{name}/archives"}
         apt = [tool("apt-get"), "-qq", *(f"-o{key}={value}" for key, value in options.items())]
         # A source of other software may lack the architecture. The next command fails if a needed source does.
         update = subprocess.run([*apt, "update"], capture_output=True, text=True)
@@ -79,12 +82,7 @@ def unpack(archives: list[Path], draft: Path, folder: Path) -> None:
         package = archive.name.partition("_")[0]
         run("dpkg-deb", "--extract", archive, draft / package)
         (draft / f"{package}.fields").write_text(run("dpkg-deb", "--field", archive, *IDENTITY))
-    try:
-        draft.rename(folder)
-    except OSError:
-        # Another run may have been faster.
-        if not folder.exists():
-            raise
+    draft.rename(folder)
 
 
 def cached(architecture: Architecture) -> Sysroot:
