@@ -1,28 +1,72 @@
-# Five voters keep serving while one is restarted and another one fails.
+# An ensemble for production. docs/production.md explains each choice. Before you apply it, you need:
+#
+# - nodes in three zones, and a storage class `fast` whose volumes can grow
+# - the Secret `production-tls` with tls.crt, tls.key and ca.crt, for *.production-headless.NAMESPACE.svc.cluster.local and
+#   production.NAMESPACE.svc (docs/tls.md)
+# - the Secret `production-users` with a jaas.conf that has the user `admin` (docs/security.md)
+# - the bucket `backups`, and its keys in the Secret `s3` (docs/backup.md)
 apiVersion: zkensemble.dev/v1alpha1
 kind: ZkEnsemble
 metadata:
   name: production
 spec:
+  # Five voters keep serving while one restarts and another one fails.
   replicas: 5
-  # With a version named here, an upgrade of the operator restarts no member.
-  version: 0.2.0
+  podTemplate:
+    topologySpreadConstraints:
+      # At most two voters in a zone. In a cluster without zones, use kubernetes.io/hostname.
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        minDomains: 3
+        whenUnsatisfiable: DoNotSchedule
   resources:
     requests:
       cpu: "1"
       memory: 2Gi
+    # A limit on CPU would delay heartbeats.
     limits:
-      # The tree lives in memory. A limit on CPU would only hold up heartbeats.
       memory: 2Gi
   storage:
-    # Every write waits for the disks of a majority: take a class with a fast fsync. It cannot be changed later.
     storageClassName: fast
     size: 50Gi
-    reclaimPolicy: Retain
+    autoExpand:
+      max: 200Gi
+  tls:
+    client:
+      secretName: production-tls
+      plaintext: false
+      # Clients log in with a password. Need would require a client certificate too.
+      clientAuth: None
+    quorum:
+      secretName: production-tls
+  auth:
+    secretName: production-users
+    required: true
+  secretSessionPasswords: true
+  networkPolicy:
+    enabled: true
+    egress: true
+    clients:
+      # Pods of this namespace with this label.
+      - podSelector:
+          matchLabels:
+            zookeeper-client: production
+  backup:
+    destinationPath: s3://backups/zookeeper
+    s3Credentials:
+      accessKeyId: { name: s3, key: ACCESS_KEY_ID }
+      secretAccessKey: { name: s3, key: SECRET_ACCESS_KEY }
+      region: { name: s3, key: REGION }
+    schedule: "0 3 * * *"
+    retentionPolicy: 30d
+  metrics:
+    # Remove this if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
+    podMonitor: true
   config:
-    autopurge.purgeInterval: "1"
-    autopurge.snapRetainCount: "5"
-    # Per address: one client that leaks connections harms itself alone.
+    # No ACL applies to this user, so it can repair any ACL.
+    superUser: admin
+    audit.enable: "true"
+    # The limit is for each address.
     maxClientCnxns: "200"
     4lw.commands.whitelist: srvr, mntr, ruok
   rollout:

@@ -1,10 +1,25 @@
 """The examples, as people apply them."""
 
+import re
+from collections import Counter
+from urllib.request import urlopen
+
 import pytest
+import yaml
+from kazoo.client import KazooClient
+from kazoo.exceptions import AuthFailedError, ConnectionLoss, SessionClosedRequireSaslError
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.security import make_acl
+from zkharness.certificates import Authority
 from zkharness.clients import client
+from zkharness.kubernetes import host_address, kubectl, secret
+from zkharness.resources import ZkEnsemble
+from zkharness.s3 import KEYS, S3
 from zkharness.servers import REPO
 
 EXAMPLES = REPO / "examples"
+ZONE = "topology.kubernetes.io/zone"
+REFUSED = (AuthFailedError, ConnectionLoss, KazooTimeoutError, SessionClosedRequireSaslError)
 
 
 @pytest.mark.slice
@@ -18,3 +33,75 @@ def test_the_least_there_is_to_say_is_enough(operator, namespace):
     namespace.kubectl("wait", "--for=condition=Ready", "zke/zoo", "--timeout=120s", timeout_s=130)
     with client(namespace.service_address("zoo")) as zk:
         assert zk.exists("/zookeeper")
+
+
+@pytest.fixture
+def zones_and_fast_disks(namespace):
+    """Each node is a zone, and the storage class `fast` exists. Skips the test on a cluster that is not the project's own."""
+    host_address()
+    fast = {"provisioner": "zkensemble.dev/node", "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": True}
+    namespace.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}, **fast})
+    for node in namespace.list("nodes"):
+        kubectl("label", "--overwrite", "node", node, f"{ZONE}={node}")
+    yield
+    kubectl("label", "nodes", "--all", f"{ZONE}-")
+    kubectl("delete", "storageclass", "fast")
+
+
+def production_secrets(namespace, authority):
+    """The Secrets that the head of the example names. The users are those of docs/security.md."""
+    names = (f"DNS:*.production-headless.{namespace.name}.svc.cluster.local", f"DNS:production.{namespace.name}.svc")
+    users = re.search(r"^Server \{.*?^\};\n", (REPO / "docs/security.md").read_text(), re.M | re.S)[0]
+    return (
+        secret("production-tls", authority.secret(authority.issue("production", hosts=names))),
+        secret("production-users", {"jaas.conf": users}),
+        secret("s3", {"ACCESS_KEY_ID": KEYS["accessKeyId"], "SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "REGION": "us-east-1"}),
+    )
+
+
+def login(user, password):
+    return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": user, "password": password}}
+
+
+def is_served(address, **options):
+    zk = KazooClient(address, connection_retry={"max_tries": 1}, **options)
+    try:
+        zk.start(timeout=10)
+        return zk.exists_async("/").get(timeout=10) is not None
+    except REFUSED:
+        return False
+    finally:
+        zk.stop()
+        zk.close()
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # kazoo's thread ends with the refusal
+def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(operator, namespace, zones_and_fast_disks, tmp_path):
+    authority, example = Authority(tmp_path), yaml.safe_load((EXAMPLES / "production.yaml").read_text())
+    # A node has two cores and runs two members, beside the pods of other tests.
+    example["spec"]["resources"]["requests"]["cpu"] = "100m"
+    with S3(tmp_path, host_address()) as s3:
+        example["spec"]["backup"]["endpointURL"] = s3.url
+        namespace.apply(*production_secrets(namespace, authority), example)
+        zoo = ZkEnsemble(namespace, "production").wait_rolled_out().wait("BackupHealthy")
+        pods = zoo.pods().values()
+        assert sorted(Counter(pod["spec"]["nodeName"] for pod in pods).values()) == [1, 2, 2]
+        assert (zoo.condition("VotersSpread")["status"], zoo.condition("Degraded")["status"], zoo.restarted()) == ("True", "False", [])
+        assert set(namespace.list("networkpolicies")) == {"production", "production.agents"}
+        assert all(b"znode_count" in urlopen(f"http://{pod['status']['podIP']}:8080/metrics", timeout=10).read() for pod in pods)
+
+        host, tls = zoo.address().partition(":")[0], {"use_ssl": True, "verify_certs": True, "ca": authority.trust["pem"]}
+        app = login("app", "APP-PASSWORD")
+        with client(f"{host}:2281", **tls, **app) as zk:
+            zk.create("/app", b"private", acl=[make_acl("auth", "", all=True)])
+        with client(f"{host}:2281", **tls, **login("admin", "ADMIN-PASSWORD")) as zk:
+            zk.sync("/")
+            assert zk.get("/app")[0] == b"private"
+        clients = {"login over TLS": tls | app, "plain": app, "anonymous": tls, "wrong password": tls | login("app", "wrong")}
+        served = [(port, name) for port in (2181, 2281) for name, options in clients.items() if is_served(f"{host}:{port}", **options)]
+        assert served == [(2181, "login over TLS"), (2281, "login over TLS")]
+
+        assert "is verified" in namespace.zk("backup", "production")
+        assert zoo.status()["backup"]["lastVerification"]["digest"] == zoo.digest()[1]
+        zoo.delete()
