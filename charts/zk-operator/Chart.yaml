@@ -4,7 +4,7 @@ description: The operator of ZkEnsemble, which runs ZooKeeper ensembles on Kuber
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.31.0-0"
 home: https://github.com/zkensemble/zkensemble
 sources:
   - https://github.com/zkensemble/zkensemble

@@ -446,19 +446,6 @@ impl ZkEnsembleSpec {
         duration_seconds(self.replace_lost_members_after.as_ref()?)
     }
 
-    /// The image of the members: `image`, or the default image with `version`.
-    #[must_use]
-    pub fn effective_image(&self) -> String {
-        self.image_at(env!("CARGO_PKG_VERSION"))
-    }
-
-    /// The same for an operator whose own version is `default`.
-    #[must_use]
-    pub fn image_at(&self, default: &str) -> String {
-        let version = self.version.as_deref().unwrap_or(default);
-        self.image.clone().unwrap_or_else(|| format!("ghcr.io/zkensemble/zk-server:{version}"))
-    }
-
     /// Whether the resource names the image or version of zk-server, so that a new operator does not change it.
     #[must_use]
     pub fn is_pinned(&self) -> bool {

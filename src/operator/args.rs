@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
+use zk_plan::ServerImage;
 
 const AGENT_IMAGE: &str = concat!("ghcr.io/zkensemble/zk-operator:", env!("CARGO_PKG_VERSION"));
 
@@ -39,6 +40,10 @@ pub struct RunArgs {
     /// Image of the pods that write and restore backups. It must be that of this operator.
     #[arg(long, value_name = "IMAGE", env = "ZK_AGENT_IMAGE", default_value = AGENT_IMAGE)]
     pub agent_image: String,
+    /// Image of members whose resource has no `spec.image`. `spec.version` replaces the tag. Without a tag, it is the
+    /// version of this operator. After a change, ensembles restart as --max-concurrent-rollouts allows.
+    #[arg(long, value_name = "REPOSITORY[:TAG]", env = "ZK_SERVER_IMAGE", default_value_t)]
+    pub server_image: ServerImage,
     /// Format of log lines on standard error. $RUST_LOG sets the log level.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,

@@ -171,7 +171,7 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         let cache = Arc::new(Cache::default());
         let shared = Arc::new(Shared {
             cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
-                .with_agent_image(args.agent_image.clone()),
+                .with_images(args.agent_image.clone(), args.server_image.clone()),
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
         });

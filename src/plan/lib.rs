@@ -56,6 +56,7 @@ pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;
 pub use crate::template::revision::Revision;
 pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
+pub use crate::template::server_image::ServerImage;
 pub use crate::template::stage::{Level, Stage};
 pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};
 
@@ -83,8 +84,6 @@ pub struct Plan {
 pub struct Objects {
     /// The revision of the template from which these objects are made.
     pub revision: Revision,
-    /// The image of all members at that revision.
-    pub image: String,
     /// The members, in the order of their configuration.
     pub members: Vec<DesiredMember>,
 }
@@ -116,7 +115,7 @@ impl Objects {
                 zoo_cfg: zoo_cfg(ensemble, stage, membership, layout, id),
             })
             .collect();
-        Self { revision, image: ensemble.spec.effective_image(), members }
+        Self { revision, members }
     }
 
     /// The membership that these objects describe.

@@ -66,12 +66,37 @@ def test_no_role_goes_beyond_the_namespaces_it_is_for():
     assert not {"ClusterRole", "ClusterRoleBinding"} & kinds
 
 
+OPERATOR, SERVER = "zkensemble/zk-operator:1", "zkensemble/zk-server"
+IMAGES = [
+    ("global.other=key", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
+    ("global.imageRegistry=my-host:5000/mirror/,image.registry=a,serverImage.registry=b", f"my-host:5000/mirror/{OPERATOR}", f"my-host:5000/mirror/{SERVER}"),
+    ("image.registry=my-host", f"my-host/{OPERATOR}", f"ghcr.io/{SERVER}"),
+    ("serverImage.registry=,serverImage.repository=zk,serverImage.tag=1.0-rc.1", f"ghcr.io/{OPERATOR}", "zk:1.0-rc.1"),
+    # As after `helm upgrade --reuse-values` from chart 0.1.0.
+    ("global=null,serverImage=null", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
+    ("serverImage=null,global.imageRegistry=my-host", f"my-host/{OPERATOR}", f"my-host/{SERVER}"),
+    ("serverImage.registry=null,serverImage.repository=null,serverImage.tag=next", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}:next"),
+]
+
+
+@pytest.mark.parametrize("settings, operator, server", IMAGES)
+def test_the_values_name_the_images_of_operator_agents_and_members(settings, operator, server):
+    (deployment,) = (found for found in objects("--set=crds.install=false", "--set-string=image.tag=1", "--set", settings) if found["kind"] == "Deployment")
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    variables = {variable["name"]: variable.get("value") for variable in container["env"]}
+    assert (container["image"], variables["ZK_AGENT_IMAGE"], variables["ZK_SERVER_IMAGE"]) == (operator, operator, server)
+
+
 NONSENSE = [
     ("replicas=-1", "/replicas"),
     ("replicas=many", "/replicas"),
     ("replica=2", "replica"),
     ("image.tagg=1", "tagg"),
     ("image.digest=latest", "/image/digest"),
+    ("serverImage.digest=sha256:0", "digest"),
+    ("serverImage.repository=zk-server:1", "/serverImage/repository"),
+    ("serverImage.tag=a/b", "/serverImage/tag"),
+    ("global.imageRegistry=5", "/global/imageRegistry"),
     ("logFormat=xml", "/logFormat"),
     ("metrics.port=99999", "/metrics/port"),
     ("metrics.authentication=perhaps", "/metrics/authentication"),

@@ -124,3 +124,80 @@ fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
     fake.run(5);
     assert_eq!(fake.log, Vec::<String>::new(), "a paused ensemble is left alone");
 }
+
+/// Starts the operator again with `--server-image`, and returns how far the ensemble is.
+fn set_server_image(fake: &mut Fake, image: &str) -> Upgrade {
+    fake.release = Release::with(image.parse().expect("an image"));
+    let observed = fake.observe();
+    upgrade(&fake.ensemble, &observed)
+}
+
+#[test]
+fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() {
+    for version in [None, Some("0.1.0")] {
+        let mut zoo = ensemble(3, 0);
+        zoo.spec.version = version.map(str::to_owned);
+        let mut fake = Fake::settled(zoo);
+        for image in ["my-host:5000/zk-server:1.0-rc.1", "other/zk-server", "ghcr.io/zkensemble/zk-server"] {
+            fake.log.clear();
+            assert_eq!(set_server_image(&mut fake, image), Upgrade::Due, "{image}");
+            fake.hold = after_other();
+            fake.run(40);
+            assert_eq!(fake.log, Vec::<String>::new(), "{image}");
+            fake.hold = None;
+            fake.run(100);
+            assert!(fake.done() && fake.restarted().len() == 3, "{image}: {:?}", fake.log);
+            assert_eq!(set_server_image(&mut fake, image), Upgrade::None);
+        }
+    }
+}
+
+#[test]
+fn a_server_image_that_the_resource_overrides_restarts_no_member() {
+    for (image, version, new) in
+        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.1.0"), "ghcr.io/zkensemble/zk-server:2")]
+    {
+        let mut zoo = ensemble(3, 0);
+        (zoo.spec.image, zoo.spec.version) = (image.map(str::to_owned), version.map(str::to_owned));
+        let mut fake = Fake::settled(zoo);
+        assert_eq!(set_server_image(&mut fake, new), Upgrade::None);
+        fake.run(40);
+        assert_eq!(fake.log, Vec::<String>::new());
+    }
+}
+
+#[test]
+fn a_pinned_ensemble_of_an_earlier_operator_moves_only_if_its_image_changes() {
+    let (mut fake, _) = earlier();
+    fake.spec().version = Some("0.0.9".to_owned());
+    assert_eq!(set_server_image(&mut fake, "ghcr.io/zkensemble/zk-server"), Upgrade::Pinned);
+    assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Due);
+    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.0.9".to_owned());
+    assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Pinned);
+}
+
+#[test]
+fn an_image_that_cannot_be_pulled_stops_one_member_until_the_value_is_corrected() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    set_server_image(&mut fake, "typo/zk-server");
+    fake.quality.insert(fake.revision(), Quality::Crashes);
+    fake.run(60);
+    assert_eq!((fake.restarted().len(), fake.synced()), (1, 2));
+    set_server_image(&mut fake, "my-host/zk-server");
+    assert!(was_upgrading(&fake.ensemble), "it keeps its turn, although it is not healthy");
+    fake.run(100);
+    assert!(fake.done(), "{:?}", fake.log);
+}
+
+/// That is the way back to an operator without `--server-image`.
+#[test]
+fn naming_the_present_image_in_the_resource_restarts_no_member() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    set_server_image(&mut fake, "my-host:5000/zk-server:1");
+    fake.run(100);
+    fake.log.clear();
+    fake.spec().image = Some("my-host:5000/zk-server:1".to_owned());
+    fake.release = Release::own().clone();
+    fake.run(40);
+    assert_eq!(fake.log, Vec::<String>::new());
+}

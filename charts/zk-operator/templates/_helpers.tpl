@@ -34,8 +34,23 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* Takes the root, and values with `registry` and `repository`. */}}
+{{- define "zk-operator.repository" -}}
+{{- $registry := (.root.Values.global | default dict).imageRegistry | default .image.registry | default "" }}
+{{- printf "%s/%s" (trimSuffix "/" $registry) .image.repository | trimPrefix "/" }}
+{{- end }}
+
+{{/* After `helm upgrade --reuse-values` from chart 0.1.0, the values have only those keys of `serverImage` that the user set. */}}
+{{- define "zk-operator.serverImage" -}}
+{{- $image := dict "registry" "ghcr.io" "repository" "zkensemble/zk-server" }}
+{{- range $key, $value := .Values.serverImage }}
+{{- $_ := set $image $key $value }}
+{{- end }}
+{{- include "zk-operator.repository" (dict "root" . "image" $image) }}{{ with $image.tag }}:{{ . }}{{ end }}
+{{- end }}
+
 {{- define "zk-operator.image" -}}
-{{- $image := printf "%s/%s" .Values.image.registry .Values.image.repository | trimPrefix "/" }}
+{{- $image := include "zk-operator.repository" (dict "root" . "image" .Values.image) }}
 {{- if .Values.image.digest }}
 {{- printf "%s@%s" $image .Values.image.digest }}
 {{- else }}

@@ -61,6 +61,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
               value: {{ include "zk-operator.image" . | quote }}
+            - name: ZK_SERVER_IMAGE
+              value: {{ include "zk-operator.serverImage" . | quote }}
             {{- with .Values.logLevel }}
             - name: RUST_LOG
               value: {{ . | quote }}

@@ -9,6 +9,7 @@ use kube::runtime::events::Recorder;
 use kube::runtime::reflector::Store;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
+use zk_plan::{Release, ServerImage};
 
 use super::cache::Cache;
 use super::name_locks::NameLocks;
@@ -27,6 +28,8 @@ pub struct Cluster {
     pub(super) names: Arc<NameLocks>,
     /// The image of the agents.
     pub(super) agent_image: String,
+    /// The operator's part of the members' templates.
+    pub(super) release: Release,
 }
 
 impl Cluster {
@@ -48,12 +51,13 @@ impl Cluster {
             assigned_ids: Arc::default(),
             names: Arc::default(),
             agent_image: String::new(),
+            release: Release::own().clone(),
         }
     }
 
-    /// Sets the image of the agents.
+    /// Sets the image of the agents, and that of members whose resource names none.
     #[must_use]
-    pub fn with_agent_image(self, agent_image: String) -> Self {
-        Self { agent_image, ..self }
+    pub fn with_images(self, agent_image: String, server_image: ServerImage) -> Self {
+        Self { agent_image, release: Release::with(server_image), ..self }
     }
 }

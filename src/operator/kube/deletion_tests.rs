@@ -60,6 +60,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
     let blueprint = Blueprint {
         ensemble: &api.ensemble("zoo", ""),
         revision: Revision::default(),
+        server_image: zk_plan::ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
         members: Membership::default(),
         record: None,

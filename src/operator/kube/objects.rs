@@ -41,7 +41,7 @@ impl Cluster {
     ) -> Result<Manifest, Error> {
         let ensemble = blueprint.ensemble;
         // This operator may render another template for the same resource. That template has its own revision.
-        if *revision == Revision::at(ensemble, Stage::of(revision)) {
+        if *revision == Revision::by(&self.release, ensemble, Stage::of(revision)) {
             let blueprint = Blueprint { revision: revision.clone(), ..blueprint.clone() };
             return Ok(stateful_set(&blueprint, component, None, pending));
         }

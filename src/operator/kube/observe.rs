@@ -113,6 +113,7 @@ impl Cluster {
                 membership: members(true),
                 first_members: members(false),
                 history,
+                release: self.release.clone(),
                 missing_secrets: unwatched.missing_secrets.clone(),
                 ..Observed::new(layout)
             },

@@ -90,7 +90,7 @@ impl Cluster {
         let sets = self
             .cache
             .sets(&(ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned()));
-        templates::note_restart(&mut ensemble, &sets, now);
+        templates::note_restart(&mut ensemble, &self.release, &sets, now);
         // A promotion has a step in most passes, and a second look would delay it.
         let unsure = std::mem::take(&mut memory.unsure)
             || ensemble.status.as_ref().is_some_and(|status| takes_over(&ensemble, status, now));
@@ -294,7 +294,18 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
     let (layout, secure) = (seen.observed.layout.clone(), seen.secure());
     let assigned_ids = seen.assigned_ids;
     let avoided_node = plan.status.requests.iter().find_map(|request| request.node.clone());
-    Blueprint { ensemble, revision, layout, members, record, secure, assigned_ids, avoided_node }
+    let server_image = seen.observed.release.image.clone();
+    Blueprint {
+        ensemble,
+        revision,
+        server_image,
+        layout,
+        members,
+        record,
+        secure,
+        assigned_ids,
+        avoided_node,
+    }
 }
 
 #[cfg(test)]

@@ -20,14 +20,14 @@ pub(super) fn held(set: &StatefulSet) -> Option<Revision> {
 
 /// Records in the status that `kubectl rollout restart` has marked the template of one of the `sets`. That changes the
 /// revision. A mark that is older than an hour does not count, because an earlier operator has ignored it.
-pub(super) fn note_restart(ensemble: &mut ZkEnsemble, sets: &[StatefulSet], now: Timestamp) {
+pub(super) fn note_restart(ensemble: &mut ZkEnsemble, own: &Release, sets: &[StatefulSet], now: Timestamp) {
     let marked = |set: &StatefulSet| {
         controller(&set.metadata).filter(|owner| Some(&owner.uid) == ensemble.metadata.uid.as_ref())?;
         let annotations = set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref()?;
         let text = annotations.get(KUBECTL_RESTARTED_AT)?;
         // The same annotation in `spec.podTemplate` has changed the revision already.
-        let own = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT) == Some(text);
-        Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok().filter(|_| !own)
+        let asked = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT) == Some(text);
+        Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok().filter(|_| !asked)
     };
     let Some((time, status)) = sets.iter().filter_map(marked).max().zip(ensemble.status.as_ref()) else {
         return;
@@ -39,7 +39,7 @@ pub(super) fn note_restart(ensemble: &mut ZkEnsemble, sets: &[StatefulSet], now:
     noted.status.get_or_insert_default().rollout.restarted_at = Some(Time(time));
     // An older definition of the resource drops the time from the status. The revision still shows it.
     let (rollout, revision) = (&status.rollout, Revision::recorded(&status.rollout.revision));
-    let releases = [Release::own().clone(), Release::recorded(rollout.last_completed_release.as_deref())];
+    let releases = [own, &Release::recorded(rollout.last_completed_release.as_deref())];
     let honoured =
         releases.iter().any(|release| Revision::by(release, &noted, Stage::of(&revision)) == revision);
     if honoured || now.duration_since(time).as_secs().abs() < 3600 {

@@ -43,17 +43,16 @@ impl UpgradeSlots {
         let healthy = looked && is(ConditionType::Ready) && !is(ConditionType::Degraded);
         let mut going = self.going.lock();
         match upgrade {
-            Upgrade::None => {
+            Upgrade::None | Upgrade::Pinned => {
                 if healthy {
                     going.remove(&name);
                 }
-                None
+                (upgrade == Upgrade::Pinned).then_some(Hold::Pinned)
             }
             Upgrade::Begun => {
                 going.insert(name);
                 None
             }
-            Upgrade::Due if ensemble.spec.is_pinned() => Some(Hold::Pinned),
             // It would hold its slot and never use it.
             Upgrade::Due if ensemble.reconciliation_paused() || ensemble.spec.rollout.paused => {
                 going.remove(&name);
@@ -144,9 +143,10 @@ mod tests {
     }
 
     #[test]
-    fn an_ensemble_that_names_its_version_is_left_alone() {
+    fn an_ensemble_that_names_its_version_is_left_alone_and_gives_up_its_slot() {
         let (upgrade_slots, pinned) = (UpgradeSlots::new(1), ensemble(true, "{ version: 0.1.0 }"));
-        assert_eq!(upgrade_slots.hold(name("a"), &pinned, Upgrade::Due, true), Some(Hold::Pinned));
+        upgrade_slots.learn([name("a")]);
+        assert_eq!(upgrade_slots.hold(name("a"), &pinned, Upgrade::Pinned, true), Some(Hold::Pinned));
         assert_eq!(upgrade_slots.hold(name("b"), &ensemble(true, "{}"), Upgrade::Due, true), None);
     }
 }

@@ -10,6 +10,7 @@ use super::facts::MemberFacts;
 use super::history::History;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
+use crate::template::release::Release;
 use crate::template::revision::Revision;
 
 /// What an adapter saw of one ensemble in one pass.
@@ -36,6 +37,8 @@ pub struct Observed {
     pub log_volumes: BTreeMap<MemberId, Volume>,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
     pub missing_secrets: Vec<String>,
+    /// The operator's part of the template that members should get.
+    pub release: Release,
     /// Why members keep the template of an earlier operator. None if they do not. A change of the resource overrides
     /// it.
     pub hold: Option<Hold>,
@@ -108,6 +111,7 @@ impl Observed {
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
             missing_secrets: Vec::new(),
+            release: Release::own().clone(),
             hold: None,
             old: OldEnsemble::default(),
             refusals: BTreeMap::new(),

@@ -54,7 +54,7 @@ pub(crate) fn remember(
     let proven = || {
         let possible =
             |stage: &Stage| stage.tls > Level::Off && used.iter().any(|used| used.sessions == stage.sessions);
-        Stage::all().filter(possible).any(|stage| joined(&Revision::at(ensemble, stage)))
+        Stage::all().filter(possible).any(|stage| joined(&Revision::by(&observed.release, ensemble, stage)))
     };
     let secret = match remembered(ensemble) {
         Some(before) if highest > Level::Off && secret(ensemble) != Some(before) && !proven() => Some(before),

@@ -2,7 +2,7 @@
 //!
 //! A new operator may render another template for the same resource. An ensemble keeps the last template that all its
 //! members ran until the adapter lets it continue, because the operator changes only a few ensembles at a time. If the
-//! resource changes, the new template is used at once.
+//! resource changes, the new template is used at once. An operator with another `--server-image` counts as a new one.
 
 use zk_crd::ZkEnsemble;
 
@@ -19,6 +19,8 @@ pub enum Upgrade {
     None,
     /// The operator's part of the template is the only difference, and no member has it yet.
     Due,
+    /// The same, but the resource pins the image that its members run. They get the template with their next restart.
+    Pinned,
     /// Some members have it.
     Begun,
 }
@@ -27,14 +29,28 @@ pub enum Upgrade {
 #[must_use]
 pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
     let stage = stage_progress::next(ensemble, observed);
-    let new = Revision::at(ensemble, stage);
+    let new = Revision::by(&observed.release, ensemble, stage);
     if kept(ensemble, stage).is_none_or(|kept| kept == new) {
         Upgrade::None
     } else if observed.members.values().any(|member| member.revision == new) {
         Upgrade::Begun
+    } else if is_pinned(ensemble, &observed.release) {
+        Upgrade::Pinned
     } else {
         Upgrade::Due
     }
+}
+
+/// `spec.version` pins only the tag. If the repository changes, the members move, because the old one may go away.
+fn is_pinned(ensemble: &ZkEnsemble, new: &Release) -> bool {
+    let spec = &ensemble.spec;
+    spec.is_pinned() && completed_release(ensemble).image.of(spec) == new.image.of(spec)
+}
+
+fn completed_release(ensemble: &ZkEnsemble) -> Release {
+    Release::recorded(
+        ensemble.status.as_ref().and_then(|status| status.rollout.last_completed_release.as_deref()),
+    )
 }
 
 /// Whether the last status shows an upgrade that began and is not complete.
@@ -48,19 +64,23 @@ pub fn was_upgrading(ensemble: &ZkEnsemble) -> bool {
 /// The revision that members should have at `stage`.
 pub(crate) fn target(ensemble: &ZkEnsemble, observed: &Observed, stage: Stage) -> Revision {
     let held = observed.hold.as_ref().and_then(|_| kept(ensemble, stage));
-    held.unwrap_or_else(|| Revision::at(ensemble, stage))
+    held.unwrap_or_else(|| Revision::by(&observed.release, ensemble, stage))
 }
 
 /// The last revision that all members ran, if the resource still asks for that template.
 fn kept(ensemble: &ZkEnsemble, stage: Stage) -> Option<Revision> {
     let rollout = &ensemble.status.as_ref()?.rollout;
-    let release = Release::recorded(rollout.last_completed_release.as_deref());
-    let kept = Revision::by(&release, ensemble, stage);
+    let kept = Revision::by(&completed_release(ensemble), ensemble, stage);
     (rollout.last_completed.as_deref() == Some(kept.as_str())).then_some(kept)
 }
 
 /// The operator's release for `revision`, for the status. `before` is the release in the last status.
-pub(crate) fn release_of(ensemble: &ZkEnsemble, revision: &Revision, before: Option<&str>) -> Option<String> {
-    let own = *revision == Revision::at(ensemble, Stage::of(revision));
-    if own { Some(Release::own().to_string()) } else { before.map(str::to_owned) }
+pub(crate) fn release_of(
+    ensemble: &ZkEnsemble,
+    observed: &Observed,
+    revision: &Revision,
+    before: Option<&str>,
+) -> Option<String> {
+    let own = *revision == Revision::by(&observed.release, ensemble, Stage::of(revision));
+    if own { Some(observed.release.to_string()) } else { before.map(str::to_owned) }
 }

@@ -208,8 +208,11 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
     let done = rollout.phase == Phase::Complete;
     let updated = format!("{updated}/{}", view.seats.len());
     let release = before.last_completed_release.as_deref();
-    let release =
-        if done { upgrade::release_of(ensemble, &view.target, release) } else { release.map(str::to_owned) };
+    let release = if done {
+        upgrade::release_of(ensemble, scene.observed, &view.target, release)
+    } else {
+        release.map(str::to_owned)
+    };
     let moved = !rollout.steps.is_empty() && !rollout.retries(before) || updated != before.updated;
     RolloutStatus {
         phase: Word::Known(rollout.phase),

@@ -6,6 +6,7 @@ pub(crate) mod old_servers;
 pub(crate) mod release;
 pub(crate) mod revision;
 pub(crate) mod secrets;
+pub(crate) mod server_image;
 pub(crate) mod stage;
 pub(crate) mod template_hash;
 pub(crate) mod zoo_cfg;

@@ -1,7 +1,7 @@
 //! The part of every template that depends on the release of the operator.
 //!
 //! The resource defines what is particular to an ensemble. The operator adds probes, hooks, mounts, defaults and the
-//! version of zk-server. Revisions keep the two parts separate, so that a new operator need not restart all members of
+//! image of zk-server. Revisions keep the two parts separate, so that a new operator need not restart all members of
 //! a cluster at once.
 
 use std::sync::LazyLock;
@@ -11,13 +11,14 @@ use zk_crd::ZkEnsemble;
 
 use super::fnv::Fnv;
 use super::objects::rendered;
+use super::server_image::ServerImage;
 use super::stage::Stage;
 
 /// The operator's part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// The version of zk-server for resources that name none.
-    pub(crate) version: String,
+    /// The image of zk-server for resources that name none.
+    pub image: ServerImage,
     /// A hash of everything else. Empty for the first operators, which recorded none.
     pub(crate) template: String,
 }
@@ -34,27 +35,33 @@ impl Release {
         !ANNOUNCING.contains(&self.template.as_str())
     }
 
-    /// The release of this operator.
+    /// The release of this operator with the default image.
     #[must_use]
     pub fn own() -> &'static Self {
         static OWN: LazyLock<Release> = LazyLock::new(|| Release {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            image: ServerImage::default(),
             template: template().unwrap_or_default(),
         });
         &OWN
     }
 
+    /// The release of this operator with `image`.
+    #[must_use]
+    pub fn with(image: ServerImage) -> Self {
+        Self { image, template: Self::own().template.clone() }
+    }
+
     /// Reads a release from the text in a status.
     #[must_use]
     pub fn recorded(text: Option<&str>) -> Self {
-        let (version, template) = text.unwrap_or(FIRST).rsplit_once('-').unwrap_or_default();
-        Self { version: version.to_owned(), template: template.to_owned() }
+        let (image, template) = text.unwrap_or(FIRST).rsplit_once('-').unwrap_or_default();
+        Self { image: ServerImage::recorded(image), template: template.to_owned() }
     }
 }
 
 impl std::fmt::Display for Release {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}-{}", self.version, self.template)
+        write!(f, "{}-{}", self.image.record(), self.template)
     }
 }
 
@@ -100,10 +107,20 @@ mod tests {
 
     #[test]
     fn a_release_is_read_as_it_was_written() {
+        let private = Release::with("my-host:5000/zk-server:1.0-rc.1".parse().expect("an image"));
         for release in
-            [Release::own().clone(), Release::recorded(None), Release::recorded(Some("1.0-rc.1-0a"))]
+            [Release::own().clone(), Release::recorded(None), Release::recorded(Some("1.0-rc.1-0a")), private]
         {
             assert_eq!(Release::recorded(Some(&release.to_string())), release);
         }
+    }
+
+    /// Earlier operators read what follows the last `-` as the template, and the rest as a tag of the default repository.
+    #[test]
+    fn the_text_has_the_form_that_earlier_operators_read() {
+        let text = |image: &str| Release::with(image.parse().expect("an image")).to_string();
+        let template = &Release::own().template;
+        assert_eq!(text("ghcr.io/zkensemble/zk-server:1.0-rc.1"), format!("1.0-rc.1-{template}"));
+        assert_eq!(text("my-host:5000/zk-server:1"), format!("my-host:5000/zk-server:1-{template}"));
     }
 }

@@ -14,13 +14,13 @@ use super::stage::Stage;
 use super::zoo_cfg::{first_settings, restored_defaults};
 
 impl Revision {
-    /// The revision of the template that `ensemble` asks for, after the last stage of [`Stage`].
+    /// The revision of the template that `ensemble` asks for with the default image, after the last stage of [`Stage`].
     #[must_use]
     pub fn of(ensemble: &ZkEnsemble) -> Self {
         Self::at(ensemble, Stage::wanted(ensemble))
     }
 
-    /// The revision of the template at this stage.
+    /// The same at this stage. Where `--server-image` applies, use [`Self::by`] with the release of the operator.
     #[must_use]
     pub fn at(ensemble: &ZkEnsemble, stage: Stage) -> Self {
         Self::by(Release::own(), ensemble, stage)
@@ -30,7 +30,7 @@ impl Revision {
     #[must_use]
     pub fn by(release: &Release, ensemble: &ZkEnsemble, stage: Stage) -> Self {
         let mut hash = Fnv::default();
-        hash.field(&ensemble.spec.image_at(&release.version));
+        hash.field(&release.image.of(&ensemble.spec));
         for (key, value) in first_settings(ensemble) {
             hash.field(key);
             hash.field(value);

@@ -386,6 +386,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
               value: "ghcr.io/zkensemble/zk-operator:0.2.0"
+            - name: ZK_SERVER_IMAGE
+              value: "ghcr.io/zkensemble/zk-server"
           ports:
             - name: metrics
               containerPort: 8080

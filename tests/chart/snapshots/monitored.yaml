@@ -529,6 +529,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
               value: "ghcr.io/zkensemble/zk-operator:0.2.0"
+            - name: ZK_SERVER_IMAGE
+              value: "ghcr.io/zkensemble/zk-server"
             - name: RUST_LOG
               value: "info,zk_operator=debug"
             - name: NO_COLOR

@@ -454,6 +454,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
               value: "registry.example.com/zkensemble/zk-operator@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+            - name: ZK_SERVER_IMAGE
+              value: "ghcr.io/zkensemble/zk-server"
           ports:
             - name: metrics
               containerPort: 8080

@@ -17,7 +17,7 @@ use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, 
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
     History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, Refusal,
-    ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
+    Release, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
@@ -147,6 +147,8 @@ pub(crate) struct Fake {
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
+    /// The operator's part of the template.
+    pub(crate) release: Release,
     /// Why members keep the template of an earlier operator.
     pub(crate) hold: Option<Hold>,
     /// The templates that a limit range or a webhook refuses.
@@ -232,6 +234,7 @@ impl Fake {
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             missing_secrets: Vec::new(),
+            release: Release::own().clone(),
             hold: None,
             forbidden: BTreeSet::new(),
             over_quota: BTreeSet::new(),
@@ -356,9 +359,14 @@ impl Fake {
         (bad && !self.local).then(|| "container proxy: ImagePullBackOff".to_owned())
     }
 
+    /// The revision that the resource and the operator ask for.
+    pub(crate) fn revision(&self) -> Revision {
+        Revision::by(&self.release, &self.ensemble, Stage::wanted(&self.ensemble))
+    }
+
     /// Whether every member asked for exists, runs the present template and is synced, and no other member does.
     pub(crate) fn done(&self) -> bool {
-        let target = Revision::of(&self.ensemble);
+        let target = self.revision();
         let wanted = Membership::wanted(&self.ensemble.spec);
         let fine = |m: &FakeMember| m.state == State::Synced && m.revision == target && m.lag == 0;
         self.wanted().agrees_with(&wanted)

@@ -9,6 +9,7 @@ use super::labels;
 use crate::layout::Layout;
 use crate::membership::Membership;
 use crate::template::revision::Revision;
+use crate::template::server_image::ServerImage;
 
 /// Directory of a pod's `zoo.cfg`.
 pub(crate) const CONFIG_DIR: &str = "/etc/zookeeper";
@@ -20,6 +21,8 @@ pub struct Blueprint<'a> {
     pub ensemble: &'a ZkEnsemble,
     /// Revision of the template for new pods.
     pub revision: Revision,
+    /// The image of zk-server, unless the resource names one.
+    pub server_image: ServerImage,
     /// The hosts and ports of the members.
     pub layout: Layout,
     /// The members that should have a pod.

@@ -44,6 +44,7 @@ pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
 pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
 use super::revision::Revision;
+use super::server_image::ServerImage;
 use super::stage::Stage;
 use super::zoo_cfg::pod_settings;
 use crate::layout::Layout;
@@ -55,6 +56,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], Stri
     let blueprint = Blueprint {
         ensemble,
         revision: Revision::recorded(&stage.mark()),
+        server_image: ServerImage::default(),
         layout: Layout::Cluster { namespace: String::new(), domain: String::new() },
         members: Membership::default(),
         record: None,

@@ -83,7 +83,7 @@ pub(super) fn template(blueprint: &Blueprint<'_>, component: Component) -> Value
         "terminationGracePeriodSeconds": grace_seconds(ensemble),
         "securityContext": security_context(blueprint),
         "affinity": added.affinity.as_ref().map_or(own_affinity, |affinity| json!(affinity)),
-        "containers": [container(ensemble, component, &secrets)],
+        "containers": [container(blueprint, component, &secrets)],
         "volumes": [
             config_map::volume(ensemble.name(), revision),
             { "name": "acts", "secret": { "secretName": secret::token_secret_name(ensemble.name()), "defaultMode": 0o440 } },
@@ -177,7 +177,8 @@ fn add(spec: &mut Value, name: &str, component: Component, added: &PodTemplate) 
     }
 }
 
-fn container(ensemble: &ZkEnsemble, component: Component, secrets: &[(Purpose, &str)]) -> Value {
+fn container(blueprint: &Blueprint<'_>, component: Component, secrets: &[(Purpose, &str)]) -> Value {
+    let ensemble = blueprint.ensemble;
     let config = format!("{CONFIG_DIR}/{SETTINGS}");
     let base = component.first_id(ensemble.spec.id_offset()).to_string();
     let port = |(name, port)| json!({ "name": name, "containerPort": port, "protocol": "TCP" });
@@ -197,7 +198,7 @@ fn container(ensemble: &ZkEnsemble, component: Component, secrets: &[(Purpose, &
     mounts.extend(ensemble.spec.pod_template.volume_mounts.iter().map(|mount| json!(mount)));
     let mut container = json!({
         "name": CONTAINER,
-        "image": ensemble.spec.effective_image(),
+        "image": blueprint.server_image.of(&ensemble.spec),
         "imagePullPolicy": "IfNotPresent",
         "command": ["zk-server", "start", "--config", config, "--id-from-hostname", base],
         "ports": ports,

@@ -45,6 +45,7 @@ fn blueprint(ensemble: &ZkEnsemble) -> Blueprint<'_> {
     Blueprint {
         ensemble,
         revision: Revision::of(ensemble),
+        server_image: ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: ensemble.spec.cluster_domain.clone() },
         members: Membership::wanted(&ensemble.spec),
         record: None,

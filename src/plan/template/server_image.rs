@@ -1,0 +1,111 @@
+//! The image of zk-server for resources that name none.
+
+use std::str::FromStr;
+
+use zk_crd::ZkEnsembleSpec;
+
+/// The repository without `--server-image`. A recorded release that names no repository means this one, so it cannot change.
+const REPOSITORY: &str = "ghcr.io/zkensemble/zk-server";
+
+/// The repository for resources without `spec.image`, and the tag for those without `spec.version`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerImage {
+    repository: String,
+    tag: String,
+}
+
+impl Default for ServerImage {
+    fn default() -> Self {
+        Self::recorded(env!("CARGO_PKG_VERSION"))
+    }
+}
+
+impl ServerImage {
+    /// The image of the members of an ensemble with this `spec`.
+    #[must_use]
+    pub fn of(&self, spec: &ZkEnsembleSpec) -> String {
+        let tag = spec.version.as_ref().unwrap_or(&self.tag);
+        spec.image.clone().unwrap_or_else(|| format!("{}:{tag}", self.repository))
+    }
+
+    /// Reads the text of [`Self::record`].
+    pub(super) fn recorded(text: &str) -> Self {
+        let (repository, tag) = text.rsplit_once(':').unwrap_or((REPOSITORY, text));
+        Self { repository: repository.to_owned(), tag: tag.to_owned() }
+    }
+
+    /// The text for a status. It leaves out the default repository, as operators without `--server-image` expect.
+    pub(super) fn record(&self) -> String {
+        if self.repository == REPOSITORY { self.tag.clone() } else { self.to_string() }
+    }
+}
+
+impl std::fmt::Display for ServerImage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}:{}", self.repository, self.tag)
+    }
+}
+
+impl FromStr for ServerImage {
+    type Err = &'static str;
+
+    /// Reads `REPOSITORY[:TAG]`. Without a tag, the image has the version of this operator.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        // A colon before a slash begins the port of the registry.
+        let tagged = text.rsplit_once(':').filter(|(_, tag)| !tag.contains('/'));
+        let (repository, tag) = tagged.unwrap_or((text, env!("CARGO_PKG_VERSION")));
+        let only = |text: &str, signs: &str| {
+            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
+        };
+        let (registry, path) = repository.split_once('/').unwrap_or(("localhost", repository));
+        if text.contains('@') {
+            Err(
+                "it cannot have a digest, because spec.version replaces the tag: put the digest into spec.image",
+            )
+        } else if !only(registry, "._-:[]") || !path.split('/').all(|part| only(part, "._-")) {
+            Err("the repository must be a name such as registry.example.com:5000/zkensemble/zk-server")
+        } else if !only(tag, "._-") || tag.starts_with(['.', '-']) || tag.len() > 128 {
+            Err("the tag must be a word of at most 128 letters, digits and the signs . _ -")
+        } else {
+            Ok(Self { repository: repository.to_owned(), tag: tag.to_owned() })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_port_of_a_registry_is_not_a_tag() {
+        let own = env!("CARGO_PKG_VERSION");
+        for (text, repository, tag) in [
+            ("zk-server", "zk-server", own),
+            ("my-host:5000/a/zk-server", "my-host:5000/a/zk-server", own),
+            ("my-host:5000/zk-server:1.0-rc.1", "my-host:5000/zk-server", "1.0-rc.1"),
+            ("[fd00::1]:5000/zk:1", "[fd00::1]:5000/zk", "1"),
+        ] {
+            let image: ServerImage = text.parse().expect(text);
+            assert_eq!((image.repository.as_str(), image.tag.as_str()), (repository, tag));
+        }
+        assert_eq!(REPOSITORY.parse(), Ok(ServerImage::default()));
+    }
+
+    #[test]
+    fn a_text_that_names_no_image_is_refused() {
+        for text in [
+            "",
+            ":1",
+            "zk:",
+            "zk:-1",
+            "zk:1:2",
+            "host//zk",
+            "host/zk/",
+            "https://host/zk",
+            "a b",
+            "zk@sha256:00",
+        ] {
+            assert!(text.parse::<ServerImage>().is_err(), "{text}");
+        }
+    }
+}
