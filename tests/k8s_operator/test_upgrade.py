@@ -17,11 +17,11 @@ from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
 @pytest.fixture(scope="module", params=["8d58c3f", "fc38864"])
 def commit(request, tmp_path_factory):
-    """A release. The cluster has its images, with the commit as their tag."""
-    folder = tmp_path_factory.mktemp("images")
-    make = [sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(request.param), "--tag", request.param, "--output", folder]
-    subprocess.run(make, check=True)
-    subprocess.run([REPO / "tests/cluster/cluster.py", "load-image", *folder.glob("*.tar")], check=True)
+    """A release. The cluster has its images with the commit as their tag, and its server with the tag that its operator names."""
+    for arguments in (["--tag", request.param], ["--tag", "0.1.0", "zk-server"]):
+        folder = tmp_path_factory.mktemp("images")
+        subprocess.run([sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(request.param), "--output", folder, *arguments], check=True)
+        subprocess.run([REPO / "tests/cluster/cluster.py", "load-image", *folder.glob("*.tar")], check=True)
     return request.param
 
 

@@ -46,7 +46,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- range $key, $value := .Values.serverImage }}
 {{- $_ := set $image $key $value }}
 {{- end }}
-{{- include "zk-operator.repository" (dict "root" . "image" $image) }}{{ with $image.tag }}:{{ . }}{{ end }}
+{{- /* The tag of a build can differ from the version that its operator knows. */}}
+{{- $own := ternary .Chart.AppVersion "" (empty (or .Values.image.tag .Values.image.digest)) }}
+{{- include "zk-operator.repository" (dict "root" . "image" $image) }}{{ with $image.tag | default $own }}:{{ . }}{{ end }}
 {{- end }}
 
 {{- define "zk-operator.image" -}}

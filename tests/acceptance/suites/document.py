@@ -109,7 +109,7 @@ def skip_reason(why):
 
 def printable(why):
     """One short cell: no paths of this machine, nothing that ends the cell."""
-    text = re.sub(r"(?<![\w.])/(?:tmp|root|home|work|var|usr)/[^\s'\"):]*/", "", " ".join(why.split())).replace("|", "\\|")
+    text = re.sub(r"(?<![\w.])/(?:tmp|root|home|work|var|usr)/[^\s'\"):]*/", "", " ".join(why.split())).replace("|", "\\|").replace("<", "\\<")
     return text if len(text) <= WHY_MAX else text[: WHY_MAX - 1].rstrip("\\ ") + "…"
 
 

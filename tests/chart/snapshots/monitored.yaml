@@ -530,7 +530,7 @@ spec:
             - name: ZK_AGENT_IMAGE
               value: "ghcr.io/zkensemble/zk-operator:0.2.0"
             - name: ZK_SERVER_IMAGE
-              value: "ghcr.io/zkensemble/zk-server"
+              value: "ghcr.io/zkensemble/zk-server:0.2.0"
             - name: RUST_LOG
               value: "info,zk_operator=debug"
             - name: NO_COLOR

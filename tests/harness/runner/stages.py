@@ -54,6 +54,7 @@ ON_KUBERNETES = [str(REPO / "tests/cluster/cluster.py"), "run", *PYTEST, "--dura
 SCRIPTS = ["tests/harness/setup.sh", "tests/harness/common.sh", "tests/harness/java-server.sh", "tests/cluster/build.sh", "tests/cluster/machine.sh", ".ci/run"]
 SCRIPTS += ["tests/cluster/oldest.sh"]
 SCRIPTS += sorted(str(path.relative_to(REPO)) for pattern in ("**/*.sh", "debian/p*") for path in (REPO / "packaging").glob(pattern))
+TYPED = ["tests/harness/run_tests.py", "packaging/release.py", "tests/docs/reference.py", "tests/docs/preprocessor.py"]
 ACCEPTANCE = [sys.executable, str(REPO / "tests/acceptance/run.py")]
 
 
@@ -100,7 +101,7 @@ def stages(level: Level) -> list[Stage]:
         Stage("sim", check, ["cargo", "test", *SIM, "--no-fail-fast"], 7200 if full else 1200, environment={"SIM_SEEDS": seeds},
               alone="cargo test -p zk-sim --features mutants {target} -- --exact {test}"),
         Stage("ruff", test, [str(VENV_PYTHON), "-m", "ruff", "check", "--no-cache", "tests", "packaging"], 60, load=1.0, needs=(), counts=False),
-        Stage("mypy", test, [str(VENV_PYTHON), "-m", "mypy", "--strict", f"--cache-dir={LOGS / 'mypy'}", "tests/harness/run_tests.py", "packaging/release.py"],
+        Stage("mypy", test, [str(VENV_PYTHON), "-m", "mypy", "--strict", f"--cache-dir={LOGS / 'mypy'}", *TYPED],
               120, load=1.0, needs=(), counts=False),
         Stage("shellcheck", test, ["shellcheck", "--external-sources", "--source-path=SCRIPTDIR", "--severity=warning", *SCRIPTS], 60, load=1.0, needs=(),
               counts=False),
@@ -128,6 +129,7 @@ def stages(level: Level) -> list[Stage]:
         Stage("hostile", test, cargo_test("--test=hostile"), 300, load=2.0),
         python_suite("runners", 60, 0.5, "harness", "acceptance", full=full),
         python_suite("chart", 300, 1.0, full=full, absent=built(HELM, "tests/harness/setup.sh helm")),
+        python_suite("docs", 120, 0.5, full=full),
         # In full, it builds two releases, and waits for emulator and clusters.
         python_suite("release", 4 * 3600 if full else 120, 2.0 if full else 0.5, full=full),
         python_suite("page", 300, 2.0, full=full, level=whole),
