@@ -1,19 +1,4 @@
-# TLS with clients and between members. Members that run are moved there without a pause, and back when this is taken out.
-# The Secret has tls.crt, tls.key and ca.crt, as cert-manager writes them for:
-#
-#   apiVersion: cert-manager.io/v1
-#   kind: Certificate
-#   metadata:
-#     name: secured
-#   spec:
-#     secretName: secured-tls
-#     dnsNames:
-#       # Members know each other by these names, clients the ensemble by the other.
-#       - "*.secured-headless.default.svc.cluster.local"
-#       - secured.default.svc
-#     usages: [server auth, client auth]
-#     issuerRef:
-#       name: YOUR-ISSUER
+# TLS with clients and between members, with a certificate from cert-manager. docs/tls.md shows how to create the issuer `zoo-ca`.
 apiVersion: zkensemble.dev/v1alpha1
 kind: ZkEnsemble
 metadata:
@@ -21,10 +6,15 @@ metadata:
 spec:
   tls:
     client:
+      # cert-manager writes tls.crt, tls.key and ca.crt into this Secret. To provide the Secret yourself, remove both issuerRefs.
       secretName: secured-tls
-      # Need: clients show a certificate that ca.crt vouches for. None: they need not.
+      issuerRef:
+        name: zoo-ca
+      # Need: clients must present a certificate that ca.crt signed. None: members ask for none.
       clientAuth: Need
       # With true, port 2181 still serves clients without TLS. With false, it accepts only TLS.
       plaintext: true
     quorum:
       secretName: secured-tls
+      issuerRef:
+        name: zoo-ca

@@ -56,6 +56,7 @@ pub enum Reason {
     BackupPending,
     BackupStale,
     Bootstrapping,
+    CertificateNotReady,
     ClockWrong,
     DataUnusable,
     /// The leader refuses writes that add data, because its disk is full.

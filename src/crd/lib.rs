@@ -35,7 +35,7 @@ pub use data_status::{BackupStatus, MigrationStatus, RestoreStatus, TreeStatus};
 pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
 pub use own_secrets::ACTS_SUFFIX;
 pub use pod_template::{PodTemplate, PodVolume};
-pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, QuorumTlsSpec, TlsSpec};
+pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, IssuerRef, QuorumTlsSpec, TlsSpec};
 pub use quantity::{Quantity, canonical, in_words, shortest, thousandths};
 pub use service::{
     ExternalAccess, ExternalTrafficPolicy, IpFamilies, IpFamily, IpFamilyPolicy, MEMBER_ID,

@@ -11,13 +11,24 @@ use super::own_secrets::{self, OWN_SECRET_MESSAGE};
 use super::violation::{Violation, violation};
 
 pub(super) const NOWHERE_MESSAGE: &str = "must say where members speak TLS: client, quorum or both";
+const ONE_ISSUER_MESSAGE: &str =
+    "client and quorum name one Secret and two issuers: use two Secrets, or one issuer";
+/// The API server gives the two `issuerRef`s different types, so the rule compares their fields.
+const ONE_ISSUER: &str = "!has(self.client) || !has(self.quorum) || !has(self.client.issuerRef) || !has(self.quorum.issuerRef) || \
+    self.client.secretName != self.quorum.secretName || self.client.issuerRef.name == self.quorum.issuerRef.name && \
+    self.client.issuerRef.kind == self.quorum.issuerRef.kind && self.client.issuerRef.group == self.quorum.issuerRef.group";
+const NAMES_MESSAGE: &str =
+    "dnsNames and ipAddresses need issuerRef: without it, the operator requests no certificate";
 const SECRET_MESSAGE: &str = "must be the name of a Secret";
 /// The pattern for the name of a Secret.
 const SECRET_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
 /// Where members use TLS. In local mode, a Secret is a directory with its name beside the file.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-#[x_kube(validation = Rule::new("has(self.client) || has(self.quorum)").message(NOWHERE_MESSAGE))]
+#[x_kube(
+    validation = Rule::new("has(self.client) || has(self.quorum)").message(NOWHERE_MESSAGE),
+    validation = Rule::new(ONE_ISSUER).message(ONE_ISSUER_MESSAGE)
+)]
 pub struct TlsSpec {
     /// TLS with clients, on port 2281.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -28,12 +39,28 @@ pub struct TlsSpec {
 }
 
 /// TLS with clients.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("has(self.issuerRef) || (!has(self.dnsNames) || size(self.dnsNames) == 0) && \
+        (!has(self.ipAddresses) || size(self.ipAddresses) == 0)").message(NAMES_MESSAGE)
+)]
 pub struct ClientTlsSpec {
     /// The Secret with the members' certificate for clients. Members accept client certificates that `ca.crt` signed.
     #[schemars(schema_with = "secret_name")]
     pub secret_name: String,
+    /// An issuer of cert-manager. With it, the operator requests a certificate for the names of members and Services, and
+    /// cert-manager writes it into `secretName`. Local mode ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_ref: Option<IssuerRef>,
+    /// Further host names for that certificate, such as those of load balancers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub dns_names: Vec<String>,
+    /// IP addresses for that certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub ip_addresses: Vec<String>,
     /// Whether clients have to present a certificate.
     #[serde(default)]
     pub client_auth: ClientAuth,
@@ -62,6 +89,26 @@ pub struct QuorumTlsSpec {
     /// `*.NAME-headless.NAMESPACE.svc.cluster.local`, and `ca.crt` must be the authority that signed it.
     #[schemars(schema_with = "secret_name")]
     pub secret_name: String,
+    /// An issuer of cert-manager. With it, the operator requests a certificate for the members' names, and cert-manager
+    /// writes it into `secretName`. Local mode ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_ref: Option<IssuerRef>,
+}
+
+/// An issuer, as in a Certificate of cert-manager.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct IssuerRef {
+    /// Name of the issuer.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// `Issuer` for one in the ensemble's namespace, `ClusterIssuer`, or the kind of an external issuer.
+    #[serde(default = "issuer")]
+    #[schemars(length(max = 63))]
+    pub kind: String,
+    /// API group of the issuer. Only external issuers have another one.
+    #[serde(default = "cert_manager")]
+    #[schemars(length(max = 253))]
+    pub group: String,
 }
 
 /// How clients authenticate.
@@ -80,6 +127,12 @@ pub struct AuthSpec {
 fn yes() -> bool {
     true
 }
+fn issuer() -> String {
+    "Issuer".to_owned()
+}
+fn cert_manager() -> String {
+    "cert-manager.io".to_owned()
+}
 
 pub(super) fn secret_name(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
@@ -97,6 +150,16 @@ pub(super) fn validate(tls: Option<&TlsSpec>, auth: Option<&AuthSpec>, found: &m
     let quorum = tls.and_then(|tls| tls.quorum.as_ref());
     if tls.is_some() && client.is_none() && quorum.is_none() {
         found.push(violation("spec.tls", NOWHERE_MESSAGE));
+    }
+    if let Some((client, quorum)) = client.zip(quorum)
+        && client.secret_name == quorum.secret_name
+        && client.issuer_ref.as_ref().zip(quorum.issuer_ref.as_ref()).is_some_and(|(one, other)| one != other)
+    {
+        found.push(violation("spec.tls", ONE_ISSUER_MESSAGE));
+    }
+    if client.is_some_and(|tls| tls.issuer_ref.is_none() && tls.dns_names.len() + tls.ip_addresses.len() > 0)
+    {
+        found.push(violation("spec.tls.client", NAMES_MESSAGE));
     }
     let secrets = [
         ("tls.client", client.map(|client| &client.secret_name)),

@@ -127,7 +127,8 @@ pub struct ZkEnsembleSpec {
     #[x_kube(validation = Rule::new("self.matches('^[^ \\t\\n]+$')").message(IMAGE_MESSAGE))]
     pub image: Option<String>,
 
-    /// Version of zk-server, which is the tag of the default image. The default is the operator's own version.
+    /// Version of zk-server, which is the tag in the operator's repository of server images (the chart's `serverImage`). The
+    /// default is the tag of `serverImage`, or else the operator's own version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9A-Za-z_][0-9A-Za-z_.-]{0,127}$"))]
     pub version: Option<String>,

@@ -184,7 +184,8 @@ pub struct RolloutStatus {
     /// members are created from this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed: Option<String>,
-    /// The operator release of the template `lastCompleted`. A hint: without it, that was the first release.
+    /// The operator's part of the template `lastCompleted`: its server image and a hash. A hint: without it, that was the
+    /// first release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed_release: Option<String>,
     /// Revisions in use with which some member took part. A hint: the operator tries any other revision on one member

@@ -43,6 +43,7 @@ use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
 use crate::concerns::{agenda, rollout, scaling, storage};
 pub use crate::membership::{MemberId, Membership};
+pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::MemberFacts;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
@@ -51,6 +52,7 @@ pub use crate::observation::observed::{
 };
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};
+pub use crate::template::certificates::issuers;
 pub use crate::template::objects::PendingRestarts;
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;

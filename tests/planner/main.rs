@@ -4,6 +4,7 @@ mod admission;
 mod beginnings;
 mod bootstrap;
 mod causes;
+mod certificates;
 mod chroot;
 mod disk;
 mod facts;

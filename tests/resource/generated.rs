@@ -32,7 +32,7 @@ fn the_chart_has_the_same_crd_and_the_same_rights() {
     for file in ["crds/zkensembles.yaml", "crds/zknodes.yaml", "src/operator/kube/rbac.yaml"] {
         let copy = file
             .replace("crds/", "charts/zk-operator/files/")
-            .replace("src/kube/", "charts/zk-operator/files/");
+            .replace("src/operator/kube/", "charts/zk-operator/files/");
         assert!(read(file) == read(&copy), "the chart's copy is out of date: cp {file} {copy}");
     }
 }

@@ -59,6 +59,19 @@ fn cel_and_offline_rules_agree_on_tls() {
         (tls(json!({ "client": { "secretName": "a", "clientAuth": "None", "plaintext": false } })), true),
         (tls(json!({})), false),
     ]);
+    let issued =
+        |secret: &str, issuer: &str| json!({ "secretName": secret, "issuerRef": { "name": issuer } });
+    let spelled =
+        json!({ "secretName": "a", "issuerRef": { "name": "x", "kind": "Issuer" }, "dnsNames": ["b"] });
+    agree(&[
+        (tls(json!({ "client": spelled, "quorum": issued("a", "x") })), true),
+        (tls(json!({ "client": issued("a", "x"), "quorum": issued("b", "y") })), true),
+        (tls(json!({ "client": issued("a", "x"), "quorum": { "secretName": "a" } })), true),
+        (tls(json!({ "client": issued("a", "x"), "quorum": issued("a", "y") })), false),
+        (tls(json!({ "client": { "secretName": "a", "dnsNames": [] } })), true),
+        (tls(json!({ "client": { "secretName": "a", "dnsNames": ["b"] } })), false),
+        (tls(json!({ "client": { "secretName": "a", "ipAddresses": ["::1"] } })), false),
+    ]);
 }
 
 #[test]

@@ -35,7 +35,8 @@ rules:
   - apiGroups: [""]
     resources: [configmaps, services]
     verbs: [get, list, watch, create, patch, delete]
-  # Only by name, and never read in bulk: the token of each ensemble, the credentials of each ZkNode, and whether a Secret exists that one names.
+  # Only by name, never in bulk. The operator reads its own tokens, the credentials of each ZkNode, and whether the Secrets of an ensemble exist.
+  # It also fetches TLS Secrets, whose private keys come with them, to recognise a member and to check what cert-manager issued.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create]
@@ -69,6 +70,13 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [get, create, patch, delete]
+  # For `issuerRef`. A request says why its Certificate is not issued.
+  - apiGroups: [cert-manager.io]
+    resources: [certificates]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [cert-manager.io]
+    resources: [certificaterequests]
+    verbs: [list]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]

@@ -4600,6 +4600,42 @@ spec:
                         - Want
                         - None
                         type: string
+                      dnsNames:
+                        description: Further host names for that certificate, such as those of load balancers.
+                        items:
+                          type: string
+                        maxItems: 64
+                        type: array
+                      ipAddresses:
+                        description: IP addresses for that certificate.
+                        items:
+                          type: string
+                        maxItems: 64
+                        type: array
+                      issuerRef:
+                        description: |-
+                          An issuer of cert-manager. With it, the operator requests a certificate for the names of members and Services, and
+                          cert-manager writes it into `secretName`. Local mode ignores it.
+                        nullable: true
+                        properties:
+                          group:
+                            default: cert-manager.io
+                            description: API group of the issuer. Only external issuers have another one.
+                            maxLength: 253
+                            type: string
+                          kind:
+                            default: Issuer
+                            description: "`Issuer` for one in the ensemble's namespace, `ClusterIssuer`, or the kind of an external issuer."
+                            maxLength: 63
+                            type: string
+                          name:
+                            description: Name of the issuer.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
                       plaintext:
                         default: true
                         description: Whether port 2181 still accepts clients without TLS.
@@ -4618,12 +4654,41 @@ spec:
                     required:
                     - secretName
                     type: object
+                    x-kubernetes-validations:
+                    - message: "dnsNames and ipAddresses need issuerRef: without it, the operator requests no certificate"
+                      rule: >-
+                        has(self.issuerRef) || (!has(self.dnsNames) || size(self.dnsNames) == 0) &&
+                        (!has(self.ipAddresses) || size(self.ipAddresses) == 0)
                   quorum:
                     description: >-
                       TLS between members. The operator introduces or removes it in three rolling
                       restarts, without an interruption.
                     nullable: true
                     properties:
+                      issuerRef:
+                        description: |-
+                          An issuer of cert-manager. With it, the operator requests a certificate for the members' names, and cert-manager
+                          writes it into `secretName`. Local mode ignores it.
+                        nullable: true
+                        properties:
+                          group:
+                            default: cert-manager.io
+                            description: API group of the issuer. Only external issuers have another one.
+                            maxLength: 253
+                            type: string
+                          kind:
+                            default: Issuer
+                            description: "`Issuer` for one in the ensemble's namespace, `ClusterIssuer`, or the kind of an external issuer."
+                            maxLength: 63
+                            type: string
+                          name:
+                            description: Name of the issuer.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
                       secretName:
                         description: |-
                           The Secret with the certificate of all members. It must be valid for their host names, for example with
@@ -4642,10 +4707,12 @@ spec:
                 x-kubernetes-validations:
                 - message: "must say where members speak TLS: client, quorum or both"
                   rule: has(self.client) || has(self.quorum)
+                - message: "client and quorum name one Secret and two issuers: use two Secrets, or one issuer"
+                  rule: "!has(self.client) || !has(self.quorum) || !has(self.client.issuerRef) || !has(self.quorum.issuerRef) || self.client.secretName != self.quorum.secretName || self.client.issuerRef.name == self.quorum.issuerRef.name && self.client.issuerRef.kind == self.quorum.issuerRef.kind && self.client.issuerRef.group == self.quorum.issuerRef.group"
               version:
-                description: >-
-                  Version of zk-server, which is the tag of the default image. The default is the
-                  operator's own version.
+                description: |-
+                  Version of zk-server, which is the tag in the operator's repository of server images (the chart's `serverImage`). The
+                  default is the tag of `serverImage`, or else the operator's own version.
                 nullable: true
                 pattern: ^[0-9A-Za-z_][0-9A-Za-z_.-]{0,127}$
                 type: string
@@ -5154,7 +5221,9 @@ spec:
                     nullable: true
                     type: string
                   lastCompletedRelease:
-                    description: "The operator release of the template `lastCompleted`. A hint: without it, that was the first release."
+                    description: |-
+                      The operator's part of the template `lastCompleted`: its server image and a hash. A hint: without it, that was the
+                      first release.
                     nullable: true
                     type: string
                   lastStep:

@@ -15,6 +15,7 @@ use kube::api::{
 };
 use kube::{Client, Resource as _};
 use serde::de::DeserializeOwned;
+use zk_plan::CertificateFault;
 use zk_plan::template::objects::{Kind, MANAGER, Manifest};
 
 use super::Error;
@@ -44,6 +45,8 @@ pub(super) struct Applied {
     objects: BTreeMap<Key, (u64, Mark)>,
     /// Whether the user was informed that the cluster has no PodMonitors.
     pub(super) no_monitors: bool,
+    /// Why Certificates could not be applied in the last pass.
+    pub(super) certificate_faults: BTreeMap<String, CertificateFault>,
 }
 
 impl Applied {

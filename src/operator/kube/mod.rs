@@ -12,6 +12,7 @@ mod agents;
 mod apply;
 mod backup;
 mod cache;
+mod certificates;
 mod chroot;
 mod claims;
 mod cluster;

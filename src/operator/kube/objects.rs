@@ -108,6 +108,7 @@ impl PassContext<'_> {
         if self.ensemble.spec.secret_session_passwords && !seen.has_session_secret {
             self.applier().create(&session_secret(&blueprint, &zk_probe::token()?)).await?;
         }
+        self.certificates(&blueprint, seen).await;
         let mut manifests = blueprint.manifests();
         let mut held = BTreeSet::new();
         for component in Component::ALL {

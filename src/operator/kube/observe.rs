@@ -16,7 +16,7 @@ use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
-    AGENT, Component, Kind, POD_MONITOR, Record, member_of_pod, recorded, selector_text, stateful_set_name,
+    AGENT, Component, Kind, Record, member_of_pod, recorded, selector_text, stateful_set_name,
 };
 use zk_plan::{History, Layout, MemberId, Observed, Process, Timestamp};
 
@@ -82,11 +82,11 @@ impl Cluster {
             Some(known) if !fresh => known,
             known => self.ask(ensemble, known).await?,
         };
-        let current = unwatched.take().filter(|unwatched| !fresh && unwatched.is_current(ensemble, applied));
-        let unwatched = unwatched.insert(match current {
-            Some(current) => current,
-            None => self.read_unwatched(ensemble, applied).await?,
-        });
+        let current = match unwatched.take() {
+            Some(before) if !fresh && before.is_current(ensemble, applied) => before,
+            before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
+        };
+        let unwatched = unwatched.insert(current);
         let owner = ensemble.metadata.uid.as_deref().unwrap_or_default();
         let mut marks = Marks::new();
         mark(&mut marks, &sets, owner);
@@ -95,7 +95,7 @@ impl Cluster {
         mark(&mut marks, &accounts, owner);
         mark(&mut marks, &budgets, owner);
         mark(&mut marks, &policies, owner);
-        marks.extend(unwatched.monitor.clone().map(|mark| ((POD_MONITOR, name.to_owned()), mark)));
+        marks.extend(unwatched.marks(name));
         let pods: BTreeMap<MemberId, Pod> = pods
             .into_iter()
             .filter_map(|pod| {
@@ -115,6 +115,7 @@ impl Cluster {
                 history,
                 release: self.release.clone(),
                 missing_secrets: unwatched.missing_secrets.clone(),
+                certificates: unwatched.certificates.wanted.clone(),
                 ..Observed::new(layout)
             },
             record,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, PodSpec};
 use zk_plan::template::objects::{Component, PENDING_RESTARTS, Record, has_secure_port};
 use zk_plan::{MemberId, Observed, PendingRestarts};
 
@@ -58,9 +58,19 @@ impl Seen {
 
     /// Whether an existing pod, or one that a set may create, has a port for TLS with clients.
     pub(super) fn secure(&self) -> bool {
+        self.pod_specs().any(has_secure_port)
+    }
+
+    /// Whether one of these pods has a volume of `secret`.
+    pub(super) fn mounts(&self, secret: &str) -> bool {
+        let volumes = self.pod_specs().flat_map(|pod| pod.volumes.iter().flatten());
+        volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_deref()).any(|name| name == secret)
+    }
+
+    fn pod_specs(&self) -> impl Iterator<Item = &PodSpec> {
         let pods = self.pods.values().filter_map(|pod| pod.spec.as_ref());
         let held = self.sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
-        pods.chain(held).any(has_secure_port)
+        pods.chain(held)
     }
 
     /// The restarts for which the set holds its template.

@@ -1,15 +1,16 @@
-//! Reads objects that the operator does not watch: Secrets, which it may only read by name, and the PodMonitor. It
-//! reads them rarely, and always before it carries out a step.
+//! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor and the
+//! Certificates. It reads them rarely, and always before it carries out a step.
 
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 use zk_crd::ZkEnsemble;
-use zk_plan::template::objects::{POD_MONITOR, TOKEN_KEY, token_secret_name};
-use zk_plan::{secrets_of, session_secret_name};
+use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
+use zk_plan::{issuers, secrets_of, session_secret_name};
 
-use super::apply::{Applied, Mark};
+use super::apply::{Applied, Mark, Marks};
+use super::certificates::Certificates;
 use super::{Cluster, Error};
 
 /// How long the result is used while nothing is missing.
@@ -24,13 +25,25 @@ pub(super) struct UnwatchedObjects {
     pub(super) missing_secrets: Vec<String>,
     /// Whether the resource asks for the secret of session passwords, and it exists.
     pub(super) has_session_secret: bool,
-    pub(super) monitor: Option<Mark>,
+    monitor: Option<Mark>,
+    pub(super) certificates: Certificates,
     /// The Secrets that were looked up.
     secrets: Vec<String>,
     at: Instant,
 }
 
 impl UnwatchedObjects {
+    /// The versions of the PodMonitor and the Certificates of ensemble `name`.
+    pub(super) fn marks(&self, name: &str) -> Marks {
+        let monitor = self.monitor.iter().map(|mark| (POD_MONITOR, name, mark));
+        let certificates =
+            self.certificates.marks.iter().map(|(name, mark)| (CERTIFICATE_KIND, name.as_str(), mark));
+        monitor
+            .chain(certificates)
+            .map(|(kind, name, mark)| ((kind, name.to_owned()), mark.clone()))
+            .collect()
+    }
+
     /// Whether the result can still be used if the operator does nothing.
     pub(super) fn is_current(&self, ensemble: &ZkEnsemble, applied: &Applied) -> bool {
         self.token.is_some()
@@ -38,12 +51,13 @@ impl UnwatchedObjects {
             && self.missing_secrets.is_empty()
             && self.secrets.iter().map(String::as_str).eq(secrets_of(ensemble))
             && self.monitor.as_ref() == applied.mark(POD_MONITOR, ensemble.name())
+            && self.certificates.are_issued(ensemble, applied)
             && self.at.elapsed() < CURRENT
     }
 }
 
 impl Cluster {
-    /// Reads all of these objects.
+    /// Reads all of these objects. `before` is the last result.
     ///
     /// # Errors
     /// The API server refused, or did not answer.
@@ -51,6 +65,7 @@ impl Cluster {
         &self,
         ensemble: &ZkEnsemble,
         applied: &Applied,
+        before: Option<&UnwatchedObjects>,
     ) -> Result<UnwatchedObjects, Error> {
         let (name, namespace) = (ensemble.name(), ensemble.metadata.namespace.as_deref().unwrap_or_default());
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
@@ -58,19 +73,26 @@ impl Cluster {
             true => self.applier(ensemble).mark(POD_MONITOR, name).await?,
             false => None,
         };
+        let had_none = before.is_some_and(|before| before.certificates.marks.is_empty())
+            && !applied.may_have(CERTIFICATE_KIND);
+        let certificates = match had_none && issuers(ensemble).is_empty() {
+            true => Certificates::default(),
+            false => self.read_certificates(ensemble, applied).await?,
+        };
         Ok(UnwatchedObjects {
             token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
             missing_secrets: missing_secrets(&secrets, ensemble).await?,
             has_session_secret: ensemble.spec.secret_session_passwords
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             monitor,
+            certificates,
             secrets: secrets_of(ensemble).into_iter().map(str::to_owned).collect(),
             at: Instant::now(),
         })
     }
 }
 
-/// Secrets that members need and that do not exist. The operator does not read the contents of the others.
+/// Secrets that members need and that do not exist.
 async fn missing_secrets(api: &Api<Secret>, ensemble: &ZkEnsemble) -> Result<Vec<String>, Error> {
     let mut missing = Vec::new();
     for name in secrets_of(ensemble) {

@@ -21,8 +21,8 @@ use crate::observation::observed::Observed;
 use crate::observation::old_reports;
 use crate::observation::view::{Seat, Standing, View};
 use crate::step::Step;
+use crate::template::old_servers;
 use crate::template::zoo_cfg::server_lines;
-use crate::template::{old_servers, secrets};
 
 /// Operators find their fence by this text, so it must not change.
 const FENCE: &str = "the members take over from the old ensemble";
@@ -53,7 +53,7 @@ impl Migration<'_> {
         let begun = self.members.iter().any(|facts| is_promoted(facts));
         if !begun {
             old_servers::parse(spec)?;
-            self.observed.missing_secrets.first().map_or(Ok(()), |secret| Err(secrets::missing(secret)))?;
+            self.observed.any_unusable_secret(self.ensemble).map_or(Ok(()), |(_, why)| Err(why))?;
         }
         if let Some(step) = self.restart() {
             return Ok(vec![step]);

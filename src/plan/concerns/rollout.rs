@@ -24,7 +24,6 @@ use crate::observation::observed::{Hold, Observed, Process};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::step::Step;
 use crate::template::revision::Revision;
-use crate::template::secrets;
 use crate::template::stage::Stage;
 
 /// Decides the next step. If the rollout waits for longer than its deadline, its phase is `Stalled`, whatever it waits
@@ -49,8 +48,8 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         let message = format!("the operator takes no steps while the annotation {PAUSE} is \"true\"");
         return Rollout::idle(Phase::Paused, None, message);
     }
-    let lacking = secrets::lacking(ensemble, Stage::of(&view.target), &observed.missing_secrets);
-    let missing_secret = lacking.map(|secret| Rollout::idle(Phase::Waiting, None, secrets::missing(secret)));
+    let lacking = observed.secrets_obstacle(ensemble, Stage::of(&view.target));
+    let missing_secret = lacking.map(|why| Rollout::idle(Phase::Waiting, None, why));
     let refused = observed.refusals.get(&view.target);
     if observed.membership.is_none() {
         if let Some(waits) = missing_secret {

@@ -170,6 +170,9 @@ impl Scaling<'_> {
             if let Err(closed) = open {
                 return Turn::closed(id, WHAT, &closed);
             }
+            if let Some(why) = scene.observed.certificate_obstacle(scene.ensemble, id) {
+                return Turn::Wait(format!("member {id} waits for its certificate: {why}"));
+            }
             let revision = for_lost(scene.ensemble, scene.view, scene.observed, scene.now).1.clone();
             return Step::Start { member: id, revision, reason: "the resource asks for it".to_owned() }
                 .into();

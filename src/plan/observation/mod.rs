@@ -1,5 +1,6 @@
 //! What an adapter saw, and what follows from it: who leads, who has joined, whose data differs, and since when.
 
+pub(crate) mod certificates;
 pub(crate) mod consistency;
 pub(crate) mod facts;
 pub(crate) mod history;
@@ -7,4 +8,5 @@ pub(crate) mod observed;
 pub(crate) mod old_reports;
 pub(crate) mod stage_progress;
 pub(crate) mod upgrade;
+mod usable_secrets;
 pub(crate) mod view;

@@ -6,6 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;
 use zk_member_api::Source;
 
+use super::certificates::Certificate;
 use super::facts::MemberFacts;
 use super::history::History;
 use crate::layout::Layout;
@@ -37,6 +38,8 @@ pub struct Observed {
     pub log_volumes: BTreeMap<MemberId, Volume>,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
     pub missing_secrets: Vec<String>,
+    /// The Certificates of [`crate::issuers`], by their Secrets. Empty if the platform requests none.
+    pub certificates: BTreeMap<String, Certificate>,
     /// The operator's part of the template that members should get.
     pub release: Release,
     /// Why members keep the template of an earlier operator. None if they do not. A change of the resource overrides
@@ -111,6 +114,7 @@ impl Observed {
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
             missing_secrets: Vec::new(),
+            certificates: BTreeMap::new(),
             release: Release::own().clone(),
             hold: None,
             old: OldEnsemble::default(),

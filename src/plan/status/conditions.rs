@@ -15,7 +15,6 @@ use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
 use crate::observation::view::{Standing, View};
-use crate::template::secrets;
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
@@ -122,13 +121,15 @@ fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
         (true, Reason::RolloutStalled, scene.rollout.message.clone())
     } else if let Some((reason, text)) = files(view) {
         (true, reason, text)
-    } else if let Some(secret) = scene.observed.missing_secrets.first() {
+    } else if let Some((reason, text)) = scene.observed.any_unusable_secret(scene.ensemble) {
         // Running members need the Secret only when they start again, which a failure of any node can cause.
-        (true, Reason::SecretMissing, secrets::missing(secret))
+        (true, reason, text)
     } else if let Some((reason, text)) = away(scene, down) {
         (true, reason, text)
-    } else if let Some((reason, text)) =
-        storage::refusal(view).or_else(|| memory::trouble(scene)).or_else(|| refused(scene))
+    } else if let Some((reason, text)) = storage::refusal(view)
+        .or_else(|| memory::trouble(scene))
+        .or_else(|| refused(scene))
+        .or_else(|| scene.observed.certificate_fault())
     {
         (true, reason, text)
     } else {

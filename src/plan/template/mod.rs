@@ -1,5 +1,6 @@
 //! What members start with: `zoo.cfg`, Secrets, the Kubernetes objects, and the revision that identifies a template.
 
+pub(crate) mod certificates;
 pub(crate) mod fnv;
 pub mod objects;
 pub(crate) mod old_servers;

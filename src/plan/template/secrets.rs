@@ -1,7 +1,7 @@
 //! The Secrets whose files members read, and the settings that name those files.
 //!
-//! The operator does not read these Secrets. The platform provides their files to the members, and members reload
-//! changed certificates by themselves. So the content of a Secret is not part of the template.
+//! The platform provides their files to the members, and members reload changed certificates by themselves. So the
+//! content of a Secret is not part of the template.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -46,7 +46,7 @@ pub(crate) fn needed(ensemble: &ZkEnsemble, stage: Stage) -> Vec<(Purpose, Cow<'
 }
 
 /// Those of them that the resource names.
-fn of_user(ensemble: &ZkEnsemble, stage: Stage) -> impl Iterator<Item = (Purpose, &str)> {
+pub(crate) fn of_user(ensemble: &ZkEnsemble, stage: Stage) -> impl Iterator<Item = (Purpose, &str)> {
     let client = client_tls(ensemble).map(|client| (Purpose::Client, client.secret_name.as_str()));
     let quorum = quorum_secret(ensemble, stage);
     let auth = ensemble.spec.auth.as_ref().map(|auth| (Purpose::Auth, auth.secret_name.as_str()));
@@ -91,12 +91,6 @@ pub fn secrets_of(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
     let named = of_user(ensemble, Stage::tls(Level::Required)).map(|(_, secret)| secret);
     let old = for_migration(ensemble).into_iter().filter(|_| !ensemble.has_begun()).map(|(_, secret)| secret);
     named.chain(stage::remembered(ensemble)).chain(old).collect()
-}
-
-/// The first of the `absent` Secrets that members at `stage` need in order to start.
-pub(crate) fn lacking<'a>(ensemble: &'a ZkEnsemble, stage: Stage, absent: &[String]) -> Option<&'a str> {
-    let mut needed = of_user(ensemble, stage).map(|(_, secret)| secret);
-    needed.find(|secret| absent.iter().any(|absent| absent == secret))
 }
 
 /// The message about a missing Secret.

@@ -274,6 +274,22 @@ rules:
     - patch
     - delete
   - apiGroups:
+    - cert-manager.io
+    resources:
+    - certificates
+    verbs:
+    - get
+    - list
+    - create
+    - patch
+    - delete
+  - apiGroups:
+    - cert-manager.io
+    resources:
+    - certificaterequests
+    verbs:
+    - list
+  - apiGroups:
     - events.k8s.io
     resources:
     - events

@@ -16,8 +16,8 @@ use std::sync::LazyLock;
 use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
-    History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan, Refusal,
-    Release, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
+    Certificate, History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan,
+    Refusal, Release, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
@@ -147,6 +147,8 @@ pub(crate) struct Fake {
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
+    /// What cert-manager has made of the Certificates.
+    pub(crate) certificates: BTreeMap<String, Certificate>,
     /// The operator's part of the template.
     pub(crate) release: Release,
     /// Why members keep the template of an earlier operator.
@@ -205,7 +207,7 @@ pub(crate) fn ensemble(voters: i32, observers: i32) -> ZkEnsemble {
 
 /// Members that speak TLS with each other by the certificate of this Secret.
 pub(crate) fn quorum_tls(secret: &str) -> TlsSpec {
-    TlsSpec { client: None, quorum: Some(QuorumTlsSpec { secret_name: secret.to_owned() }) }
+    TlsSpec { client: None, quorum: Some(QuorumTlsSpec { secret_name: secret.to_owned(), issuer_ref: None }) }
 }
 
 /// The status reports each refusal of the one leader and each recent kill, and nothing else.
@@ -234,6 +236,7 @@ impl Fake {
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             missing_secrets: Vec::new(),
+            certificates: BTreeMap::new(),
             release: Release::own().clone(),
             hold: None,
             forbidden: BTreeSet::new(),

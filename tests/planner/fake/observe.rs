@@ -32,6 +32,7 @@ impl Fake {
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
             missing_secrets,
+            certificates: self.certificates.clone(),
             release: self.release.clone(),
             hold: self.hold.clone(),
             old: self.old_ensemble(),

@@ -8,6 +8,7 @@
 
 mod agent;
 mod blueprint;
+mod certificate;
 mod config_map;
 mod disruption_budget;
 mod labels;
@@ -32,6 +33,7 @@ use zk_crd::ZkEnsemble;
 pub use self::agent::{AGENT, agent, runs_agent};
 pub(crate) use self::blueprint::CONFIG_DIR;
 pub use self::blueprint::{Blueprint, Kind, Manifest, Record};
+pub use self::certificate::CERTIFICATE_KIND;
 pub use self::config_map::{recorded, revision_of_config};
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
@@ -69,8 +71,8 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], Stri
 }
 
 impl Blueprint<'_> {
-    /// All objects, with three exceptions: the StatefulSets, which depend on the template to hold, the Secret, which is
-    /// created only once, and the members' own Services, without which members still serve.
+    /// All objects except the StatefulSets, which depend on the template to hold, the Secret, which is created only
+    /// once, and the Certificates and the members' own Services, without which members still serve.
     #[must_use]
     pub fn manifests(&self) -> Vec<Manifest> {
         let name = self.ensemble.name();

@@ -11,6 +11,7 @@ use zk_crd::{IpFamilies, IpFamilyPolicy, MEMBER_ID, MemberServiceSpec, ZkEnsembl
 use super::{Blueprint, Manifest, labels};
 use crate::layout::{POD_ADMIN_PORT, POD_SECURE_PORT};
 use crate::membership::{MemberId, Membership};
+use crate::template::certificates::member_service;
 use crate::template::secrets::client_tls;
 
 /// The name and number of a port. Probes, monitors and policies use the name.
@@ -105,8 +106,7 @@ fn of_member(blueprint: &Blueprint<'_>, service: &MemberServiceSpec, id: MemberI
         |(key, value): (&String, &String)| (key.clone(), value.replace(MEMBER_ID, &id.to_string()).into());
     let annotations: serde_json::Map<String, Value> = service.annotations.iter().map(own).collect();
     let body = json!({ "metadata": { "labels": service.labels, "annotations": annotations }, "spec": spec });
-    // The name differs from that of the pod, because another ensemble may have that name and a Service with it.
-    blueprint.manifest::<Service>(&format!("{name}-member-{id}"), body)
+    blueprint.manifest::<Service>(&member_service(blueprint.ensemble, id), body)
 }
 
 /// The IP families of all Services. If the list has one family, the policy is set too. Otherwise the API server keeps

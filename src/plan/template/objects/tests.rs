@@ -417,3 +417,28 @@ fn each_step_to_tls_is_a_template_of_its_own() {
         );
     }
 }
+
+#[test]
+fn a_certificate_has_the_names_of_each_use_of_its_secret() {
+    let specs = |spec: &str| -> Vec<Value> {
+        let mut ensemble = ensemble(spec);
+        ensemble.metadata.namespace = Some("n".to_owned());
+        blueprint(&ensemble).certificates().into_iter().map(|mut found| found.body["spec"].take()).collect()
+    };
+    assert_eq!(specs("tls: { quorum: { secretName: q } }"), Vec::<Value>::new());
+    let apart =
+        specs("tls: { client: { secretName: c }, quorum: { secretName: q, issuerRef: { name: ca } } }");
+    let [quorum] = &apart[..] else { panic!("{apart:?}") };
+    assert_eq!(quorum["dnsNames"], json!(["*.zoo-headless.n.svc.cluster.local"]));
+    assert_eq!(quorum["issuerRef"], json!({ "name": "ca", "kind": "Issuer", "group": "cert-manager.io" }));
+    let shared = specs(
+        "replicas: 1, clusterDomain: d, service: { perMember: { type: NodePort } }, tls: { quorum: { secretName: s }, \
+         client: { secretName: s, issuerRef: { name: ca }, dnsNames: [example.com], ipAddresses: [192.0.2.1] } }",
+    );
+    let [both] = &shared[..] else { panic!("{shared:?}") };
+    let names = "*.zoo-headless.n *.zoo-headless.n.svc *.zoo-headless.n.svc.d example.com zoo \
+        zoo-headless zoo-headless.n zoo-headless.n.svc zoo-headless.n.svc.d \
+        zoo-member-1 zoo-member-1.n zoo-member-1.n.svc zoo-member-1.n.svc.d zoo.n zoo.n.svc zoo.n.svc.d";
+    assert_eq!(both["dnsNames"], json!(names.split(' ').collect::<Vec<_>>()));
+    assert_eq!(both["ipAddresses"], json!(["192.0.2.1"]));
+}

@@ -1,0 +1,64 @@
+//! What cert-manager has made of the operator's Certificates.
+
+/// The state of one Certificate and of its Secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Certificate {
+    /// Why the Secret does not have the certificate that the resource asks for. It may have an earlier one.
+    pub fault: Option<CertificateFault>,
+    /// Whether the Secret exists and has no `ca.crt`.
+    pub lacks_authority: bool,
+    /// The host names of the certificate in the Secret. None unless cert-manager wrote it.
+    pub names: Option<Vec<String>>,
+}
+
+/// Why a certificate is not issued. The texts are those of the API server or of cert-manager.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CertificateFault {
+    /// The cluster has no kind Certificate.
+    NotInstalled,
+    /// The operator lacks a right.
+    Forbidden(String),
+    /// The operator cannot read or write the Certificate for another reason.
+    Refused(String),
+    /// cert-manager has not reported on the present Certificate.
+    Unanswered,
+    /// cert-manager reports that the Certificate is not ready.
+    NotReady(String),
+}
+
+impl CertificateFault {
+    pub(super) fn explain(&self, name: &str) -> String {
+        match self {
+            Self::NotInstalled => {
+                format!(
+                    "the cluster has no cert-manager: install it, or remove issuerRef and provide Secret {name} yourself"
+                )
+            }
+            Self::Forbidden(why) => format!(
+                "the operator may not manage Certificate {name} ({why}): give it the rights for cert-manager.io that its chart lists"
+            ),
+            Self::Refused(why) => format!("the operator cannot manage Certificate {name}: {why}"),
+            Self::Unanswered => {
+                format!(
+                    "cert-manager has yet to look at Certificate {name}: if this stays, check that cert-manager runs"
+                )
+            }
+            Self::NotReady(why) => format!(
+                "cert-manager has yet to issue Certificate {name} ({why}): if this stays, check that the issuer of issuerRef exists and is \
+                 ready, and see `kubectl describe certificate {name}`"
+            ),
+        }
+    }
+}
+
+impl Certificate {
+    /// Why the certificate in `secret` lacks `name`. None if it has the name, or if its names are unknown.
+    pub(super) fn lacks(&self, secret: &str, name: &str) -> Option<String> {
+        let lacks = self.names.as_ref()?.iter().all(|has| has != name);
+        lacks.then(|| format!("Secret {secret} lacks the name {name}, and {}", self.why(secret)))
+    }
+
+    pub(super) fn why(&self, secret: &str) -> String {
+        self.fault.as_ref().unwrap_or(&CertificateFault::Unanswered).explain(secret)
+    }
+}
