@@ -18,7 +18,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: Members of ZooKeeper ensemble prod/zoo hold different data.
-              description: "1 member(s) differ from the majority at the same zxid. Clients connected to them read what the others never had."
+              description: "1 member(s) differ from the majority at the same zxid. Their clients may read wrong data."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
 
   - name: DigestMismatch
@@ -36,8 +36,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
-              summary: Member 2 of ZooKeeper ensemble prod/zoo saw a digest that is not its own.
-              description: "3 transaction(s) gave it another tree than its leader has. One of the two is wrong; rollouts wait until it is known which."
+              summary: Member 2 of ZooKeeper ensemble prod/zoo reported a digest mismatch.
+              description: "Its data differed from the leader's after 3 transaction(s). Either the member or the leader is wrong. Rollouts wait."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
 
   - name: EpochFileUnhealthy
@@ -53,8 +53,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
-              summary: Epoch files of member 2 of ZooKeeper ensemble prod/zoo are unreadable or wrong.
-              description: It serves now, but may not come back from a restart.
+              summary: Epoch files of member 2 of ZooKeeper ensemble prod/zoo are missing, unreadable or wrong.
+              description: The member may fail at its next start. Do not restart it. The condition EpochFilesHealthy names the fault.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#epochfileunhealthy
 
   - name: ResyncFailed
@@ -72,8 +72,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: A member of ZooKeeper ensemble prod/zoo could not take over the leader's data.
-              description: It takes no part until it has. What it held before is kept in its data directory.
+              summary: A member of ZooKeeper ensemble prod/zoo failed its resync.
+              description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
 
   - name: QuorumLost
@@ -92,7 +92,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
-              description: No leader has had a synced majority of the voters for a minute.
+              description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
 
   - name: NotServing
@@ -119,12 +119,12 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "new" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/new serves no clients.
-              description: It has not started yet, or it has a quorum and no ready pod.
+              description: The ensemble has not started yet, or it has a quorum and no ready pod.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/zoo serves no clients.
-              description: It has not started yet, or it has a quorum and no ready pod.
+              description: The ensemble has not started yet, or it has a quorum and no ready pod.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
 
   - name: EnsembleUnreachable
@@ -143,7 +143,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: The operator cannot reach the members of ZooKeeper ensemble prod/zoo.
-              description: Kubernetes reports them as ready, so they may serve clients. The operator takes no steps.
+              description: Kubernetes reports the pods as ready, so they may serve clients. Rollouts and repairs wait. Check the network policies.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
 
   - name: VotersNotSpread
@@ -162,7 +162,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble prod/zoo.
-              description: The condition VotersSpread names the place, and the member to move.
+              description: The condition VotersSpread names the node or zone, and the member to move.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
 
   - name: PodRefused
@@ -180,8 +180,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: The cluster refuses a member of ZooKeeper ensemble prod/zoo.
-              description: The condition PodsAdmitted quotes the quota, limit range or webhook.
+              summary: The cluster refuses a pod or a volume claim of ZooKeeper ensemble prod/zoo.
+              description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
 
   - name: QuorumAtRisk
@@ -207,8 +207,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: ZooKeeper ensemble prod/zoo stops serving when one more voter fails.
-              description: Only 2 voters are synced, which is the bare quorum.
+              summary: ZooKeeper ensemble prod/zoo will stop serving if one more voter fails.
+              description: Only 2 voters are synced, which is exactly a quorum. Do not drain or upgrade nodes.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumatrisk
 
   - name: SplitLeader
@@ -224,8 +224,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: "2 members of ZooKeeper ensemble prod/zoo say that they lead."
-              description: One of them has lost its quorum and should have noticed by now.
+              summary: "2 members of ZooKeeper ensemble prod/zoo report that they lead."
+              description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
 
   - name: MemberUnreachable
@@ -242,7 +242,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
               summary: Member 2 of ZooKeeper ensemble prod/zoo does not answer the operator.
-              description: It is down, has no pod, or the network between the two is cut. Without its word rollouts wait.
+              description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
   - name: WritesRefused
@@ -262,7 +262,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "memory" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its memory is full.
-              description: Reads, deletes and sessions go on. Delete znodes, or give the members more memory.
+              description: Reads, deletes and sessions still work. Delete znodes, or give the members more memory.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
       - alertname: WritesRefused
         eval_time: 10m
@@ -270,7 +270,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "disk" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its disk is full.
-              description: Reads, deletes and sessions go on. Delete znodes, or give the members more disk.
+              description: Reads, deletes and sessions still work. Delete znodes, or give the members more disk.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
 
   - name: MemoryWillFill
@@ -294,7 +294,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: The data of ZooKeeper ensemble prod/zoo will fill its memory within four days.
-              description: If the data goes on growing at this rate, the leader will refuse writes that add data.
+              description: If the data keeps growing at this rate, the leader will refuse writes that add data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
 
   - name: MemberOutOfMemory
@@ -329,8 +329,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: A disk of ZooKeeper ensemble prod/zoo is nearly full.
-              description: If the disk of the leader is full, the leader refuses writes that add data.
+              summary: A volume of ZooKeeper ensemble prod/zoo is nearly full or does not grow.
+              description: The condition StorageHealthy names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
 
   - name: DiskWillFill
@@ -358,12 +358,12 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
               summary: The disk of member 2 of ZooKeeper ensemble prod/zoo will be full within four days.
-              description: If the disk goes on filling at this rate, the member will have no room for new data.
+              description: If the disk keeps filling at this rate, the member will have no room for new data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "3" }
             exp_annotations:
               summary: The disk of member 3 of ZooKeeper ensemble prod/zoo will be full within four days.
-              description: If the disk goes on filling at this rate, the member will have no room for new data.
+              description: If the disk keeps filling at this rate, the member will have no room for new data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
   - name: HighFsyncTime
@@ -382,7 +382,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0", instance: "10.0.0.7:8080" }
             exp_annotations:
               summary: ZooKeeper server prod/zoo-0 waits 150 ms for each fsync.
-              description: Every write waits for the disks of a majority, so a slow one slows all clients, and a slower one costs the member its place.
+              description: Each write waits for the disks of a majority. If the disk is slower still, the member may fall out of sync.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#highfsynctime
 
   - name: OutstandingRequests
@@ -398,8 +398,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0", instance: "10.0.0.7:8080" }
             exp_annotations:
-              summary: ZooKeeper server prod/zoo-0 is behind by 250 requests.
-              description: Requests come faster than they are answered, and have for ten minutes.
+              summary: ZooKeeper server prod/zoo-0 has 250 unanswered requests.
+              description: For 10 minutes, it has had more than 100. Requests may arrive faster than the server can answer them.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#outstandingrequests
 
   - name: CertificateExpires
@@ -421,12 +421,12 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0", instance: "10.0.0.7:8080", port: "client" }
             exp_annotations:
               summary: A certificate of ZooKeeper server prod/zoo-0 expires within 14 days.
-              description: "It expires in 13d 23h 53m 0s. The server shows it for client connections, which fail from then on."
+              description: "It expires in 13d 23h 53m 0s. The server presents it for client connections, which fail with an expired certificate."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#certificateexpires
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-1", instance: "10.0.0.8:8080", port: "quorum" }
             exp_annotations:
               summary: A certificate of ZooKeeper server prod/zoo-1 expires within 14 days.
-              description: "It has expired. The server shows it for quorum connections, which fail from then on."
+              description: "It has expired. The server presents it for quorum connections, which fail with an expired certificate."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#certificateexpires
 
   - name: RolloutStalled
@@ -444,8 +444,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: The rollout of ZooKeeper ensemble prod/zoo stands still.
-              description: It has made no progress for progressDeadlineSeconds. The condition Progressing names what it waits for.
+              summary: The rollout of ZooKeeper ensemble prod/zoo has stalled.
+              description: A new pod failed or was refused, or the rollout has made no progress for progressDeadlineSeconds. The condition Progressing names the cause.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#rolloutstalled
 
   - name: DrainOverran
@@ -461,8 +461,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: A member of ZooKeeper ensemble prod/zoo was killed before it had drained.
-              description: Nothing acknowledged is lost, but its clients saw their connections break, and its next start takes longer.
+              summary: A member of ZooKeeper ensemble prod/zoo was killed because it did not stop in time.
+              description: No acknowledged write is lost. The connections of its clients broke, and its next start takes longer.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#drainoverran
 
   - name: PassesFail
@@ -478,8 +478,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: zk-operator fails to look after an ensemble.
-              description: Its log names the ensemble and the cause. What it cannot do waits; the members go on serving.
+              summary: zk-operator repeatedly fails to reconcile an ensemble.
+              description: At least 10 passes failed within 15 minutes. The log of the operator names the ensemble and the error. The members continue to serve.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#passesfail
 
   - name: PassesStuck
@@ -499,8 +499,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: zk-operator has looked after no ensemble for 5 minutes.
-              description: "2 ensemble(s) wait for it. The members go on serving."
+              summary: zk-operator has reconciled no ensemble for 5 minutes.
+              description: "2 ensemble(s) wait for the operator. The members continue to serve."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#passesstuck
 
   - name: WatchNotCurrent
@@ -518,8 +518,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, resource: "pods" }
             exp_annotations:
-              summary: zk-operator does not see changes of pods.
-              description: The API server refuses or does not answer its watch. The operator acts late, and less than it could.
+              summary: zk-operator cannot watch pods.
+              description: The API server refuses the watch or does not answer. The operator sees changes of these objects late.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#watchnotcurrent
 
   - name: OperatorDown
@@ -537,8 +537,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: No zk-operator is at work.
-              description: Ensembles go on serving, but no operator restarts, repairs or watches them.
+              summary: No zk-operator is active.
+              description: No operator holds the lease, or Prometheus cannot scrape it. Ensembles continue to serve, but most alerts about them cannot fire.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#operatordown
 
   - name: BackupFailing
@@ -554,7 +554,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: The backups of ZooKeeper ensemble prod/zoo fail.
+              summary: The backups of ZooKeeper ensemble prod/zoo are failing.
               description: The condition BackupHealthy names the cause.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupfailing
 
@@ -589,7 +589,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: No backup of ZooKeeper ensemble prod/zoo was verified in three hours.
-              description: It is not known whether a restore would work.
+              description: A restore may fail. The log of the backup agent says why the verification failed.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupunverified
 
   - name: BackupHasGap
@@ -606,7 +606,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: The backups of ZooKeeper ensemble prod/zoo have a gap.
-              description: Some earlier times cannot be restored. The field status.backup.gap names the cause.
+              description: A range of time cannot be restored. The field status.backup.gap names the cause.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backuphasgap
 
   - name: BackupDamaged
@@ -639,8 +639,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: The expired backups of ZooKeeper ensemble prod/zoo are not deleted.
-              description: The store fills. The field status.backup.retentionError names the cause.
+              summary: The expired backups of ZooKeeper ensemble prod/zoo cannot be deleted.
+              description: The store will fill up. The field status.backup.retentionError names the cause.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupretentionfailing
 
   - name: BackupClockWrong
@@ -656,6 +656,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: The backup agent and the leader of ZooKeeper ensemble prod/zoo have different clocks.
-              description: If the clock of the leader is wrong, a restore by time gives other data than you expect.
+              summary: The backup agent and the leader of ZooKeeper ensemble prod/zoo disagree about the time.
+              description: Their clocks differ by more than 5 s. If the leader's clock is wrong, a restore by time gives the data of the wrong time.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong

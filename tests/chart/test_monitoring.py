@@ -19,8 +19,8 @@ DASHBOARD = json.loads((FILES / "dashboard.json").read_text())
 PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
 # Metrics of the operator; `cargo test` compares these with what it exports.
 OPERATORS = ("zk_ensemble_", "controller_runtime_", "workqueue_", "leader_election_", "zk_operator_")
-# What a section of the runbook must say: what it is, where to look, what to do, when not to.
-PARTS = ("**Means.**", "**Look.**", "**Do.**", "**Leave")
+# The labels of a section of the runbook. The last one is optional.
+LABELS = ["Meaning.", "Diagnosis.", "Fix.", "Do not"]
 
 
 def promtool(*arguments):
@@ -60,7 +60,7 @@ def test_the_runbook_has_a_section_for_each_alert():
     for rule in RULES:
         section, url = sections[rule["alert"]], rule["annotations"]["runbook_url"]
         assert url.endswith(f"/docs/runbook.md#{rule['alert'].lower()}")
-        assert [part for part in PARTS if part not in section] == [], rule["alert"]
+        assert re.findall(r"^\*\*(.+?)\*\*", section, re.M) in (LABELS, LABELS[:-1]), rule["alert"]
         assert "```sh" in section, f"{rule['alert']}: no command"
 
 

@@ -1,6 +1,5 @@
-# Alerts of ZkEnsemble: a plain rule file, which the chart wraps into a PrometheusRule. `rule_files:` takes it as it is.
-# What each one means and what to do is in docs/runbook.md. Metrics named `zk_ensemble_*` come from the operator, the others
-# from the servers, under upstream's names.
+# The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
+# HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
 groups:
   - name: zkensemble
     rules:
@@ -11,11 +10,11 @@ groups:
           severity: critical
         annotations:
           summary: Members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} hold different data.
-          description: "{{ $value }} member(s) differ from the majority at the same zxid. Clients connected to them read what the others never had."
+          description: "{{ $value }} member(s) differ from the majority at the same zxid. Their clients may read wrong data."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
 
       - alert: DigestMismatch
-        # The count stays until the process ends; the condition says whether it still matters.
+        # Only a restart resets the count. So the condition decides when the alert ends.
         expr: |
           max by (namespace, ensemble, member) (zk_ensemble_member_digest_mismatches) > 0
           and on (namespace, ensemble)
@@ -23,8 +22,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} saw a digest that is not its own.
-          description: "{{ $value }} transaction(s) gave it another tree than its leader has. One of the two is wrong; rollouts wait until it is known which."
+          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} reported a digest mismatch.
+          description: "Its data differed from the leader's after {{ $value }} transaction(s). Either the member or the leader is wrong. Rollouts wait."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
 
       - alert: EpochFileUnhealthy
@@ -33,8 +32,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Epoch files of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are unreadable or wrong.
-          description: It serves now, but may not come back from a restart.
+          summary: Epoch files of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are missing, unreadable or wrong.
+          description: The member may fail at its next start. Do not restart it. The condition EpochFilesHealthy names the fault.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#epochfileunhealthy
 
       - alert: ResyncFailed
@@ -42,8 +41,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} could not take over the leader's data.
-          description: It takes no part until it has. What it held before is kept in its data directory.
+          summary: A member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} failed its resync.
+          description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
 
       # --- The quorum ---
@@ -57,7 +56,7 @@ groups:
           severity: critical
         annotations:
           summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has no quorum and serves no clients.
-          description: No leader has had a synced majority of the voters for a minute.
+          description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
 
       - alert: NotServing
@@ -72,7 +71,7 @@ groups:
           severity: critical
         annotations:
           summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} serves no clients.
-          description: It has not started yet, or it has a quorum and no ready pod.
+          description: The ensemble has not started yet, or it has a quorum and no ready pod.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
 
       - alert: EnsembleUnreachable
@@ -82,7 +81,7 @@ groups:
           severity: warning
         annotations:
           summary: The operator cannot reach the members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: Kubernetes reports them as ready, so they may serve clients. The operator takes no steps.
+          description: Kubernetes reports the pods as ready, so they may serve clients. Rollouts and repairs wait. Check the network policies.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
 
       - alert: VotersNotSpread
@@ -92,7 +91,7 @@ groups:
           severity: warning
         annotations:
           summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: The condition VotersSpread names the place, and the member to move.
+          description: The condition VotersSpread names the node or zone, and the member to move.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
 
       - alert: PodRefused
@@ -101,11 +100,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The cluster refuses a member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: The condition PodsAdmitted quotes the quota, limit range or webhook.
+          summary: The cluster refuses a pod or a volume claim of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
 
-      # A single voter is always at risk, by choice. The metric counts the leader among the synced.
+      # A single voter is always at risk, so it causes no alert. The synced voters include the leader.
       - alert: QuorumAtRisk
         expr: |
           max by (namespace, ensemble) (zk_ensemble_synced_voters)
@@ -114,8 +113,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} stops serving when one more voter fails.
-          description: Only {{ $value }} voters are synced, which is the bare quorum.
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will stop serving if one more voter fails.
+          description: Only {{ $value }} voters are synced, which is exactly a quorum. Do not drain or upgrade nodes.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumatrisk
 
       - alert: SplitLeader
@@ -124,8 +123,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} say that they lead."
-          description: One of them has lost its quorum and should have noticed by now.
+          summary: "{{ $value }} members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} report that they lead."
+          description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
 
       - alert: MemberUnreachable
@@ -135,7 +134,7 @@ groups:
           severity: warning
         annotations:
           summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} does not answer the operator.
-          description: It is down, has no pod, or the network between the two is cut. Without its word rollouts wait.
+          description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
       # --- Memory and disks ---
@@ -146,7 +145,7 @@ groups:
           severity: critical
         annotations:
           summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} refuses writes that add data, because its {{ $labels.resource }} is full.
-          description: Reads, deletes and sessions go on. Delete znodes, or give the members more {{ $labels.resource }}.
+          description: Reads, deletes and sessions still work. Delete znodes, or give the members more {{ $labels.resource }}.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
 
       # The short range finds fast growth. The long one finds slow growth days ahead.
@@ -166,7 +165,7 @@ groups:
           severity: warning
         annotations:
           summary: The data of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will fill its memory within four days.
-          description: If the data goes on growing at this rate, the leader will refuse writes that add data.
+          description: If the data keeps growing at this rate, the leader will refuse writes that add data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
 
       - alert: MemberOutOfMemory
@@ -184,11 +183,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A disk of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is nearly full.
-          description: If the disk of the leader is full, the leader refuses writes that add data.
+          summary: A volume of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is nearly full or does not grow.
+          description: The condition StorageHealthy names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
 
-      # Logs grow and are purged, so the trend is taken over several rounds of that, and only of disks that are half full.
+      # Logs grow and are purged in cycles. So the ranges cover several cycles, and only disks that are half full count.
       - alert: DiskWillFill
         expr: |
           (
@@ -203,7 +202,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will be full within four days.
-          description: If the disk goes on filling at this rate, the member will have no room for new data.
+          description: If the disk keeps filling at this rate, the member will have no room for new data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
       - alert: HighFsyncTime
@@ -213,7 +212,7 @@ groups:
           severity: warning
         annotations:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} waits {{ $value | printf "%.0f" }} ms for each fsync.
-          description: Every write waits for the disks of a majority, so a slow one slows all clients, and a slower one costs the member its place.
+          description: Each write waits for the disks of a majority. If the disk is slower still, the member may fall out of sync.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#highfsynctime
 
       - alert: OutstandingRequests
@@ -222,12 +221,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is behind by {{ $value }} requests.
-          description: Requests come faster than they are answered, and have for ten minutes.
+          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has {{ $value }} unanswered requests.
+          description: For 10 minutes, it has had more than 100. Requests may arrive faster than the server can answer them.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#outstandingrequests
 
       # --- Certificates ---
-      # Those that clients see, and those that members show each other, whatever writes them.
       - alert: CertificateExpires
         expr: tls_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 5m
@@ -235,7 +233,7 @@ groups:
           severity: warning
         annotations:
           summary: A certificate of ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires within 14 days.
-          description: "{{ if gt $value 0.0 }}It expires in {{ $value | humanizeDuration }}{{ else }}It has expired{{ end }}. The server shows it for {{ $labels.port }} connections, which fail from then on."
+          description: "{{ if gt $value 0.0 }}It expires in {{ $value | humanizeDuration }}{{ else }}It has expired{{ end }}. The server presents it for {{ $labels.port }} connections, which fail with an expired certificate."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#certificateexpires
 
       # --- Backups ---
@@ -245,7 +243,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} fail.
+          summary: The backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are failing.
           description: The condition BackupHealthy names the cause.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupfailing
 
@@ -269,7 +267,7 @@ groups:
           severity: warning
         annotations:
           summary: No backup of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was verified in three hours.
-          description: It is not known whether a restore would work.
+          description: A restore may fail. The log of the backup agent says why the verification failed.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupunverified
 
       - alert: BackupHasGap
@@ -278,7 +276,7 @@ groups:
           severity: warning
         annotations:
           summary: The backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} have a gap.
-          description: Some earlier times cannot be restored. The field status.backup.gap names the cause.
+          description: A range of time cannot be restored. The field status.backup.gap names the cause.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backuphasgap
 
       - alert: BackupDamaged
@@ -297,8 +295,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The expired backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are not deleted.
-          description: The store fills. The field status.backup.retentionError names the cause.
+          summary: The expired backups of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} cannot be deleted.
+          description: The store will fill up. The field status.backup.retentionError names the cause.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupretentionfailing
 
       - alert: BackupClockWrong
@@ -307,8 +305,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The backup agent and the leader of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} have different clocks.
-          description: If the clock of the leader is wrong, a restore by time gives other data than you expect.
+          summary: The backup agent and the leader of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} disagree about the time.
+          description: Their clocks differ by more than 5 s. If the leader's clock is wrong, a restore by time gives the data of the wrong time.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong
 
       # --- The operator ---
@@ -318,8 +316,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The rollout of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} stands still.
-          description: It has made no progress for progressDeadlineSeconds. The condition Progressing names what it waits for.
+          summary: The rollout of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has stalled.
+          description: A new pod failed or was refused, or the rollout has made no progress for progressDeadlineSeconds. The condition Progressing names the cause.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#rolloutstalled
 
       - alert: DrainOverran
@@ -327,8 +325,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was killed before it had drained.
-          description: Nothing acknowledged is lost, but its clients saw their connections break, and its next start takes longer.
+          summary: A member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was killed because it did not stop in time.
+          description: No acknowledged write is lost. The connections of its clients broke, and its next start takes longer.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#drainoverran
 
       - alert: PassesFail
@@ -336,11 +334,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: zk-operator fails to look after an ensemble.
-          description: Its log names the ensemble and the cause. What it cannot do waits; the members go on serving.
+          summary: zk-operator repeatedly fails to reconcile an ensemble.
+          description: At least 10 passes failed within 15 minutes. The log of the operator names the ensemble and the error. The members continue to serve.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#passesfail
 
-      # Kubernetes restarts the operator once this has lasted 10 minutes, because /live fails then.
+      # After 10 minutes, /live fails, and Kubernetes restarts the operator.
       - alert: PassesStuck
         expr: |
           sum(workqueue_depth{name="zkensemble"}) > 0
@@ -350,8 +348,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: zk-operator has looked after no ensemble for 5 minutes.
-          description: "{{ $value }} ensemble(s) wait for it. The members go on serving."
+          summary: zk-operator has reconciled no ensemble for 5 minutes.
+          description: "{{ $value }} ensemble(s) wait for the operator. The members continue to serve."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#passesstuck
 
       - alert: WatchNotCurrent
@@ -360,17 +358,17 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: zk-operator does not see changes of {{ $labels.resource }}.
-          description: The API server refuses or does not answer its watch. The operator acts late, and less than it could.
+          summary: zk-operator cannot watch {{ $labels.resource }}.
+          description: The API server refuses the watch or does not answer. The operator sees changes of these objects late.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#watchnotcurrent
 
-      # Without the operator all alerts above that rest on it are silent.
+      # Without the operator's metrics, most of the alerts above cannot fire.
       - alert: OperatorDown
         expr: absent(leader_election_master_status{name="zk-operator"} == 1)
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: No zk-operator is at work.
-          description: Ensembles go on serving, but no operator restarts, repairs or watches them.
+          summary: No zk-operator is active.
+          description: No operator holds the lease, or Prometheus cannot scrape it. Ensembles continue to serve, but most alerts about them cannot fire.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#operatordown
