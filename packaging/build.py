@@ -11,7 +11,7 @@ import sysroot
 from archives import write
 from images import RECIPES
 from oci import Packed
-from project import REPO, VERSION, Architecture, Failure, run, say
+from project import REPO, VERSION, Architecture, Failure, is_set, run, say
 from registry import Registry
 
 
@@ -50,7 +50,8 @@ def tag_of(images: Iterable[Packed], released: bool) -> str:
 def build(architectures: Iterable[Architecture]) -> Build:
     released = is_release()
     # First, because it fails sooner than a build.
-    roots = [sysroot.latest(architecture) for architecture in sorted(architectures)]
+    packages = sysroot.cached if is_set("SAME_PACKAGES") else sysroot.latest
+    roots = [packages(architecture) for architecture in sorted(architectures)]
     folders = {root.architecture: programs.build(root.architecture) for root in roots}
     say("writing the images")
     images = {name: [recipe(folders[root.architecture], root).packed() for root in roots] for name, recipe in RECIPES.items()}

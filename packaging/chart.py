@@ -1,10 +1,11 @@
 """The chart as an archive and as one manifest, for the images of one registry."""
 
 import re
+from fnmatch import fnmatch
 from pathlib import Path
 
 from archives import Tree, compressed, write
-from project import REGISTRY, REPO, Failure, commit_time, run
+from project import REGISTRY, REPO, Failure, run
 from registry import Registry
 
 NAME = "zk-operator"
@@ -20,7 +21,8 @@ metadata:
 def sources() -> Tree:
     tree = Tree()
     tree.copy(REPO / "charts" / NAME, NAME)
-    return tree
+    ignored = (REPO / "charts" / NAME / ".helmignore").read_text().split()
+    return Tree({path: file for path, file in tree.files.items() if not any(fnmatch(part, pattern) for part in Path(path).parts for pattern in ignored)})
 
 
 def replace(tree: Tree, file: str, pattern: str, text: str) -> None:
@@ -36,7 +38,8 @@ def archive(registry: Registry, tag: str, output: Path) -> Path:
     replace(tree, "Chart.yaml", r"^(version|appVersion): .*", rf"\1: {tag}")
     replace(tree, "values.yaml", rf"^(  registry: ){re.escape(default.host)}$", rf"\g<1>{registry.host}")
     replace(tree, "values.yaml", rf"^(  repository: ){re.escape(default.folder)}", rf"\g<1>{registry.folder}")
-    return write(output / f"{NAME}-{tag}.tgz", compressed(tree.tar(commit_time())))
+    # Without the time of the commit, so that a tag has one content.
+    return write(output / f"{NAME}-{tag}.tgz", compressed(tree.tar()))
 
 
 def manifest(chart: Path, output: Path) -> Path:

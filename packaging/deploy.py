@@ -56,10 +56,16 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
             else:
                 run("kind", "load", "image-archive", f"--name={cluster.context.removeprefix('kind-')}", *archives)
         options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--reset-then-reuse-values", "--wait"]
+        # Kept values must not replace the images that were just built.
+        options += ["--set=global.imageRegistry=,image.digest="]
+        for value, name in (("image", "zk-operator"), ("serverImage", "zk-server")):
+            options += [f"--set={value}.registry={named.host},{value}.repository={named.folder}{name},{value}.tag="]
         say("installing the operator")
         run("helm", "upgrade", chart.NAME, chart.archive(named, built.tag, Path(scratch)), *options, *([f"--values={values}"] if values else []))
     # An ensemble of that name keeps its spec.
-    if not cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
+    if cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
+        say("If the images are new, the operator now restarts the members. `kubectl zk status` shows the progress")
+    else:
         cluster.kubectl("apply", "-f", REPO / "examples/minimal.yaml")
     say(f"waiting for {ENSEMBLE}")
     try:

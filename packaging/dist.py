@@ -31,6 +31,9 @@ def sbom(source: str, name: str, version: str, path: Path) -> None:
     bill = json.loads(run("syft", "scan", source, *options, environment={"SYFT_CHECK_FOR_APP_UPDATE": "false"}))
     # These fields are optional, and differ between two builds.
     del bill["serialNumber"], bill["metadata"]["timestamp"], bill["metadata"]["component"]["bom-ref"]
+    # Only some builds of syft know their version.
+    for entry in bill["metadata"]["tools"]["components"]:
+        entry.pop("version", None)
     write(path, f"{json.dumps(bill, indent=1)}\n".encode())
 
 

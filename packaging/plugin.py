@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -20,10 +21,12 @@ def archive(programs: Path, architecture: Architecture, version: str, output: Pa
 
 
 def krew(archives: Mapping[Architecture, Path], version: str, output: Path) -> Path:
+    fork = os.environ.get("GITHUB_REPOSITORY")
+    home = f"https://github.com/{fork}" if fork else PROJECT["repository"]
     platforms = [
         {
             "selector": {"matchLabels": {"os": "linux", "arch": architecture}},
-            "uri": f"{PROJECT['repository']}/releases/download/v{version}/{path.name}",
+            "uri": f"{home}/releases/download/v{version}/{path.name}",
             "sha256": hashlib.sha256(path.read_bytes()).hexdigest(),
             "bin": NAME,
         }

@@ -60,10 +60,20 @@ def tool(name: str) -> str:
 
 def run(*command: str | Path, environment: Mapping[str, str] | None = None, folder: Path | None = None) -> str:
     """Returns the output. Messages of the program go to the terminal."""
-    done = subprocess.run([tool(str(command[0])), *command[1:]], env={**os.environ, **(environment or {})}, cwd=folder, stdout=subprocess.PIPE, text=True)
-    if done.returncode != 0:
-        raise Failure(f"{done.stdout}`{' '.join(map(str, command))}` ended with exit code {done.returncode}")
-    return done.stdout
+    with subprocess.Popen([tool(str(command[0])), *command[1:]], env={**os.environ, **(environment or {})}, cwd=folder, stdout=subprocess.PIPE, text=True) as child:
+        try:
+            output = child.communicate()[0]
+        except KeyboardInterrupt:
+            # The child got the signal too. If Helm cannot clean up, its release stays pending.
+            child.communicate()
+            raise
+    if child.returncode != 0:
+        raise Failure(f"{output}`{' '.join(map(str, command))}` ended with exit code {child.returncode}")
+    return output
+
+
+def is_set(variable: str) -> bool:
+    return os.environ.get(variable, "").lower() in ("1", "true", "yes")
 
 
 def say(text: str) -> None:

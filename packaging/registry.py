@@ -17,8 +17,8 @@ from project import Failure, run, say, tool
 # As the distribution specification has them. Without a dot or a port, an engine takes the host for a name at Docker Hub.
 HOST = r"localhost(:\d+)?|[a-zA-Z0-9-]+((\.[a-zA-Z0-9-]+)+(:\d+)?|:\d+)"
 PATH = r"(/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*"
-# What registries answer for a tag or a repository that does not exist. The last is GitHub's.
-ABSENT = re.compile("manifest unknown|name unknown|not found|denied", re.I)
+# The answers for a tag or a repository that does not exist. Docker Hub and GitHub deny access to a missing repository.
+ABSENT = re.compile("manifest unknown|name unknown|not found|denied|403 .?Forbidden", re.I)
 
 
 @dataclass(frozen=True)
@@ -40,9 +40,9 @@ class Registry:
         return f"{self.host}/{self.folder}{repository}"
 
     def manifest(self, reference: str) -> bytes | None:
-        """None if the registry shows none. If it refuses a read, it refuses the push too."""
+        """None if the registry shows none to this account."""
         command = [tool("skopeo"), "inspect", "--raw", "--retry-times=3", f"--tls-verify={not self.plain_http}", f"docker://{reference}"]
-        done = subprocess.run(command, capture_output=True)
+        done = subprocess.run(command, capture_output=True, env=os.environ)
         message = done.stderr.decode(errors="replace").strip()
         if done.returncode == 0 or ABSENT.search(message):
             return done.stdout if done.returncode == 0 else None
@@ -76,6 +76,15 @@ class Registry:
             raise taken(f"{name}:{tag}")
         return f"{name}@{oci.digest(present)}"
 
+    def credential_helper(self) -> str | None:
+        file = Path(os.environ.get("DOCKER_CONFIG", Path.home() / ".docker"), "config.json")
+        try:
+            config = json.loads(file.read_bytes()) if file.exists() else {}
+            helper: str | None = config.get("credHelpers", {}).get(self.host) or config.get("credsStore")
+        except (OSError, ValueError, AttributeError) as error:
+            raise Failure(f"{file}: {error}") from None
+        return helper
+
     @contextmanager
     def login(self) -> Iterator[None]:
         """Gives REGISTRY_USER and REGISTRY_PASSWORD to all tools. Without them, the tools read the file of `docker login`."""
@@ -83,11 +92,15 @@ class Registry:
         if bool(user) != bool(password):
             raise Failure("set both REGISTRY_USER and REGISTRY_PASSWORD, or neither")
         with tempfile.TemporaryDirectory() as folder:
+            file = Path(folder, "config.json")
             if user:
-                file = Path(folder, "config.json")
                 hosts = [self.host, "https://index.docker.io/v1/"] if self.host == "docker.io" else [self.host]
                 file.write_text(json.dumps({"auths": dict.fromkeys(hosts, {"auth": base64.b64encode(f"{user}:{password}".encode()).decode()})}))
                 os.environ.update(DOCKER_CONFIG=folder, REGISTRY_AUTH_FILE=str(file), HELM_REGISTRY_CONFIG=str(file))
+            elif helper := self.credential_helper():
+                # skopeo knows `credHelpers`, but not `credsStore`.
+                file.write_text(json.dumps({"credHelpers": {self.host: helper}}))
+                os.environ.setdefault("REGISTRY_AUTH_FILE", str(file))
             yield
 
 

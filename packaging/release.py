@@ -10,14 +10,14 @@ from archives import write
 from build import build
 from deploy import deploy
 from dist import assemble
-from project import REGISTRY, TARGET, VERSION, Architecture, Failure, main_of
+from project import REGISTRY, TARGET, VERSION, Architecture, Failure, is_set, main_of
 from publish import publish, signer
 from registry import Registry
 
 
 def chosen_registry() -> Registry | None:
     text = os.environ.get("REGISTRY", "")
-    return Registry.parse(text, os.environ.get("PLAIN_HTTP", "").lower() in ("1", "true", "yes")) if text else None
+    return Registry.parse(text, is_set("PLAIN_HTTP")) if text else None
 
 
 def image() -> None:
@@ -36,6 +36,8 @@ def release() -> None:
 def publish_release() -> None:
     if not (registry := chosen_registry()):
         raise Failure("name the registry: make publish REGISTRY=registry.example.com/team")
+    if registry.host == "docker.io":
+        raise Failure("Docker Hub has no nested repositories, and the chart needs charts/zk-operator: use another registry, or `make deploy`")
     options = signer()
     with registry.login():
         registry.check()

@@ -56,17 +56,12 @@ setup_release() {
   setup_tool cosign "$COSIGN_VERSION" build_go "github.com/sigstore/cosign/v3/cmd/cosign@v$COSIGN_VERSION"
 }
 
-# Unpacked, not installed: the package would start a server on this machine.
-fetch_registry() {
-  (cd "$1" && apt-get download -qq -o APT::Sandbox::User=root docker-registry && dpkg -x ./*.deb . && mv usr/bin . && rm -r ./*.deb usr etc lib var)
-}
-
 setup_release_tests() {
   setup_release
   setup_tool actionlint "$ACTIONLINT_VERSION" build_go "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
   have qemu-aarch64-static || apt_install qemu-user-static
   apt_has docker-registry || apt_update
-  fill "$ZKE_CACHE/docker-registry" fetch_registry || die "Debian's docker-registry could not be fetched"
+  fill "$ZKE_CACHE/docker-registry" unpack_programs docker-registry || die "Debian's docker-registry could not be fetched"
 }
 
 setup_site() {

@@ -219,10 +219,19 @@ setup_azure() {
   fill "$AZURITE_DIR" fetch_azurite || die "Azurite could not be fetched"
 }
 
-# Unpacked, not installed: the package would start a server on this machine.
+# unpack_programs PACKAGE... DIR: an installation would start a server on this machine.
+unpack_programs() (
+  cd "${!#}" && mkdir packages && cd packages && apt-get download -qq -o APT::Sandbox::User=root "${@:1:$#-1}" || exit 1
+  for package in *.deb; do dpkg -x "$package" . || exit 1; done
+  mv usr/bin/* .. && cd .. && rm -r packages
+)
+
 fetch_prometheus() {
   say "fetching Debian's prometheus"
-  (cd "$1" && apt-get download -qq -o APT::Sandbox::User=root prometheus && dpkg -x prometheus_*.deb . && rm prometheus_*.deb && mv usr/bin/* . && rm -r usr etc lib var)
+  local packages=(prometheus)
+  # Since Debian 13, it has a package of its own.
+  if apt_has promtool; then packages+=(promtool); fi
+  unpack_programs "${packages[@]}" "$1"
 }
 
 setup_prometheus() {
@@ -242,7 +251,7 @@ fetch_kerberos() {
     # shellcheck disable=SC2086 # the packages are split on purpose
     apt-get download -qq -o APT::Sandbox::User=root $KERBEROS_PACKAGES || exit 1
     for package in *.deb; do dpkg -x "$package" . && rm "$package" || exit 1; done
-    rm -r etc lib
+    rm -rf etc lib
   )
 }
 

@@ -51,7 +51,7 @@ class Registry:
             config["auth"] = {"htpasswd": {"realm": "test", "path": str(folder / "users")}}
         (folder / "config").write_text(json.dumps(config))
         with open(folder / "log", "wb") as log:
-            self.process = subprocess.Popen([CACHE / "docker-registry/bin/docker-registry", "serve", folder / "config"], stdout=log, stderr=log)
+            self.process = subprocess.Popen([CACHE / "docker-registry/docker-registry", "serve", folder / "config"], stdout=log, stderr=log)
 
         def listens():
             with socket.socket() as probe:

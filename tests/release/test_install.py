@@ -59,7 +59,7 @@ def test_the_command_that_publish_prints_leads_to_a_ready_ensemble(registry, key
 
 def test_deploy_through_a_registry_keeps_values_and_ensemble_when_it_runs_again(registry, tmp_path):
     assert "REGISTRY=" in make("deploy", succeeds=False)
-    (tmp_path / "values.yaml").write_text("logFormat: json\n")
+    (tmp_path / "values.yaml").write_text("logFormat: json\nimage: {tag: earlier}\n")
     assert re.search(r"^zoo +True +3 ", make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1", f"VALUES={tmp_path}/values.yaml"), re.M)
     assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
     kubectl("patch", "zke/zoo", "--type=merge", "--patch", '{"spec": {"replicas": 1}}')

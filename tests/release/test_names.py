@@ -1,6 +1,8 @@
 """Versions, tags and registries. These tests build nothing."""
 
 import re
+import shutil
+import tarfile
 
 import chart
 import pytest
@@ -66,6 +68,18 @@ def test_chart_and_manifest_name_the_registry_and_the_tag(tmp_path, text, name):
     assert images == {f"{name}/zk-operator:9.9.9-b1", f"{name}/zk-server:9.9.9-b1"}
     assert objects["Namespace"]["metadata"]["name"] == objects["Deployment"]["metadata"]["namespace"]
     assert "managed-by: Helm" not in manifest
+
+
+def test_the_chart_has_no_ignored_file_and_no_time(tmp_path, monkeypatch):
+    """Faults: a file of an editor broke the chart, and each commit gave the same tag other content."""
+    shutil.copytree(REPO / "charts", tmp_path / "charts")
+    before = chart.archive(Registry.parse("example.com"), VERSION, tmp_path)
+    content = before.read_bytes()
+    with tarfile.open(before) as tar:
+        assert {entry.mtime for entry in tar} == {0}
+    (tmp_path / "charts/zk-operator/templates/.deployment.yaml.swp").write_text("{{")
+    monkeypatch.setattr(chart, "REPO", tmp_path)
+    assert chart.archive(Registry.parse("example.com"), VERSION, tmp_path).read_bytes() == content
 
 
 @pytest.mark.full

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import re
 
 import pytest
@@ -25,7 +26,7 @@ def test_a_published_release_is_signed_and_its_tags_keep_their_content(dist, key
     assert "authentication required" in make("publish", **given | {"REGISTRY_PASSWORD": "wrong"}, succeeds=False)
     assert f"oci://{name}/charts/zk-operator --version {tag}" in make("publish", **given)
     # A run that was interrupted can be repeated.
-    make("publish", **given)
+    make("publish", "SAME_PACKAGES=1", **given)
 
     (tmp_path / "config.json").write_text(json.dumps({"auths": {server.address: {"auth": base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}}}))
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
@@ -47,10 +48,24 @@ def test_a_published_release_is_signed_and_its_tags_keep_their_content(dist, key
     assert "no signatures found" in verify(f"{name}/zk-server:unsigned", key, succeeds=False)
 
 
+def test_the_login_of_dockers_credential_store_is_used(start_registry, tmp_path, monkeypatch):
+    helper = tmp_path / "docker-credential-store"
+    helper.write_text(f"#!/bin/sh\necho '{json.dumps({'Username': USER, 'Secret': PASSWORD})}'\n")
+    helper.chmod(0o755)
+    (tmp_path / "config.json").write_text('{"credsStore": "store"}')
+    monkeypatch.setattr(os, "environ", os.environ | {"DOCKER_CONFIG": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    registry = Registry.parse(start_registry(login=True).address, plain_http=True)
+    with pytest.raises(Failure, match="authentication required"):
+        registry.check()
+    with registry.login():
+        registry.check()
+
+
 def test_mistakes_are_named_before_the_build(key, start_registry):
     address = start_registry().address
     for given, message in [
         ({}, "name the registry"),
+        ({"REGISTRY": "docker.io/team"}, "Docker Hub"),
         ({"REGISTRY": address}, "set COSIGN_KEY"),
         ({"REGISTRY": address, "COSIGN_KEY": "missing.key"}, "no such file"),
         ({"REGISTRY": address, "COSIGN_KEY": str(key), "REGISTRY_USER": USER}, "REGISTRY_PASSWORD"),
