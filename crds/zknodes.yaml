@@ -174,7 +174,10 @@ spec:
             properties:
               conditions:
                 default: []
-                description: The conditions `Ready`, `Adopted` and `ForeignQuota`.
+                description: |-
+                  `Ready` is true when the path, its credentials and its quota are in force. Otherwise its reason is `NotApplied`,
+                  `QuotaRefused`, or `PathVanished` if the path was gone and the operator created it again. `Adopted` is true if
+                  the resource took over a path that existed. `ForeignQuota` appears while a path above or below has a quota.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

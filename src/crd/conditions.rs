@@ -49,70 +49,115 @@ pub enum ConditionType {
 /// The reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
+    /// A supervised rollout waits before the leader until the annotation `zkensemble.dev/approve-rollout` names its
+    /// revision.
     ApprovalNeeded,
+    /// The condition has its healthy value.
     AsExpected,
+    /// No backup can be restored, because the backups in the store are damaged.
     BackupDamaged,
+    /// The agent cannot write or verify a backup.
     BackupFailed,
+    /// The agent is starting, or has yet to write and verify a backup.
     BackupPending,
+    /// For more than 5 minutes, no copy in the store has had all transactions.
     BackupStale,
+    /// The operator is starting the first members of a new ensemble.
     Bootstrapping,
+    /// cert-manager has not issued the certificate that `issuerRef` asks for, or its Secret has no `ca.crt`.
     CertificateNotReady,
+    /// The times of the backups cannot be trusted, because a clock is or was wrong.
     ClockWrong,
+    /// A member cannot use the data on its volume.
     DataUnusable,
     /// The leader refuses writes that add data, because its disk is full.
     DiskFull,
+    /// The disk of a member is nearly full.
     DiskPressure,
+    /// An epoch file of a member cannot be read, or differs from the value in memory.
     EpochFileUnhealthy,
+    /// A volume should grow, and its storage class does not allow it.
     ExpansionNotSupported,
+    /// A member leads other voters than those of this ensemble.
     ForeignLeader,
+    /// The next restart or change of members waits until it is safe. The message says for what.
     GateClosed,
     /// This version of the operator cannot read the resource.
     Invalid,
+    /// `spec.replicas` is even, or not from 1 to 7.
     InvalidSize,
+    /// Several members report that they lead.
     ManyLeaders,
+    /// A member is not running, or has not joined the leader.
     MemberDown,
     /// A member has joined, and Kubernetes sends it no clients.
     MemberNotReady,
+    /// A member has other data than the majority of the voters at the same zxid.
     MembersDivergent,
+    /// Some members do not run the current template yet.
     MembersOutdated,
+    /// The operator gets no answer from members that may still serve clients.
     MembersUnreachable,
     /// The leader refuses writes that add data, because the members have no memory for more.
     MemoryFull,
     /// The members observe the old ensemble, or take over from it.
     Migrating,
+    /// A member computed another digest for a transaction than the leader sent.
     MismatchSeen,
     /// Another object has a name that the ensemble needs.
     NameTaken,
+    /// Members do not answer the operator, so their state is unknown.
     NoFacts,
+    /// Members answer, and none of them leads.
     NoLeader,
+    /// Members have different data, and no majority of the voters agrees. You must decide which data is right.
     NoMajority,
-    /// A member was asked to stop, and its node does not answer.
+    /// A member cannot stop because its node does not answer, or cannot start because no node can use its volume.
     NodeLost,
+    /// The annotation `zkensemble.dev/pause` is not `"true"`.
     NotPaused,
     /// A restore found data on the volumes, and left it there.
     OldDataFound,
-    /// A member was killed for lack of memory.
+    /// The kernel killed a member for lack of memory in the last hour.
     OutOfMemory,
+    /// The operator takes no steps, because the annotation `zkensemble.dev/pause` is `"true"`.
     PausedByAnnotation,
+    /// The API server refuses a pod or a claim of a member, for example because of a quota or a policy.
     PodRefused,
+    /// A member leads, and fewer than a majority of the voters are synced with it.
     QuorumLost,
+    /// A majority of the voters is synced with the leader, and clients are served.
     QuorumServing,
+    /// A member could not replace its data with the leader's.
     ResyncFailed,
+    /// A member is replacing its data with the leader's.
     Resyncing,
+    /// The agent cannot delete expired backups.
     RetentionFailed,
+    /// The operator is starting or restarting members.
     RollingOut,
+    /// Every member runs the current template.
     RolloutComplete,
+    /// The operator restarts no member, because `spec.rollout.paused` or the annotation `zkensemble.dev/pause` is set.
     RolloutPaused,
+    /// The rollout has stopped: a member fails with the new template, or `spec.rollout.progressDeadlineSeconds` passed
+    /// without progress.
     RolloutStalled,
+    /// The operator is adding or removing members.
     Scaling,
+    /// A Secret that members need does not exist. Running members go on, and no member can start.
     SecretMissing,
+    /// A member's own check found a fault in its files.
     SelfCheckFailed,
     /// Voters share a node, and no other node can run one.
     TooFewNodes,
     /// A volume should grow and does not.
     VolumeNotGrown,
+    /// Some voters are not synced with the leader.
     VotersNotSynced,
+    /// One node has so many voters that its loss ends the quorum.
     VotersShareNode,
+    /// One zone has so many voters that its loss ends the quorum.
     VotersShareZone,
 }
 

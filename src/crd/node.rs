@@ -148,7 +148,9 @@ pub struct ZkNodeStatus {
     /// When the previous password stops working. Absent if only the present one works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_valid_until: Option<Time>,
-    /// The conditions `Ready`, `Adopted` and `ForeignQuota`.
+    /// `Ready` is true when the path, its credentials and its quota are in force. Otherwise its reason is `NotApplied`,
+    /// `QuotaRefused`, or `PathVanished` if the path was gone and the operator created it again. `Adopted` is true if
+    /// the resource took over a path that existed. `ForeignQuota` appears while a path above or below has a quota.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

@@ -9,7 +9,7 @@ const STEP: usize = 16 << 10;
 /// A client that takes nothing for this long has stalled.
 const STALL_MS: u64 = 1000;
 
-/// The sum of all [`Charge`]s, and its limit.
+/// The sum of all `Charge`s, and its limit.
 #[derive(Debug)]
 pub struct Backlog {
     bytes: AtomicUsize,

@@ -1,6 +1,6 @@
 //! Named wrong behaviours, each taken from a real fault, to show that the simulator finds it.
 //!
-//! Without the cargo feature `mutants` every [`mutant!`] is the constant `false` and nothing of this is compiled in.
+//! Without the cargo feature `mutants` every `mutant!` is the constant `false` and nothing of this is compiled in.
 
 /// Every mutant, with the fault that it repeats.
 pub const ALL: &[(&str, &str)] = &[

@@ -1,6 +1,6 @@
 //! The simulated disk behind the store's [`Disk`] trait.
 //!
-//! [`SimDisk`] is a handle; clones share one [`Model`](model). The store under test runs on it unchanged, and the world keeps a
+//! [`SimDisk`] is a handle; clones share one `Model`. The store under test runs on it unchanged, and the world keeps a
 //! handle of its own to cut the power, fill the disk, plan a failing operation, or read what is durable.
 
 mod inode;

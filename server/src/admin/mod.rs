@@ -3,7 +3,7 @@
 //! Names and shapes are upstream's, because tools parse them. Only `member`, `/live`, `/ready` and `/operator` are ours.
 //! The admin port also serves [`crate::acts`], which change the member.
 //!
-//! [`context`] holds what all reports are made of. Only `server` and `ports` import this folder.
+//! `context` holds what all reports are made of. Only `server` and `ports` import this folder.
 
 mod acts;
 mod authority;

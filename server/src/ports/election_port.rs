@@ -3,7 +3,7 @@
 //! Each pair of members has one connection. The member with the larger id keeps the connection that it opened. It
 //! closes a connection that the other member opened, and dials back. Only the newest notification for each member
 //! matters, so each queue holds one (at most [`zk_jute::election::MAX_FRAME_LEN`] bytes for each of at most
-//! [`MAX_PEERS`] members). A new connection sends the last notification again, because it may have been lost with the
+//! `MAX_PEERS` members). A new connection sends the last notification again, because it may have been lost with the
 //! old connection.
 
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! Links between learners and their leader or observer master (upstream `LearnerCnxAcceptor`, `Learner.connectToLeader`).
 //!
-//! A link has two halves: the reader in this file, and the writer in [`super::link_writer`]. The reader stops while
+//! A link has two halves: the reader in this file, and the writer in `super::link_writer`. The reader stops while
 //! the driver has more unhandled bytes than the budget of the link. TCP then slows the sender down.
 
 use std::io;

@@ -2,7 +2,7 @@
 //!
 //! It works like the leases of Kubernetes' own components (client-go's `leaderelection`). A lease counts as abandoned
 //! when it has not changed for its whole duration, measured by the local clock, so clocks need not agree. Every write
-//! names the version that it replaces. A holder that could not renew the lease for [`RENEW_LIMIT`] stops before another
+//! names the version that it replaces. A holder that could not renew the lease for `RENEW_LIMIT` stops before another
 //! process may take it. The existing crates do not have this last rule: while the API server cannot be reached, their
 //! holder continues, and could still stop members.
 

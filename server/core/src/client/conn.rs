@@ -218,7 +218,7 @@ impl ClientConn {
         self.share.waits()
     }
 
-    /// Sets whether the server is overloaded. Then this connection takes [`ROUND`] requests and waits for their
+    /// Sets whether the server is overloaded. Then this connection takes `ROUND` requests and waits for their
     /// answers. Further requests stay in the socket, and so slow the client down.
     pub const fn set_overloaded(&mut self, overloaded: bool) {
         self.overloaded = overloaded;

@@ -1,7 +1,7 @@
 //! One member: its role, and the rules for changing it. This folder starts and ends the roles of [`crate::zab`]; only
 //! the crate root and the adapters import it.
 //!
-//! Between two roles the member is in [`RoleState::AwaitingDisk`]: the disk operations of the old role complete before the
+//! Between two roles the member is in `RoleState::AwaitingDisk`: the disk operations of the old role complete before the
 //! member votes (ZOOKEEPER-4541, 4712), and memory that may differ from disk is read again (ZOOKEEPER-5094, 2845).
 
 mod acts;

@@ -100,7 +100,7 @@ pub fn remove_conn(watches: &Mutex<WatchManager>, conn: ConnId) {
     }
 }
 
-/// All watches of one server. Bound: [`Self::admit`]. Every watch goes with its connection.
+/// All watches of one server. Bound: `Self::admit`. Every watch goes with its connection.
 #[derive(Debug, Default)]
 pub struct WatchManager {
     data: WatchTable,
