@@ -1,69 +1,20 @@
 """Members have wrong data on their disks. The operator finds, reports and repairs that while clients write."""
 
-import json
-import subprocess
-import time
-from urllib.request import urlopen
-
 import pytest
-import yaml
 from kazoo.exceptions import NoNodeError
-from zkharness import tools
 from zkharness.clients import client
-from zkharness.ports import free_port
+from zkharness.divergence import make_divergent
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
-from zkharness.servers import REPO, STOP_TIMEOUT_S, wait_until
+from zkharness.servers import wait_until
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
 
-ALERTS = REPO / "charts/zk-operator/files/alerts.yaml"
-
-
-@pytest.fixture
-def firing(operator, tmp_path):
-    """A Prometheus that scrapes the operator; answers which alerts fire, and for which ensembles."""
-    port = free_port()
-    scrape = {"job_name": "zk-operator", "static_configs": [{"targets": [f"127.0.0.1:{operator.port}"]}]}
-    settings = {"global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": [str(ALERTS)], "scrape_configs": [scrape]}
-    config = tmp_path / "prometheus.yaml"
-    config.write_text(yaml.safe_dump(settings))
-    command = [tools.prometheus(), f"--config.file={config}", f"--storage.tsdb.path={tmp_path / 'tsdb'}", f"--web.listen-address=127.0.0.1:{port}"]
-    with open(tmp_path / "prometheus.log", "wb") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def alerts():
-        with urlopen(f"http://127.0.0.1:{port}/api/v1/alerts", timeout=5) as answer:
-            found = json.load(answer)["data"]["alerts"]
-        return {(alert["labels"]["alertname"], alert["labels"].get("ensemble")) for alert in found if alert["state"] == "firing"}
-
-    yield alerts
-    process.terminate()
-    process.wait(STOP_TIMEOUT_S)
-
-
-def a_write(address):
-    """Returns the zxid from which on something will be lost."""
-    with client(address) as zk:
-        return zk.create("/lost", b"by one", include_data=True)[1].czxid
-
 
 def an_end_of_a_session(address):
-    """The same, but the lost transaction would have removed a node."""
+    """Returns the zxid of a transaction that removes an ephemeral node."""
     with client(address) as zk:
         zk.create("/held", b"", ephemeral=True)
         return zk.create("/last", b"", include_data=True)[1].czxid + 1
-
-
-def make_divergent(zoo, lose=a_write):
-    """A follower that lacks something, without a gap in its log; returns its volume."""
-    first = lose(zoo.address())
-    zoo.hand_over()
-    with client(zoo.address()) as zk:
-        zk.create("/later", b"")
-    volume = Volume(zoo.namespace, zoo.follower())
-    with volume.offline():
-        assert volume.drop(first) > 0
-    return volume
 
 
 @pytest.mark.slice
@@ -89,21 +40,6 @@ def test_a_node_that_outlived_its_session_at_one_member_is_found(operator, names
     assert "MembersDivergent" in namespace.reasons("zoo")
     with pytest.raises(NoNodeError):
         zoo.served_by(volume.pod, "/held")
-
-
-def test_a_person_decides_about_data_where_the_policy_is_manual_and_is_alerted(operator, namespace, firing):
-    zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()
-    volume = make_divergent(zoo)
-    member = member_id(volume.pod)
-    order = f"kubectl annotate zke zoo --overwrite zkensemble.dev/resync={member}@"
-    wait_until(lambda: order in zoo.condition("MembersConsistent")["message"], 90, "the order for a person", pause_s=0.5)
-    assert "MemberFenced" not in namespace.reasons("zoo")
-    alert = ("MembersDivergent", "zoo")
-    wait_until(lambda: alert in firing(), 30, f"{alert} fires", pause_s=0.5)
-    zoo.annotate("resync", f"{member}@{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime())}")
-    zoo.wait_resynced(volume.pod)
-    assert zoo.served_by(volume.pod, "/lost") == b"by one"
-    wait_until(lambda: alert not in firing(), 30, f"{alert} is over", pause_s=0.5)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,50 @@
+"""The commands of docs/runbook.md, run in a shell as a reader pastes them."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from .places import REPO
+from .servers import server_binary
+
+PAGE = (REPO / "docs/runbook.md").read_text()
+# The commands by the heading of their section. Each line of a code block is one command.
+COMMANDS = {
+    section.partition("\n")[0]: "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines()
+    for section in re.split(r"^#+ ", PAGE, flags=re.M)[1:]
+}
+TIMEOUT_S = 120
+
+
+class Runbook:
+    """A reader's shell for one ensemble. `operator` is the namespace that stands for the page's `zk-operator`."""
+
+    def __init__(self, zoo, folder, operator="zk-operator"):
+        self.folder, self.operator, self.ran = folder, operator, set()
+        self.environment = {
+            # kubectl finds its plugins on the path.
+            "PATH": f"{Path(server_binary()).parent}:{os.environ['PATH']}",
+            "HOME": str(folder),
+            "KUBECONFIG": os.environ["E2E_KUBECONFIG"],
+            "NAMESPACE": zoo.namespace.name,
+            "ENSEMBLE": zoo.name,
+        }
+
+    def run(self, section, part, code=0, stdin="", **variables):
+        """Runs the one command of the section that contains `part`, and returns what it printed."""
+        found = {command for command in COMMANDS[section] if part in command}
+        assert len(found) == 1, f"{section} has {len(found)} commands with {part!r}"
+        (command,) = found
+        script = re.sub(r"(?:(?<=-n )|(?<=serviceaccount:))zk-operator", self.operator, command)
+        options = {"input": stdin, "cwd": self.folder, "env": self.environment | variables, "timeout": TIMEOUT_S}
+        done = subprocess.run(["bash", "-uo", "pipefail", "-c", script], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
+        assert done.returncode == code, f"{script} with {variables}: exit code {done.returncode}\n{done.stdout}"
+        self.ran.add(command)
+        return done.stdout
+
+    def expect(self, section, part, *texts, **options):
+        """The same for a command that must print each of `texts`."""
+        printed = self.run(section, part, **options)
+        assert all(text in printed for text in texts), f"{section}, {part!r}: not all of {texts} in\n{printed}"
+        return printed
