@@ -282,6 +282,8 @@ setup_released() {
   say "releases ready: $RELEASED_COMMITS"
 }
 
+setup_cert_manager() { setup_go && "$REPO_DIR/tests/cluster/cert-manager/build.sh" >/dev/null; }
+
 # For the operator's status page.
 setup_browser() { have chromium || apt_install chromium; }
 
@@ -304,6 +306,7 @@ setup_full() {
   setup_test
   fill_deny
   setup_oldest
+  setup_cert_manager
   setup_released
   setup_s3
   setup_azure
@@ -321,7 +324,7 @@ bench) setup_build && setup_java ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_helm && setup_released && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_cluster; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_cluster; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 cluster) setup_cluster ;;
 oldest) setup_oldest ;;

@@ -52,7 +52,7 @@ KEPT = ["-o", "tmp_path_retention_policy=failed", "-o", "tmp_path_retention_coun
 PYTEST = [str(VENV_PYTHON), "-m", "pytest", "-q", "-ra", "-p", "no:cacheprovider", "--timeout=300", *KEPT]
 ON_KUBERNETES = [str(REPO / "tests/cluster/cluster.py"), "run", *PYTEST, "--durations=0", "--durations-min=1", "tests/k8s_smoke", "tests/k8s_operator"]
 SCRIPTS = ["tests/harness/setup.sh", "tests/harness/common.sh", "tests/harness/java-server.sh", "tests/cluster/build.sh", "tests/cluster/machine.sh", ".ci/run"]
-SCRIPTS += ["tests/cluster/oldest.sh"]
+SCRIPTS += ["tests/cluster/oldest.sh", "tests/cluster/cert-manager/build.sh"]
 SCRIPTS += sorted(str(path.relative_to(REPO)) for pattern in ("**/*.sh", "debian/p*") for path in (REPO / "packaging").glob(pattern))
 TYPED = ["tests/harness/run_tests.py", "packaging/release.py", "tests/docs/reference.py", "tests/docs/preprocessor.py"]
 ACCEPTANCE = [sys.executable, str(REPO / "tests/acceptance/run.py")]
@@ -96,6 +96,7 @@ def stages(level: Level) -> list[Stage]:
         Stage("build", check, ["cargo", "build", *WORKSPACE, "--all-targets"], 1800, needs=(), counts=False),
         Stage("clippy", check, ["cargo", "clippy", "--locked", "--workspace", "--all-targets", "--features", "zk-sim/mutants", "--", "-D", "warnings"],
               1500, needs=(), counts=False),
+        Stage("rustdoc", check, ["cargo", "doc", "--locked", "--workspace", "--no-deps"], 900, needs=(), counts=False, environment={"RUSTDOCFLAGS": "-D warnings"}),
         Stage("unit", check, cargo_test("--lib", *(f"--test={name}" for name in ("core", "store", "jute", "planner", "resource", "tidy"))), 3600 if full else 1200,
               environment={"PLANNER_WALK_SEEDS": walks, "BACKUP_SEEDS": "20000" if full else "300"}),
         Stage("sim", check, ["cargo", "test", *SIM, "--no-fail-fast"], 7200 if full else 1200, environment={"SIM_SEEDS": seeds},
