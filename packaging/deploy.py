@@ -57,7 +57,7 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
                 run("kind", "load", "image-archive", f"--name={cluster.context.removeprefix('kind-')}", *archives)
         options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--reset-then-reuse-values", "--wait"]
         # Kept values must not replace the images that were just built.
-        options += ["--set=global.imageRegistry=,image.digest="]
+        options += ["--set=imageRegistry=,image.digest="]
         for value, name in (("image", "zk-operator"), ("serverImage", "zk-server")):
             options += [f"--set={value}.registry={named.host},{value}.repository={named.folder}{name},{value}.tag="]
         say("installing the operator")

@@ -1,13 +1,12 @@
 # Values of the operator's chart. Helm rejects unknown keys.
 
-# Values that a parent chart shares with this one. Other keys are allowed here, and have no effect.
-global:
-  # Registry of all images, such as registry.example.com:5000/mirror. It replaces `image.registry` and `serverImage.registry`.
-  imageRegistry: ""
+# Registry of all images, such as registry.example.com:5000/mirror. It replaces `image.registry` and `serverImage.registry`. The values
+# below `global` of a parent chart have no effect.
+imageRegistry: ""
 
 # The image of the operator and of the backup agents.
 image:
-  # Registry of the image. It does not apply to members: see `global.imageRegistry`.
+  # Registry of the image. It does not apply to members: see `imageRegistry`.
   registry: ghcr.io
   # Path of the image in the registry.
   repository: zkensemble/zk-operator

@@ -68,13 +68,14 @@ def test_no_role_goes_beyond_the_namespaces_it_is_for():
 
 OPERATOR, SERVER = "zkensemble/zk-operator:1", "zkensemble/zk-server"
 IMAGES = [
-    ("global.other=key", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
-    ("global.imageRegistry=my-host:5000/mirror/,image.registry=a,serverImage.registry=b", f"my-host:5000/mirror/{OPERATOR}", f"my-host:5000/mirror/{SERVER}"),
+    # A parent chart may have set this for other charts since 0.1.0.
+    ("global.imageRegistry=other", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
+    ("imageRegistry=my-host:5000/mirror/,image.registry=a,serverImage.registry=b", f"my-host:5000/mirror/{OPERATOR}", f"my-host:5000/mirror/{SERVER}"),
     ("image.registry=my-host", f"my-host/{OPERATOR}", f"ghcr.io/{SERVER}"),
     ("serverImage.registry=,serverImage.repository=zk,serverImage.tag=1.0-rc.1", f"ghcr.io/{OPERATOR}", "zk:1.0-rc.1"),
     # As after `helm upgrade --reuse-values` from chart 0.1.0.
-    ("global=null,serverImage=null", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
-    ("serverImage=null,global.imageRegistry=my-host", f"my-host/{OPERATOR}", f"my-host/{SERVER}"),
+    ("imageRegistry=null,serverImage=null", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
+    ("serverImage=null,imageRegistry=my-host", f"my-host/{OPERATOR}", f"my-host/{SERVER}"),
     ("serverImage.registry=null,serverImage.repository=null,serverImage.tag=next", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}:next"),
 ]
 
@@ -96,7 +97,7 @@ NONSENSE = [
     ("serverImage.digest=sha256:0", "digest"),
     ("serverImage.repository=zk-server:1", "/serverImage/repository"),
     ("serverImage.tag=a/b", "/serverImage/tag"),
-    ("global.imageRegistry=5", "/global/imageRegistry"),
+    ("imageRegistry=5", "/imageRegistry"),
     ("logFormat=xml", "/logFormat"),
     ("metrics.port=99999", "/metrics/port"),
     ("metrics.authentication=perhaps", "/metrics/authentication"),

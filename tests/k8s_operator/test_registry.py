@@ -38,7 +38,7 @@ def test_ensembles_move_to_a_private_registry_one_at_a_time(crd, namespace):
         ensemble.wait_rolled_out()
 
     with writing(plain.address(), 1) as writers:
-        Release(namespace, f"global.imageRegistry={REGISTRY}", "serverImage.tag=next-1").put(CHART, "--reuse-values")
+        Release(namespace, f"imageRegistry={REGISTRY}", "serverImage.tag=next-1").put(CHART, "--reuse-values")
         wait_until(lambda: plain.restarted() or pinned.restarted(), 120, "the first restart", pause_s=0.5)
         new = ZkEnsemble(namespace, "new", replicas=1, version=VERSION).apply()
         for ensemble in (plain, pinned):

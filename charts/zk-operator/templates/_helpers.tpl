@@ -36,7 +36,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 
 {{/* Takes the root, and values with `registry` and `repository`. */}}
 {{- define "zk-operator.repository" -}}
-{{- $registry := (.root.Values.global | default dict).imageRegistry | default .image.registry | default "" }}
+{{- $registry := .root.Values.imageRegistry | default .image.registry | default "" }}
 {{- printf "%s/%s" (trimSuffix "/" $registry) .image.repository | trimPrefix "/" }}
 {{- end }}
 
