@@ -1,0 +1,313 @@
+"""Runs each command of docs/runbook.md against real ensembles, under the operator of the chart.
+
+Several procedures wait a minute for the operator or for Kubernetes. So they run side by side, each with its own namespace and ensemble.
+Only one of them uses the third node, because it turns that node off.
+"""
+
+import contextlib
+import json
+import re
+import tarfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from kazoo.exceptions import SystemZookeeperError
+from zkharness.agents import VOLUME
+from zkharness.certificates import Authority
+from zkharness.charts import CHART, Release
+from zkharness.clients import client
+from zkharness.kubernetes import Namespace, host_address, kubectl, machine, secret
+from zkharness.resources import LONG_MEMORY, ZkEnsemble, merged
+from zkharness.runbook import COMMANDS, PAGE, Runbook
+from zkharness.servers import wait_until
+from zkharness.volumes import VOLUMES, Volume
+
+NOT_RUN = {
+    'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
+    "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
+    'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
+}
+HOST = "kubernetes.io/hostname"
+WAIT_S = 240
+
+
+class Site:
+    """Gives each procedure its ensembles, and collects the commands that they ran."""
+
+    def __init__(self, operator, folder):
+        self.operator, self.folder, self.ran = operator, folder, set()
+        self.nodes = [name.removeprefix("node/") for name in kubectl("get", "nodes", "-o", "name").split()]
+
+    @contextlib.contextmanager
+    def ensemble(self, title, node=0, **spec):
+        """An ensemble that is not applied yet, and the runbook for it. With `node=None`, its pods may run on any node."""
+        namespace = Namespace(f"runbook-{title}")
+        place = None if node is None else {"nodeSelector": {HOST: self.nodes[node]}}
+        # With the short tick of other tests, so many members on one machine lose their quorums.
+        zoo = ZkEnsemble(namespace, "keeper", **merged({"config": {"tickTime": "2000"}, "podTemplate": place}, spec))
+        page = Runbook(zoo, self.folder / namespace.name, self.operator.name)
+        page.folder.mkdir()
+        try:
+            yield zoo, page
+        except Exception as error:
+            error.add_note(f"{namespace.zk('status')}\n{namespace.evidence()}")
+            raise
+        finally:
+            self.ran |= page.ran
+            namespace.delete()
+
+
+def until(condition, what):
+    """Polls seldom, because all procedures poll at the same time."""
+    return wait_until(condition, WAIT_S, what, pause_s=2)
+
+
+def wait_reason(zoo, condition, reason):
+    until(lambda: zoo.condition(condition)["reason"] == reason, f"{condition}: {reason}")
+
+
+def claim(name, **metadata):
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}}
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name, **metadata}, "spec": spec}
+
+
+def start_on(zoo, *nodes):
+    """Starts the ensemble with the volume of each voter on the given node."""
+    labels = {f"app.kubernetes.io/{key}": value for key, value in {"name": "zkensemble", "instance": zoo.name, "component": "voter", "managed-by": "zk-operator"}.items()}
+    places = ({"volume.kubernetes.io/selected-node": node} for node in nodes)
+    zoo.namespace.apply(*(claim(f"data-{zoo.name}-{ordinal}", labels=labels, annotations=place) for ordinal, place in enumerate(places)))
+    return zoo.apply()
+
+
+def keep(zoo):
+    with client(zoo.wait(timeout_s=WAIT_S).address()) as zk:
+        zk.create("/kept", b"here")
+
+
+def assert_kept(zoo):
+    assert {zoo.served_by(pod, "/kept") for pod in zoo.wait(timeout_s=WAIT_S).pods()} == {b"here"}
+
+
+def wait_state(zoo, pod, part):
+    until(lambda: any(member["name"] == pod and part in member["state"] for member in zoo.status()["members"]), f"{pod}: {part}")
+
+
+def a_node_is_lost(site):
+    """One ensemble moves a voter to the node. Another has its majority there."""
+    first, second, doomed = site.nodes[:3]
+    with site.ensemble("one-lost", node=None) as (zoo, page), site.ensemble("two-lost", node=None) as (majority, its_page):
+        start_on(zoo, first, first, second)
+        keep(start_on(majority, doomed, doomed, second))
+        keep(zoo)
+        page.expect("VotersNotSpread", "zk status", "VotersSpread is false", f"node {first} has the voters [1, 2]")
+        page.run("VotersNotSpread", "zk move", POD="keeper-1")
+        zoo.wait("VotersSpread", WAIT_S).wait()
+        assert zoo.pods()["keeper-1"]["spec"]["nodeName"] == doomed
+        machine("power-off", doomed)
+        try:
+            wait_state(zoo, "keeper-1", "not answering")
+            page.run("MemberUnreachable", "delete node", NODE=doomed)
+            wait_state(zoo, "keeper-1", "its volume is lost")
+            page.expect("MemberUnreachable", "describe pod", "Pending", POD="keeper-1")
+            page.expect("QuorumAtRisk", "get events", "FailedScheduling", POD="keeper-1")
+            page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD="keeper-1")
+            recover(majority, its_page)
+            assert_kept(zoo)
+        finally:
+            machine("power-on", doomed)
+            until(lambda: doomed in kubectl("get", "nodes", "-o", "name"), "the node is back")
+            kubectl("wait", "--for=condition=Ready", f"node/{doomed}", "--timeout=50s")
+
+
+def recover(zoo, page):
+    lost = ("keeper-0", "keeper-1")
+    for pod in lost:
+        wait_state(zoo, pod, "its volume is lost")
+    page.expect("QuorumLost", "zk status", "not serving", "kubectl zk recover keeper 3")
+    page.expect("QuorumLost", "get pods", "Pending", "Running")
+    page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD=lost[0])
+    until(lambda: any("no member that answers leads" in request.get("message", "") for request in zoo.status().get("requests", [])), "replace waits for a leader")
+    page.expect("MemberUnreachable", "--cancel", "withdrawn")
+    for pod in lost:
+        page.run("QuorumLost", "delete pvc", POD=pod)
+        page.run("QuorumLost", "delete pod", POD=pod)
+    page.expect("QuorumLost", "zk recover", "Type the name", POD="keeper-2", stdin="keeper\n")
+    assert_kept(zoo)
+
+
+def members_do_not_trust_each_other(site, uses, path):
+    with site.ensemble("tls", tls={use: {"secretName": "tls"} for use in uses}) as (zoo, page):
+        (page.folder / "other").mkdir()
+        authority, other = Authority(page.folder), Authority(page.folder / "other")
+        files = authority.secret(authority.issue("keeper", hosts=[f"DNS:*.keeper-headless.{zoo.namespace.name}.svc.cluster.local"]))
+        zoo.namespace.apply(secret("tls", files))
+        keep(zoo.apply())
+        name = json.loads(page.run("CertificateExpires", "get zke"))["quorum"]["secretName"]
+        page.expect("CertificateExpires", "get secret", "keeper", "notAfter=", SECRET=name)
+        zoo.namespace.kubectl("patch", "secret", name, "-p", json.dumps({"stringData": {"ca.crt": Path(other.trust["pem"]).read_text()}}))
+        zoo.namespace.kubectl("delete", "pod", *zoo.pods())
+        until(lambda: [pod["status"]["phase"] for pod in zoo.pods().values()] == ["Running"] * 3, "the new pods run")
+        wait_reason(zoo, "Available", "NoLeader")
+        until(lambda: "certificate" in page.run("QuorumLost", "--tail", POD="keeper-2"), "the log names the cause")
+        page.run("QuorumLost", f'"{path}"')
+        assert_kept(zoo)
+
+
+def no_majority_agrees(site):
+    """Each member has different data. The user chooses that of a follower."""
+    with site.ensemble("divergent", node=1, config=LONG_MEMORY) as (zoo, page):
+        with client(zoo.apply().wait(timeout_s=WAIT_S).address()) as zk:
+            zxids = [zk.create(path, b"here", include_data=True)[1].czxid for path in ("/kept", "/dropped")]
+        zoo.hand_over()
+        with client(zoo.address()) as zk:
+            zk.create("/later")
+        zoo.annotate("pause", "true")
+        leader = zoo.leader()
+        wrong, right = sorted(zoo.pods().keys() - {leader})
+        for pod, zxid in zip((wrong, right), zxids, strict=True):
+            with Volume(zoo.namespace, pod).offline() as volume:
+                assert volume.drop(zxid) > 0
+            until(lambda: zoo.status()["synced"] == 3, "all members are synced")
+        page.run("EpochFileUnhealthy", "zk resume")
+        wait_reason(zoo, "MembersConsistent", "NoMajority")
+        page.expect("DigestMismatch", "zk status", "no majority agrees")
+        page.expect("DigestMismatch", "grep", "zxid=", POD=wrong)
+        page.expect("MembersDivergent", "zk check", "digests:", "last zxid", POD=wrong)
+        page.expect("Runbook", "describe zke", "NoMajority", "Events:")
+        with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
+            assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
+        page.run("DigestMismatch", "zk lead", POD=right)
+        until(lambda: zoo.status().get("leader") == right, f"{right} leads")
+        page.run("DigestMismatch", "zk resync", POD=wrong)
+        # With that member, the leader has a majority, and the operator resyncs the last one.
+        zoo.wait_resynced(leader)
+        assert_kept(zoo)
+        with client(zoo.address()) as zk:
+            assert not zk.exists("/dropped")
+
+
+def members_restart(site):
+    with site.ensemble("restarts") as (zoo, page):
+        keep(zoo.apply())
+        manifest = page.folder / "keeper.json"
+        manifest.write_text(zoo.kubectl("get", "-o", r"jsonpath={.metadata.annotations.kubectl\.kubernetes\.io/last-applied-configuration}"))
+        zoo.apply(podTemplate={"sidecars": [{"name": "broken", "image": "missing:1", "imagePullPolicy": "Never"}]}, rollout={"progressDeadlineSeconds": 5})
+        wait_reason(zoo, "Progressing", "RolloutStalled")
+        page.expect("RolloutStalled", "zk status", "Progressing is false")
+        page.run("RolloutStalled", "apply", FILE=str(manifest))
+        pod = zoo.wait(timeout_s=WAIT_S).follower()
+        page.expect("DrainOverran", "get events", "RolloutStalled")
+        zoo.kill(pod)
+        page.expect("MemberUnreachable", "--previous", "serving epoch=", POD=pod)
+        for section, part in (("SplitLeader", "delete pod"), ("VotersNotSpread", "zk drain")):
+            until(lambda: all(member["state"].startswith("in sync") for member in zoo.status()["members"]), "all members are in sync")
+            pod, epoch = zoo.leader(), zoo.status()["epoch"]
+            page.run(section, part, POD=pod)
+            until(lambda epoch=epoch: zoo.status().get("epoch", 0) > epoch, "a new leader")
+        assert_kept(zoo)
+
+
+def the_memory_is_full(site):
+    with site.ensemble("memory", replicas=1, storage={"size": "512Mi"}, resources={"requests": {"cpu": "100m"}, "limits": {"memory": "128Mi"}}) as (zoo, page):
+        with client(zoo.apply().wait(timeout_s=WAIT_S).address()) as zk, pytest.raises(SystemZookeeperError):
+            for _ in range(128):
+                zk.create("/large", bytes(1_000_000), sequence=True)
+        wait_reason(zoo, "MemoryHealthy", "MemoryFull")
+        page.expect("WritesRefused", "zk status", "refuses new data", "memory for data")
+        limits = [{"type": "Container", "max": {"memory": "200Mi"}}]
+        zoo.namespace.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"}, "spec": {"limits": limits}})
+        page.run("WritesRefused", "patch", MEMORY="256Mi")
+        page.run("DrainOverran", "patch")
+        wait_reason(zoo, "PodsAdmitted", "PodRefused")
+        page.expect("PodRefused", "describe", "200Mi")
+        zoo.namespace.kubectl("delete", "limitrange", "small")
+        keep(zoo)
+        pod = zoo.pods()["keeper-0"]["spec"]
+        assert pod["containers"][0]["resources"]["limits"]["memory"] == "256Mi" and pod["terminationGracePeriodSeconds"] > 120
+
+
+def a_disk_fills_and_a_backup_is_damaged(site):
+    with site.ensemble("disk", replicas=1, backup=VOLUME, networkPolicy={"enabled": True}) as (zoo, page):
+        zoo.namespace.apply(claim("backups"))
+        keep(zoo.apply())
+        page.expect("EnsembleUnreachable", "exec", '"synced": true', POD="keeper-0")
+        page.expect("EnsembleUnreachable", "networkpolicy", zoo.namespace.name)
+        with client(zoo.address()):
+            page.expect("OutstandingRequests", "exec", "outstanding_requests", POD="keeper-0")
+        page.expect("HighFsyncTime", "get pods", site.nodes[0])
+        page.expect("HighFsyncTime", "describe node", "keeper-0", NODE=site.nodes[0])
+
+        zoo.wait("BackupHealthy", WAIT_S)
+        page.expect("BackupOld", "get zke", "lastArchivedTime", "nextScheduleTime")
+        page.run("BackupOld", "zk export")
+        assert [b"/kept" in file.read_bytes() for file in page.folder.glob("keeper-*.snapshot")] == [True]
+        store = f"{VOLUMES}/{zoo.namespace.get('pvc', 'backups')['spec']['volumeName']}/data/zk"
+        machine("exec", site.nodes[0], "sh", "-ec", f"truncate --no-create --size=10 {store}/keeper/*/*/snapshot.*")
+        page.expect("BackupDamaged", "zk drill", "snapshot.", code=1)
+        page.expect("BackupUnverified", "logs", "backup damaged")
+
+        Volume(zoo.namespace, "keeper-0").fill(free_kib=5000)
+        wait_reason(zoo, "StorageHealthy", "DiskPressure")
+        page.expect("DiskPressure", "get pvc", "data-keeper-0", "128Mi")
+        page.run("DiskPressure", "patch", SIZE="256Mi")
+        zoo.wait("StorageHealthy", WAIT_S)
+
+        wait_reason(ZkEnsemble(zoo.namespace, "keeper-headless").apply(), "Ready", "NameTaken")
+        page.expect("PassesFail", "grep", "keeper-headless", "NameTaken")
+        page.expect("OperatorDown", "get pods", site.operator.name)
+        page.expect("OperatorDown", "logs", "keeper")
+
+
+def an_operator_lacks_a_permission(site):
+    """This is a second operator, without ensembles. A restart of the first would start the waits of the other procedures again."""
+    with site.ensemble("watch") as (zoo, page):
+        namespace, page.operator = zoo.namespace, zoo.namespace.name
+        values = (f"watchNamespaces={{{namespace.name}}}", "crds.install=false", "rbac.aggregate=false")
+        release = release_on(site.nodes[0], namespace, *values)
+        release.put(CHART)
+        rules = [rule | {"verbs": [verb for verb in rule["verbs"] if verb != "watch"]} for rule in namespace.get("role", "zk-operator")["rules"]]
+        namespace.kubectl("patch", "role", "zk-operator", "-p", json.dumps({"rules": rules}))
+        (before,) = namespace.list("pods")
+        page.run("PassesStuck", "rollout restart")
+        until(lambda: before not in namespace.list("pods"), "the old pod is gone")
+        until(lambda: "forbidden" in release.log(), "the operator tries to watch")
+        page.expect("WatchNotCurrent", "grep", "forbidden")
+        page.expect("WatchNotCurrent", "can-i", "no", code=1, RESOURCE="pods")
+        release.put(CHART)
+        page.expect("WatchNotCurrent", "can-i", "yes", RESOURCE="pods")
+
+
+def release_on(node, namespace, *values):
+    key = HOST.replace(".", r"\.")
+    return Release(namespace, f"nodeSelector.{key}={node}", *values)
+
+
+PROCEDURES = (
+    (a_node_is_lost,),
+    (members_do_not_trust_each_other, ("quorum",), "/spec/tls"),
+    (members_do_not_trust_each_other, ("quorum", "client"), "/spec/tls/quorum"),
+    (no_majority_agrees,),
+    (members_restart,),
+    (the_memory_is_full,),
+    (a_disk_fills_and_a_backup_is_damaged,),
+    (an_operator_lacks_a_permission,),
+)
+
+
+@pytest.mark.timeout(900)
+def test_each_command_of_the_runbook_does_what_the_page_says(crd, namespace, tmp_path):
+    host_address()
+    assert not re.findall(r"`kubectl \w+ [^`]+`", PAGE), "a command belongs in a code block, where this test finds it"
+    site = Site(namespace, tmp_path)
+    # On a busy machine, an operator can lose its lease and restart.
+    release = release_on(site.nodes[0], namespace, "leaderElection.enabled=false", "resources.requests.cpu=400m")
+    release.put(CHART)
+    try:
+        with ThreadPoolExecutor(len(PROCEDURES)) as pool:
+            results = [pool.submit(procedure, site, *arguments) for procedure, *arguments in PROCEDURES]
+        if errors := [result.exception() for result in results if result.exception()]:
+            raise BaseExceptionGroup("procedures of the runbook failed", errors)
+    finally:
+        release.remove()
+    assert {command for commands in COMMANDS.values() for command in commands} - site.ran == NOT_RUN.keys()
