@@ -54,6 +54,19 @@ fn a_member_whose_node_was_deleted_gets_a_new_volume_once_a_person_asks() {
     assert_eq!(replaced, 1, "{:#?}", fake.log);
 }
 
+/// Fault: the status advised `replace`, which waited for a leader for ever.
+#[test]
+fn the_remedy_for_a_lost_majority_needs_no_leader() {
+    for (lost, remedy) in [(&[2, 3][..], "run `kubectl zk recover`"), (&[1, 2, 3], "restore a backup")] {
+        let mut fake = on_local_disks(3);
+        for id in lost {
+            fake.strand(MemberId(*id));
+        }
+        let told = format!("{:?}", fake.run(100).status.conditions);
+        assert!(told.contains(remedy) && !told.contains("kubectl zk replace"), "{told}");
+    }
+}
+
 #[test]
 fn no_request_is_needed_where_the_resource_says_after_what_time() {
     let mut fake = on_local_disks(5);

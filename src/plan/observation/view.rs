@@ -186,7 +186,26 @@ impl<'a> View<'a> {
     /// A message about the first member whose node is lost.
     #[must_use]
     pub fn lost(&self, ensemble: &str) -> Option<String> {
-        self.seats.iter().find_map(|seat| seat.lost(ensemble))
+        self.lost_majority().or_else(|| self.seats.iter().find_map(|seat| seat.lost(ensemble)))
+    }
+
+    /// A message if too many voters lack a node for their volumes. `replace` does not help then, because it needs a leader.
+    fn lost_majority(&self) -> Option<String> {
+        let voters = || self.seats.iter().filter(|seat| seat.voter);
+        let stranded =
+            |seat: &&Seat<'_>| matches!(seat.observed.map(|m| &m.process), Some(Process::Stranded { .. }));
+        let ids: Vec<u64> = voters().filter(stranded).map(|seat| seat.id.0).collect();
+        let remedy = if ids.len() == voters().count() {
+            "restore a backup"
+        } else {
+            "delete the claims and pods of these members, and run `kubectl zk recover`"
+        };
+        (self.leader().is_none() && !ids.is_empty() && 2 * ids.len() >= voters().count()).then(|| {
+            format!(
+                "no node can use the volumes of voters {ids:?}, so no member can lead: bring their nodes back. If the volumes are \
+                 gone for good, {remedy}"
+            )
+        })
     }
 
     /// All members, then the guests.
