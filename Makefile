@@ -9,8 +9,8 @@ CARGO ?= cargo
 SETUP := tests/harness/setup.sh
 RUN_TESTS := python3 tests/harness/run_tests.py
 
-# Seconds of measurement for each row of the benchmark; `make bench BENCH_SECS=10` for figures worth publishing.
-BENCH_SECS ?= 2
+# Seconds of measurement for each row of the benchmark.
+BENCH_SECS ?= 10
 
 .DEFAULT_GOAL := help
 .PHONY: help quickstart check test test-full e2e acceptance deploy release publish image site package bench fmt deny advisories setup build clean

@@ -22,14 +22,20 @@ HERE = Path(__file__).resolve().parent
 REPO = HERE.parents[1]
 sys.path.insert(0, str(HERE))
 
+from zkharness import java  # noqa: E402
 from zkharness.load import Load  # noqa: E402
 from zkharness.places import VERSIONS  # noqa: E402
 from zkharness.servers import JAVA, OURS, Ensemble, Member, end_all  # noqa: E402
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
 OUT = REPO / "target" / "bench"
-# The reference as it is run in production: its default collector, a gigabyte of heap, all compilers.
-JVM = "-Xmx1g -Dzookeeper.admin.enableServer=false"
+# The default collector and all compilers.
+HEAP_GIB = 4
+JVM = f"-Xmx{HEAP_GIB}g -Dzookeeper.admin.enableServer=false"
+# The warm-up ends when three windows in a row are less than 5 % faster than the best one before them.
+WINDOW_S, STEADY_WINDOWS, STEADY_GAIN, WINDOWS_MAX = 5, 3, 1.05, 48
+# The Java client picks its member at random. With this many sessions, nearly each run has one at the leader.
+PROBE_SESSIONS = 9
 SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
 # (operation, bytes, sessions, depth)
 QUICK = [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 100, 16, 1), ("set", 100, 16, 32), ("create", 100, 16, 32), ("mixed", 100, 16, 32)]
@@ -54,10 +60,10 @@ class Figures:
         for row, cells in self.rows.items():
             if not cells[JAVA] or not cells[OURS]:
                 continue
-            java, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
-            top, bottom = (ours, java) if cells["better"] == "higher" else (java, ours)
+            theirs, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
+            top, bottom = (ours, theirs) if cells["better"] == "higher" else (theirs, ours)
             ratio = f"{top / bottom:.2f}" if bottom else "-"
-            lines.append(f"| {row} | {shown(java)} | {shown(ours)} | {ratio} | {len(cells[OURS])} |")
+            lines.append(f"| {row} | {shown(theirs)} | {shown(ours)} | {ratio} | {len(cells[OURS])} |")
         return "\n".join(lines)
 
     def behind(self):
@@ -65,8 +71,8 @@ class Figures:
         behind = []
         for row, cells in self.rows.items():
             if cells[JAVA] and cells[OURS]:
-                java, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
-                if (ours < java) if cells["better"] == "higher" else (ours > java):
+                theirs, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
+                if (ours < theirs) if cells["better"] == "higher" else (ours > theirs):
                     behind.append(row)
         return behind
 
@@ -80,6 +86,7 @@ class Bench:
         self.arguments = arguments
         self.root = Path(root)
         self.load = Load(TARGET / "release" / "zk-load")
+        self.classes = java.compiled(self.root / "classes")
         self.figures = Figures()
         self.points = FULL if arguments.full else QUICK
         self.other_cores = []
@@ -105,13 +112,22 @@ class Bench:
         started = self.start(members)
         self.figures.add(f"{name}: start to serving, ms", impl, started, "lower")
         self.figures.add(f"{name}: RSS of a member after start, MiB", impl, self.rss_mib(members), "lower")
-        # Compilers of the JVM get time before anything is measured.
-        self.load.run(members, secs=max(3.0, self.arguments.secs), op="mixed", sessions=16, depth=32, warm=0)
+        self.figures.add(f"{name}: warm-up, s", impl, self.warm_up(members), "lower")
         for op, size, sessions, depth in self.points:
-            report = self.load.run(members, self.arguments.secs, op, sessions, depth, size)
+            report = self.load.run(members, self.arguments.secs, op, sessions, depth, size, warm=self.arguments.secs / 5)
             self.note(f"{name} {op} {size} B, {sessions} x {depth}", impl, report)
         self.figures.add(f"{name}: RSS of a member after the load, MiB", impl, self.rss_mib(members), "lower")
         self.stop(members)
+
+    def warm_up(self, members):
+        """Gives the compilers of the JVM time until the rate is steady. Returns the seconds."""
+        rates = []
+        while len(rates) <= STEADY_WINDOWS or max(rates[-STEADY_WINDOWS:]) > STEADY_GAIN * max(rates[:-STEADY_WINDOWS]):
+            if len(rates) == WINDOWS_MAX:
+                raise RuntimeError(f"the rate still rises: {rates}")
+            rates.append(self.load.run(members, WINDOW_S, op="mixed", sessions=16, depth=32, warm=0)["ops_per_sec"])
+        print(f"  warm-up: {' '.join(f'{rate:,.0f}' for rate in rates)}", flush=True)
+        return len(rates) * WINDOW_S
 
     def note(self, row, impl, report):
         if report["errors"] or report["lost_sessions"]:
@@ -142,23 +158,25 @@ class Bench:
         self.stop([member])
 
     def failover(self, impl):
-        """kill -9 of the leader under a probe: the longest time that a client was without a successful write."""
+        """The longest time without an acknowledged write when the leader ends. The Java client waits before it connects again, and zk-load does not."""
         members = self.fresh(impl, 3)
         self.start(members)
-        time.sleep(2)
-        probe = self.load.start_probe(members, secs=8)
-        time.sleep(3)
-        leader = next(m for m in members if m.mode() == "leader")
-        leader.kill()
-        report = probe.finish()
-        self.figures.add("leader killed: longest gap of a writer, ms", impl, report["max_gap_ms"], "lower")
-        self.figures.add("leader killed: failed operations of 3 sessions", impl, report["failed"], "lower")
-        leader.start()
-        probe = self.load.start_probe(members, secs=8)
-        time.sleep(3)
-        next(m for m in members if m.mode() == "leader").stop()
-        self.figures.add("leader stopped (SIGTERM): longest gap of a writer, ms", impl, probe.finish()["max_gap_ms"], "lower")
-        self.stop([m for m in members if m.alive()])
+        for how, end in (("killed", Member.kill), ("stopped (SIGTERM)", Member.stop)):
+            command = java.command(self.classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
+            with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+                next(line for line in client.stdout if line == "ready\n")
+                probe = self.load.start_probe(members, secs=8)
+                time.sleep(2)
+                leader = next(member for member in members if member.mode() == "leader")
+                end(leader)
+                self.figures.add(f"leader {how}: longest pause of a client that reconnects at once, ms", impl, probe.finish()["max_gap_ms"], "lower")
+                gaps = [int(line) for line in client.communicate(timeout=60)[0].splitlines() if line.isdecimal()]
+            if len(gaps) != PROBE_SESSIONS:
+                raise RuntimeError(f"{impl}: a session of the Java client failed")
+            self.figures.add(f"leader {how}: pause of the Java client, median session, ms", impl, statistics.median(gaps), "lower")
+            self.figures.add(f"leader {how}: pause of the Java client, slowest session, ms", impl, max(gaps), "lower")
+            leader.start()
+        self.stop(members)
 
     def stop(self, members):
         for member in members:
@@ -183,7 +201,7 @@ def write_report(bench, arguments):
     busy = statistics.median(bench.other_cores) if bench.other_cores else 0.0
     head = (
         f"# Benchmark of {time.strftime('%Y-%m-%d %H:%M')}\n\n{os.cpu_count()} cores, shared by servers and load; other work used {busy:.2f} cores (median). "
-        f"{arguments.secs} s a row, {arguments.passes} passes, medians, fsync on, heap of the Java server 1 GiB. "
+        f"{arguments.secs} s a row, {arguments.passes} passes, medians, fsync on, heap of the Java server {HEAP_GIB} GiB. "
         "Rows are operation, bytes, sessions x requests in flight. A ratio above 1 is in favour of ours.\n"
     )
     text = f"{head}\n{bench.figures.table()}\n"
@@ -197,7 +215,7 @@ def write_report(bench, arguments):
 
 def main():
     parser = argparse.ArgumentParser(description="Benchmarks our server against the Java server.")
-    parser.add_argument("--secs", type=float, default=2.0, help="seconds measured for each row")
+    parser.add_argument("--secs", type=float, default=10.0, help="seconds measured for each row")
     parser.add_argument("--passes", type=int, default=2)
     parser.add_argument("--only", default=",".join(PARTS), help=f"parts, by comma: {', '.join(PARTS)}")
     parser.add_argument("--full", action="store_true", help="all rows, about four times as long")
