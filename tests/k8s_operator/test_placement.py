@@ -25,7 +25,7 @@ def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd:
             namespace.zk("lead", "zoo", member)
             wait_until(lambda: zoo.status().get("leader") == pod, 60, f"{pod} leads", pause_s=0.5)
             namespace.zk("move", "zoo", pod)
-            wait_until(lambda: [request["state"] for request in zoo.status()["requests"]] == ["Done", "Done"], 180, "the move", pause_s=0.5)
+            wait_until(lambda: [request["state"] for request in zoo.status().get("requests", [])] == ["Done", "Done"], 180, "the move", pause_s=0.5)
         assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
         assert f"node/{zoo.pods()[pod]['spec']['nodeName']}" == spare and zoo.condition("VotersSpread")["status"] == "True"
         assert zoo.restarted() == [] and namespace.get("service", "zoo")["spec"]["trafficDistribution"] == "PreferClose"
