@@ -54,6 +54,7 @@ def plant_ensemble(namespace: Namespace, echo: Echo, image: str, tls: dict[str, 
         secret("app", {"username": "app", "password": f"App{MARK}"}),
         secret("pull", {".dockerconfigjson": login}) | {"type": "kubernetes.io/dockerconfigjson"},
     )
+    namespace.kubectl("label", "secret", "app", "zkensemble.dev/credentials=true")
     zoo = ZkEnsemble(
         namespace,
         replicas=1,
