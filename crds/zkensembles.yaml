@@ -4317,7 +4317,7 @@ spec:
                     - message: >-
                         must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after
                         the prefix; a single address is 203.0.113.7/32
-                      rule: self.all(range, isCIDR(range) && cidr(range) == cidr(range).masked())
+                      rule: self.all(range, isCIDR(range) && cidr(range).masked() in [cidr(range)])
                   perMember:
                     description: |-
                       A Service for each member, beside the one for all members. With it, clients outside of the cluster can list every member in
@@ -4386,7 +4386,7 @@ spec:
                         - message: >-
                             must be networks such as 203.0.113.0/24 or 2001:db8::/64, without bits after
                             the prefix; a single address is 203.0.113.7/32
-                          rule: self.all(range, isCIDR(range) && cidr(range) == cidr(range).masked())
+                          rule: self.all(range, isCIDR(range) && cidr(range).masked() in [cidr(range)])
                       type:
                         description: How clients reach the Service.
                         enum:

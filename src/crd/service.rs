@@ -43,7 +43,8 @@ const FIRST_MESSAGE: &str = "cannot change its first family: a Service keeps its
 const CLASS_NAME: &str = "self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')";
 const CLASS_TYPE: &str = "self.type == 'LoadBalancer' || !has(self.loadBalancerClass)";
 const SAME_CLASS: &str = "self.type != 'LoadBalancer' || oldSelf.type != 'LoadBalancer' || has(self.loadBalancerClass) == has(oldSelf.loadBalancerClass) && (!has(self.loadBalancerClass) || self.loadBalancerClass == oldSelf.loadBalancerClass)";
-const RANGES: &str = "self.all(range, isCIDR(range) && cidr(range) == cidr(range).masked())";
+/// Kubernetes 1.31 takes the cost of `==` between networks for unlimited, and refuses the definition.
+const RANGES: &str = "self.all(range, isCIDR(range) && cidr(range).masked() in [cidr(range)])";
 const RANGES_TYPE: &str = "self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0";
 const TRAFFIC_TYPE: &str = "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)";
 /// A list with one family and a policy for two is refused as well. The API server adds the second family, and would
