@@ -2,14 +2,13 @@
 
 import json
 import os
-import socket
 import subprocess
 
 import pytest
 from project import tool
 from zkharness.places import CACHE, REPO
 from zkharness.ports import free_port
-from zkharness.servers import wait_until
+from zkharness.servers import listens, wait_until
 
 # The first of these tests waits for the build of the release.
 WITH_A_BUILD = [pytest.mark.full, pytest.mark.timeout(7200)]
@@ -52,12 +51,7 @@ class Registry:
         (folder / "config").write_text(json.dumps(config))
         with open(folder / "log", "wb") as log:
             self.process = subprocess.Popen([CACHE / "docker-registry/docker-registry", "serve", folder / "config"], stdout=log, stderr=log)
-
-        def listens():
-            with socket.socket() as probe:
-                return probe.connect_ex((host, port)) == 0
-
-        wait_until(listens, 60, "the registry listens", pause_s=0.1)
+        wait_until(lambda: listens(port, host), 60, "the registry listens", pause_s=0.1)
 
     def stop(self):
         self.process.terminate()

@@ -90,10 +90,10 @@ def member_facts(host, admin_port):
         return json.load(answer)
 
 
-def listens(port):
+def listens(port, host="127.0.0.1"):
     """True if a process accepts connections there."""
     try:
-        socket.create_connection(("127.0.0.1", port), 1.0).close()
+        socket.create_connection((host, port), 1.0).close()
     except OSError:
         return False
     return True
