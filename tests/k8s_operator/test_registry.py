@@ -22,11 +22,6 @@ def images(pods):
     return {pod["spec"]["containers"][0]["image"] for pod in pods.values()}
 
 
-def restart_times(ensemble):
-    events = ensemble.namespace.list("events", "--field-selector", f"involvedObject.name={ensemble.name}").values()
-    return sorted(event["eventTime"] for event in events if event["reason"] == "MemberRestarting")
-
-
 @pytest.mark.timeout(600)
 def test_ensembles_move_to_a_private_registry_one_at_a_time(crd, namespace):
     for name, tag in (("zk-operator", VERSION), ("zk-server", VERSION), ("zk-server", "next-1")):
@@ -43,7 +38,7 @@ def test_ensembles_move_to_a_private_registry_one_at_a_time(crd, namespace):
         new = ZkEnsemble(namespace, "new", replicas=1, version=VERSION).apply()
         for ensemble in (plain, pinned):
             ensemble.wait_restarted(3, timeout_s=300)
-    first, second = sorted(map(restart_times, (plain, pinned)))
+    first, second = sorted(map(ZkEnsemble.restart_times, (plain, pinned)))
     assert first[-1] < second[0], (first, second)
     assert images(plain.pods()) == {f"{SERVER}:next-1"}
     assert images(pinned.pods()) == images(new.wait_rolled_out().pods()) == {f"{SERVER}:{VERSION}"}

@@ -30,12 +30,6 @@ def release(ensemble):
     return ensemble.status()["rollout"].get("lastCompletedRelease")
 
 
-def restarts(ensemble):
-    """When members were restarted, in order."""
-    events = ensemble.namespace.list("events", "--field-selector", f"involvedObject.name={ensemble.name}").values()
-    return sorted(event["eventTime"] for event in events if event["reason"] == "MemberRestarting")
-
-
 @pytest.mark.timeout(600)
 def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(commit, crd, namespace):
     """Fault: all ensembles of a cluster were restarted at once."""
@@ -52,7 +46,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
         wait_until(lambda: all(release(ensemble) != before for ensemble in changed), 300, "both have the new template", pause_s=0.5)
         for ensemble in changed:
             ensemble.wait_rolled_out()
-        first, second = sorted(map(restarts, changed))
+        first, second = sorted(map(ZkEnsemble.restart_times, changed))
         assert {len(first), len(second)} == {1, 3} and first[-1] < second[0], (first, second)
         assert release(pinned) == before and {pod["metadata"]["uid"] for pod in pinned.pods().values()} == pods
         assert "comes with the next restart" in pinned.condition("Progressing")["message"]

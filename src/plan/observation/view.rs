@@ -200,7 +200,8 @@ impl<'a> View<'a> {
         } else {
             "delete the claims and pods of these members, and run `kubectl zk recover`"
         };
-        (self.leader().is_none() && !ids.is_empty() && 2 * ids.len() >= voters().count()).then(|| {
+        let too_few = voters().count() - ids.len() < self.membership.quorum();
+        (self.leader().is_none() && !ids.is_empty() && too_few).then(|| {
             format!(
                 "no node can use the volumes of voters {ids:?}, so no member can lead: bring their nodes back. If the volumes are \
                  gone for good, {remedy}"

@@ -125,6 +125,11 @@ class ZkEnsemble:
         notes = [(event["eventTime"], event["message"]) for event in events if event["reason"] == "MemberRestarting"]
         return [int(re.match(r"Restarting member (\d+) ", note)[1]) for _, note in sorted(notes)]
 
+    def restart_times(self):
+        """When the operator restarted members, in order."""
+        events = self.namespace.list("events", "--field-selector", f"involvedObject.name={self.name}").values()
+        return sorted(event["eventTime"] for event in events if event["reason"] == "MemberRestarting")
+
     def wait_restarted(self, count, timeout_s=180):
         """Waits until the operator has restarted `count` members, any of them again included, and all take part."""
         wait_until(lambda: len(self.restarted()) >= count, timeout_s, f"{count} restarts", pause_s=0.5)
