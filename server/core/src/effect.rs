@@ -254,6 +254,12 @@ pub enum Observation {
         actual: i64,
     },
     DiskFault(String),
+    /// A quorum of the other members has had a transaction for this long, and the disk has not logged it.
+    SlowDisk {
+        lag_ms: u64,
+    },
+    /// The member takes clients again.
+    DiskRecovered,
     SnapshotStarted {
         zxid: Zxid,
     },

@@ -83,6 +83,12 @@ pub const ALL: &[(&str, &str)] = &[
     ("epoch_not_entered", "a standalone server logs transactions of an epoch that it has not written down"),
     ("backlog_ends_role", "a leader that clients give too much to do gives up instead of holding them back"),
     ("persistent_watch_once", "a persistent watch is gone after its first event"),
+    ("sync_without_quorum", "a leader that was replaced answers a sync"),
+    ("expired_before_commit", "a leader says that a session has expired, and that is never committed"),
+    ("answers_without_lease", "a member that is cut off answers a session that has expired"),
+    ("pauses_count", "sessions expire because their server did not run"),
+    ("deaf_leader_stands", "a leader that hears nothing is elected again"),
+    ("slow_disk_serves", "a member keeps its clients although its disk is far behind the others"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -4,11 +4,12 @@
 //! and registers its watch under one read lock, so that no change can fall between the two.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
 use crate::backlog::Backlog;
+use crate::time::Instant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
 
@@ -30,6 +31,8 @@ pub struct Shared {
     pub backlog: Arc<Backlog>,
     /// A [`Service`].
     service: AtomicU8,
+    /// See [`Self::confirmed`].
+    confirmed: AtomicU64,
 }
 
 impl Shared {
@@ -50,6 +53,16 @@ impl Shared {
     /// True while the role allows clients everything.
     pub fn is_serving(&self) -> bool {
         self.service() == Service::Everything
+    }
+
+    /// Until this time a quorum followed the leader of this member, and that leader knew which sessions are alive here.
+    /// The lease of each connection begins then.
+    pub fn confirmed(&self) -> Instant {
+        Instant(self.confirmed.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn confirm(&self, until: Instant) {
+        self.confirmed.fetch_max(until.0, Ordering::Release);
     }
 
     /// Only the core calls this.

@@ -23,6 +23,39 @@ impl Instant {
     }
 }
 
+/// A clock that stops while the process does not run. All time limits of a peer use it, so a pause of the process or of
+/// the machine ends no session and no role.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AwakeClock {
+    /// The caller's time at the last input.
+    last: Instant,
+    /// Nanoseconds that did not count.
+    stood_still: u64,
+}
+
+impl AwakeClock {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self { last: now, stood_still: 0 }
+    }
+
+    /// Converts the caller's time of an input. Of the time since the last input, at most `gap_max_ms` counts.
+    pub(crate) fn advance(&mut self, now: Instant, gap_max_ms: u64) -> Instant {
+        self.stood_still += now.0.saturating_sub(self.last.plus_ms(gap_max_ms).0);
+        self.last = self.last.max(now);
+        Instant(self.last.0 - self.stood_still)
+    }
+
+    /// The caller's time at the last input. Leases use it, because other members go on during a pause.
+    pub(crate) const fn real_now(&self) -> Instant {
+        self.last
+    }
+
+    /// The caller's time at which this clock will show `at`, if the process runs until then.
+    pub(crate) const fn real(&self, at: Instant) -> Instant {
+        Instant(at.0.saturating_add(self.stood_still))
+    }
+}
+
 /// Both clocks at the moment of an input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Now {

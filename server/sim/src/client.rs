@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::request::{ConnectRequest, ReplyHeader, Request, RequestHeader};
-use zk_jute::{Epoch, SessionId, Writer, Zxid};
+use zk_jute::{SessionId, Writer, Zxid};
 
 use crate::clock::Nanos;
 
@@ -26,8 +26,6 @@ pub struct Pending {
     pub number: Option<usize>,
     /// End of the committed history when it was made.
     pub floor: Zxid,
-    /// The latest epoch with an established leader at that time.
-    pub epoch: Option<Epoch>,
     pub since: Nanos,
 }
 
@@ -37,6 +35,8 @@ pub struct SimClient {
     pub id: usize,
     /// 0 without a session.
     pub session: SessionId,
+    /// The ensemble had the session when this connection began. Other members do not know a local session.
+    pub known: bool,
     pub password: Bytes,
     pub timeout_ms: i32,
     pub link: Link,
@@ -54,6 +54,8 @@ pub struct SimClient {
     pub to_server: Nanos,
     pub to_client: Nanos,
     pub last_sent: Nanos,
+    /// The last connection on which it was silent for more than half of its timeout.
+    pub neglected: u64,
     /// It does nothing until then, not even ping.
     pub stalled_until: Nanos,
     /// A scenario decides what it does.
@@ -69,6 +71,7 @@ impl SimClient {
         Self {
             id,
             session: SessionId(0),
+            known: false,
             password: Bytes::from_static(&[0; 16]),
             timeout_ms,
             link: Link::Down,
@@ -81,6 +84,7 @@ impl SimClient {
             to_server: 0,
             to_client: 0,
             last_sent: 0,
+            neglected: 0,
             stalled_until: 0,
             scripted: false,
         }

@@ -116,6 +116,7 @@ impl Proc {
     /// A process around a peer that was just made.
     pub fn new(peer: Peer, shared: Arc<Shared>, storage: Storage, options: &Options) -> Self {
         let mut client_config = ClientConfig::new(options.tick_ms, options.rules.clone());
+        client_config.timing = (!options.standalone).then_some(options.timing);
         if options.little_memory {
             client_config.output_max = 24;
         }
@@ -185,13 +186,14 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         tick_ms: options.tick_ms,
         init_limit: options.init_limit,
         sync_limit: options.sync_limit,
+        timing: options.timing,
         commit_log_count: options.commit_log_count,
         log_sync_factor: options.log_sync_factor,
         sync_limits: SyncLimits { snapshots: options.concurrent_syncs, diffs: options.concurrent_syncs },
         snap_count: options.snap_count,
         snap_size_limit: 4 << 30,
         election_min_ms: 50,
-        election_max_ms: 1_600,
+        election_max_ms: 500,
         election_finalize_ms: 50,
         epoch_wait_ms: None,
         leader_serves: true,

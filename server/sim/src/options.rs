@@ -1,7 +1,7 @@
 //! What one run is made of, all of it drawn from the seed ("swarm": each run turns different faults on and off, because a run with
 //! every fault at once hides what a few of them do together).
 
-use zk_core::config::{EpochSpan, MemoryBudget, Rules};
+use zk_core::config::{EpochSpan, MemoryBudget, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::{MS, Nanos};
@@ -21,6 +21,8 @@ pub enum FaultKind {
     Blackout,
     /// The process stands still for a while.
     Pause,
+    /// All processes stand still together. It is the only fault of its runs, so nothing may come of it.
+    Freeze,
     /// The members split into two sides.
     Partition,
     /// One direction between two members stalls.
@@ -66,7 +68,7 @@ pub enum ActKind {
 /// Every kind, in the order in which a seed decides on them.
 pub const ACT_KINDS: [ActKind; 4] = [ActKind::Fence, ActKind::Initialize, ActKind::Resign, ActKind::Resync];
 
-/// Every kind, in the order in which a seed decides on them.
+/// The kinds that a seed combines, in the order in which it decides on them.
 pub const FAULT_KINDS: [FaultKind; 18] = [
     FaultKind::Kill,
     FaultKind::PowerCut,
@@ -107,6 +109,7 @@ pub struct Options {
     pub tick_ms: u64,
     pub init_limit: u64,
     pub sync_limit: u64,
+    pub timing: Timing,
     /// Small, so that snapshots, DIFF, TRUNC and SNAP all occur within a short run.
     pub snap_count: u64,
     pub commit_log_count: usize,
@@ -192,6 +195,7 @@ impl Options {
             tick_ms: 100,
             init_limit: 10,
             sync_limit: 5,
+            timing: choose_timing(seed),
             snap_count: *prng.pick(&[6, 12, 30, 100]).unwrap_or(&30),
             commit_log_count: *prng.pick(&[1, 3, 10, 50, 500]).unwrap_or(&10) as usize,
             log_sync_factor: if Prng::new(seed, "logs").chance(500) { 3.0 } else { -1.0 },
@@ -207,7 +211,7 @@ impl Options {
             keys: prng.between(2, 6),
             think: prng.between(10, 100) * MS,
             session_timeout_ms: choose_session_timeout(&mut prng, calm),
-            faults: if calm { Vec::new() } else { choose_faults(&mut prng, voters) },
+            faults: if calm { choose_freezes(seed) } else { choose_faults(&mut prng, voters) },
             fault_every: prng.between(100, 600) * MS,
             acts,
             act_every,
@@ -285,6 +289,16 @@ fn choose_more(seed: u64, rules: &mut Rules) -> bool {
         rules.container_max_per_minute = 60_000;
     }
     more
+}
+
+/// In half of the runs, members are as much quicker than syncLimit as the delays of network and disks allow.
+fn choose_timing(seed: u64) -> Timing {
+    let quick = Prng::new(seed, "timing").chance(500);
+    if quick { Timing { heartbeat_ms: 30, silence_ms: 180 } } else { Timing::of(100, 5) }
+}
+
+fn choose_freezes(seed: u64) -> Vec<(FaultKind, u64)> {
+    if Prng::new(seed, "freezes").chance(400) { vec![(FaultKind::Freeze, 1)] } else { Vec::new() }
 }
 
 /// One run in sixteen has small volumes. Another has so much padding that closed logs give it back.

@@ -10,7 +10,7 @@ use zk_jute::SessionId;
 use crate::clock::{MS, Nanos};
 use crate::event::Event;
 use crate::history::Outcome;
-use crate::options::Options;
+use crate::options::{FaultKind, Options};
 use crate::oracle::Violation;
 use crate::storage::DATA_DIR;
 use crate::workload::Workload;
@@ -208,6 +208,16 @@ fn judge_quiet(world: &mut World) {
     let hangs_up = options.rules.reconfig_enabled
         || !options.acts.is_empty()
         || options.epoch_span != EpochSpan::default();
+    if options.faults == [(FaultKind::Freeze, 1)] && !hangs_up {
+        let (lost, epochs) = (world.oracles.sessions.lost(), world.oracles.leadership.epochs());
+        if lost > 0 || epochs > 1 {
+            let text = format!(
+                "{lost} sessions were lost and {epochs} leaders elected, because all members stood still"
+            );
+            world.oracles.check(Err(Violation::new("Quiet", text)));
+        }
+        return;
+    }
     if !options.faults.is_empty() || hangs_up {
         return;
     }
@@ -237,6 +247,7 @@ fn judge_disks(world: &mut World) {
 
 /// The trees, compared with the history: nothing more, nothing less, ephemerals exactly as long as their sessions.
 fn judge(world: &mut World) {
+    world.oracles.check(world.oracles.sessions.judge(&world.oracles.model));
     let members: Vec<i64> = world.options.machines().collect();
     for id in members {
         let result = judge_tree(world, id);

@@ -303,8 +303,8 @@ impl World {
         process.tick_at = None;
         let due = process.peer.next_deadline().is_some_and(|deadline| deadline <= local.mono);
         for (conn, server) in &mut process.conns {
-            server.conn.on_tick(local);
-            if server.conn.closing().is_some() {
+            if server.conn.next_deadline().is_some_and(|deadline| deadline <= local.mono) {
+                server.conn.on_tick(local);
                 process.waken.insert(*conn);
             }
         }

@@ -4,7 +4,7 @@
 use std::io;
 use std::thread;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 
 use crate::net::listen::Listener;
@@ -39,8 +39,7 @@ impl AdminThread {
     /// The socket cannot be registered with the runtime of the thread.
     pub fn take_listener(&self, listener: Listener) -> io::Result<Listener> {
         let _entered = self.0.enter();
-        let moved = listener.0.into_iter().map(|socket| TcpListener::from_std(socket.into_std()?));
-        moved.collect::<io::Result<_>>().map(Listener)
+        listener.moved_here()
     }
 
     /// Moves a connection to the thread. One with TLS stays registered with the runtime that accepted it.

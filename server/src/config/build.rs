@@ -4,7 +4,9 @@ use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use zk_core::config::{Configurations, EpochSpan, HostPort, Membership, PeerConfig, ServerLine, SyncLimits};
+use zk_core::config::{
+    Configurations, EpochSpan, HostPort, Membership, PeerConfig, ServerLine, SyncLimits, Timing,
+};
 use zk_core::intake::IntakeLimits;
 use zk_jute::ServerId;
 use zk_store::Compression;
@@ -441,15 +443,17 @@ fn read_peer(
     client: &ClientPortConfig,
 ) -> PeerConfig {
     let snap_kib = settings.number("snapSizeLimitInKb", 4_194_304, ANY_NEGATIVE..=1 << 40);
-    // Voters tell only each other about a new leader. An observer has to ask.
+    // Voters tell only each other about a new leader, so an observer has to ask. Upstream's interval grows to a minute,
+    // and an ensemble may wait that long after an outage.
     let observes = membership.as_ref().is_some_and(|members| !members.committed.is_voter(my_id));
-    let longest_interval = if observes { 400 } else { 60_000 };
+    let longest_interval = if observes { 400 } else { 500 };
     PeerConfig {
         my_id,
         membership,
         tick_ms,
         init_limit,
         sync_limit,
+        timing: Timing::of(tick_ms, sync_limit),
         commit_log_count: size_of(settings.at_least("commitLogCount", 500, 500..=10_000_000)),
         log_sync_factor: settings.decimal("snapshotSizeFactor", 0.33),
         sync_limits: read_sync_limits(settings),

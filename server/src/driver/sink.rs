@@ -281,6 +281,10 @@ impl DriverSink {
                 );
             }
             Observation::DiskFault(why) => error!(error = why, "disk fault"),
+            Observation::SlowDisk { lag_ms } => {
+                warn!(lag_ms, "the disk is far behind those of the other members: sending clients to them");
+            }
+            Observation::DiskRecovered => info!("the disk keeps up again: taking clients"),
             Observation::SnapshotStarted { zxid } => info!(%zxid, "snapshot started"),
             Observation::SessionExpired(session) => info!(%session, "session expired"),
             Observation::Audited(audited) => self.audited.push(*audited),

@@ -183,6 +183,8 @@ impl Metrics {
             | Observation::EpochCurrent(_)
             | Observation::LinkFault { .. }
             | Observation::DiskFault(_)
+            | Observation::SlowDisk { .. }
+            | Observation::DiskRecovered
             | Observation::SnapshotStarted { .. }
             | Observation::Configured { .. }
             | Observation::Audited(_)

@@ -23,6 +23,15 @@ const DEFAULT_BACKLOG: u32 = 1024;
 pub struct Listener(pub Vec<TcpListener>);
 
 impl Listener {
+    /// Registers the sockets with the runtime of the caller.
+    ///
+    /// # Errors
+    /// The system has no room for that.
+    pub fn moved_here(self) -> io::Result<Self> {
+        let moved = self.0.into_iter().map(|socket| TcpListener::from_std(socket.into_std()?));
+        moved.collect::<io::Result<_>>().map(Self)
+    }
+
     /// Runs `serve` for all sockets at once. If the caller drops this future, all sockets close.
     pub async fn serve<F: Future<Output = ()>>(self, serve: impl FnMut(TcpListener) -> F) {
         join_all(self.0.into_iter().map(serve)).await;

@@ -42,9 +42,10 @@ use crate::tls::names::subject;
 const READ_CHUNK: usize = 64 << 10;
 /// Bytes read at once from any other client: thousands of idle connections must not hold thousands of large buffers.
 const READ_LITTLE: usize = 4 << 10;
-/// Rounds of answers before other connections get the thread. A round fills the output once. Without
-/// this, a client that reads as fast as it is answered would keep the thread.
+/// A connection keeps its thread for so many rounds of answers, or so many milliseconds. A round fills the output once.
+/// Without this, a client that reads as fast as it is answered would keep the thread.
 const ROUNDS_AT_ONCE: usize = 8;
+const TURN_MS: u64 = 1;
 /// Unsent bytes that the system may buffer for a client (`TCP_NOTSENT_LOWAT`); its default is megabytes. What the
 /// system buffers hides whether a slow client still reads its answers. A client that reads 16 KiB a second takes this
 /// much within the shortest session timeout.
@@ -358,11 +359,15 @@ impl Session<'_> {
         }
     }
 
-    /// Does all work that needs no waiting, for at most [`ROUNDS_AT_ONCE`] rounds. Returns true if there is more to
+    /// Does all work that needs no waiting, for one turn at most. Returns true if there is more to
     /// do.
     fn work(&mut self) -> bool {
+        let mut began = None;
         for _ in 0..ROUNDS_AT_ONCE {
             let now = self.port.clock.now();
+            if now.mono.ms_since(*began.get_or_insert(now.mono)) >= TURN_MS {
+                break;
+            }
             if self.admission.view.take_reset() {
                 self.conn.reset_stats();
             }

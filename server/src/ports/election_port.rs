@@ -15,10 +15,11 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use parking_lot::Mutex;
+use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
 use zk_core::Input;
 use zk_jute::election::{
@@ -37,6 +38,9 @@ use crate::net::{MemberTransport, dial};
 const MAX_PEERS: usize = 512;
 /// How long a connection may take to send its initial message.
 const INITIAL_MESSAGE_LIMIT: Duration = Duration::from_secs(10);
+/// After this time a vote starts another dial beside the open one, and a connection whose data is not acknowledged ends.
+/// TCP retries at growing intervals, so it would notice the end of an outage late.
+const RETRY_AFTER: Duration = Duration::from_millis(900);
 /// The id that an observer without one sends (upstream `QuorumPeer.OBSERVER_ID`).
 const ANONYMOUS_OBSERVER: i64 = i64::MAX;
 
@@ -71,9 +75,22 @@ struct PeerState {
     last_sent: Option<Bytes>,
     /// Number of the connection in use.
     connected: Option<u64>,
-    dialling: bool,
+    /// When the last dial began, until a dial ends. Bound of the dials: one for each [`RETRY_AFTER`] of `cnxTimeout`.
+    dialling: Option<Instant>,
     /// Why the last dial failed. The log has each cause once, because an observer dials several times a second.
     failure: Option<String>,
+}
+
+impl PeerState {
+    /// True if the caller must dial.
+    fn begins_dial(&mut self) -> bool {
+        let due =
+            self.connected.is_none() && self.dialling.is_none_or(|since| since.elapsed() >= RETRY_AFTER);
+        if due {
+            self.dialling = Some(Instant::now());
+        }
+        due
+    }
 }
 
 impl ElectionPort {
@@ -118,9 +135,7 @@ impl ElectionPort {
         let dial = {
             let mut state = peer.state.lock();
             state.pending = Some(bytes.into());
-            let dial = state.connected.is_none() && !state.dialling;
-            state.dialling |= dial;
-            dial
+            state.begins_dial()
         };
         peer.wake.notify_one();
         if dial {
@@ -155,12 +170,17 @@ impl ElectionPort {
 
     fn spawn_dial(self: &Arc<Self>, to: ServerId, peer: Arc<Peer>, addresses: Vec<HostPort>) {
         let port = self.clone();
+        let mut connections = peer.generation.subscribe();
         self.runtime.spawn(async move {
-            let opened = port.open(&addresses).await;
+            let opened = tokio::select! {
+                opened = port.open(&addresses) => opened,
+                // Another dial was faster, or the other member has asked for a new one.
+                _ = connections.changed() => return,
+            };
             let failure = opened.as_ref().err().map(ToString::to_string);
             let known = {
                 let mut state = peer.state.lock();
-                state.dialling = false;
+                state.dialling = None;
                 std::mem::replace(&mut state.failure, failure.clone()) == failure
             };
             match opened {
@@ -238,11 +258,9 @@ impl ElectionPort {
         let dial = {
             let mut state = peer.state.lock();
             // The other member has closed its old connection, or it would not have opened another.
-            state.connected = None;
+            (state.connected, state.dialling) = (None, None);
             peer.generation.send_modify(|generation| *generation += 1);
-            let dial = !state.dialling;
-            state.dialling |= dial;
-            dial
+            state.begins_dial()
         };
         if dial {
             self.spawn_dial(sid, peer, addresses);
@@ -256,13 +274,16 @@ impl ElectionPort {
             let mut state = peer.state.lock();
             peer.generation.send_modify(|generation| *generation += 1);
             let generation = *peer.generation.borrow();
-            state.connected = Some(generation);
+            (state.connected, state.dialling) = (Some(generation), None);
             if state.pending.is_none() {
                 state.pending = state.last_sent.clone();
             }
             generation
         };
         peer.wake.notify_one();
+        if let Err(error) = SockRef::from(stream.socket()).set_tcp_user_timeout(Some(RETRY_AFTER)) {
+            debug!(peer = sid.0, %error, "election port: cannot set a socket option");
+        }
         let (read, write) = stream.into_split();
         let ended = tokio::select! {
             ended = self.read_loop(sid, read, received) => ended,

@@ -13,6 +13,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::{error, info};
@@ -33,13 +34,18 @@ pub(super) struct Servers {
     pub(super) client: Arc<ClientPort>,
     pub(super) election: Option<Arc<ElectionPort>>,
     pub(super) quorum: Option<Arc<QuorumPort>>,
+    pub(super) member_threads: Handle,
 }
 
 impl Servers {
     fn serve(self: &Arc<Self>, kind: Kind, listener: PendingListener) -> JoinHandle<()> {
         let servers = self.clone();
-        tokio::spawn(async move {
-            match listener.await {
+        let threads = match kind {
+            Kind::Client | Kind::SecureClient => Handle::current(),
+            Kind::Election | Kind::Quorum => self.member_threads.clone(),
+        };
+        threads.spawn(async move {
+            match listener.await.and_then(|listener| Ok(listener.moved_here()?)) {
                 Ok(listener) => listener.serve(|socket| servers.accept(kind, socket)).await,
                 Err(failure) => error!(
                     error = format!("{failure:#}"),

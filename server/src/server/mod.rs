@@ -65,6 +65,8 @@ use crate::ports::request_budget::RequestBudget;
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
 /// Huge pages make the allocator hold about 30 MiB more. A process with a lower limit than this does without them.
 const HUGE_PAGES_FROM: usize = 2 << 30;
+/// With two, a snapshot that is being received delays no vote.
+const MEMBER_THREADS: usize = 2;
 /// Bytes of answers that may wait for one client's socket.
 const CLIENT_OUTPUT_MAX: usize = 256 << 10;
 
@@ -286,18 +288,19 @@ impl Server {
         let published = Arc::new(Mutex::default());
         let storage_status = Arc::new(StorageStatus::default());
         let connections = connections(&config);
-        let runtime = tokio::runtime::Handle::current();
+        let distributed = config.ensemble.is_some();
+        let runtime = if distributed { member_threads()? } else { tokio::runtime::Handle::current() };
         let (driver, receiver) = Handle::new();
         let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
         let (storage, storage_handle) = Storage::new(disk, memory, driver.clone(), metrics.clone(), status);
         let members = Members::new(&config);
-        let distributed = config.ensemble.is_some();
         let transport = || security.members.clone();
         let quorum = distributed.then(|| {
             QuorumPort::new(config.clone(), transport(), members.clone(), driver.clone(), runtime.clone())
         });
-        let election = distributed
-            .then(|| ElectionPort::new(members.clone(), &config.net, transport(), driver.clone(), runtime));
+        let election = distributed.then(|| {
+            ElectionPort::new(members.clone(), &config.net, transport(), driver.clone(), runtime.clone())
+        });
         let acts = Acts::new(driver.clone(), storage_handle.clone(), &config, lifecycle.clone());
         let (ports, for_sink) = ((election.clone(), quorum.clone()), members.clone());
         let sink = DriverSink::new(storage_handle, ports, for_sink, metrics.clone());
@@ -342,7 +345,11 @@ impl Server {
             clock,
             outstanding_limit: outstanding_limit(&config),
         });
-        Ok(Self { admin, admin_thread, servers: Servers { security, client, election, quorum } })
+        Ok(Self {
+            admin,
+            admin_thread,
+            servers: Servers { security, client, election, quorum, member_threads: runtime },
+        })
     }
 
     /// # Errors
@@ -358,7 +365,11 @@ impl Server {
                 .spawn(move || pauses::monitor(pauses, &metrics))?;
         }
         if let Some(quorum) = &self.servers.quorum {
-            tokio::spawn(observer_master::serve(config.clone(), members.clone(), quorum.clone()));
+            self.servers.member_threads.spawn(observer_master::serve(
+                config.clone(),
+                members.clone(),
+                quorum.clone(),
+            ));
         }
         listeners::serve(&config, &members, self.servers, ports.open);
         for (listener, protocol) in ports.metrics {
@@ -375,6 +386,13 @@ impl Server {
         }
         Ok(())
     }
+}
+
+/// Starts the threads for the traffic between members, so that clients cannot delay it. They end with the process.
+fn member_threads() -> io::Result<tokio::runtime::Handle> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = builder.worker_threads(MEMBER_THREADS).thread_name("members").enable_all().build()?;
+    Ok(Box::leak(Box::new(runtime)).handle().clone())
 }
 
 fn connections(config: &Config) -> Arc<Connections> {
@@ -401,6 +419,7 @@ fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
         request_allowance: request_budget::ALLOWANCE,
         output_max: CLIENT_OUTPUT_MAX,
+        timing: config.ensemble.as_ref().map(|_| config.peer.timing),
         rules: config.peer.rules.clone(),
     }
 }

@@ -42,6 +42,10 @@ pub enum CloseReason {
     LargeRequest(usize),
     #[error("a request waited longer for its turn than the session's timeout")]
     Late,
+    #[error(
+        "no quorum has confirmed the leader of this server for {0} ms, so the client must try another server"
+    )]
+    NoLease(u64),
     #[error("closed by the server")]
     ByServer,
     #[error("no session within {0} ms")]

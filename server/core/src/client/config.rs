@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Limits;
-use crate::config::Rules;
+use crate::config::{Rules, Timing};
 use crate::session::SessionPasswords;
 
 /// Bytes of the requests of one connection that may wait: four of the largest size by default, so that a pipeline of large
@@ -28,6 +28,8 @@ pub struct ClientConfig {
     pub request_allowance: usize,
     /// Bytes of replies waiting for the socket at which no further request of the connection is carried out.
     pub output_max: usize,
+    /// `None` on a standalone server, whose connections need no lease.
+    pub timing: Option<Timing>,
     pub limits: Arc<Limits>,
     pub passwords: SessionPasswords,
     /// `jute.maxbuffer` is in here, with the switches for reads.
@@ -46,6 +48,7 @@ impl ClientConfig {
             outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
             request_allowance: usize::MAX,
             output_max: 1 << 20,
+            timing: None,
             limits: Arc::default(),
             passwords: SessionPasswords::default(),
             rules,

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use zk_jute::SessionId;
 use zk_jute::records::Id;
+use zk_jute::request::ConnectRequest;
 
 use super::credit::Credit;
 use super::fifo::Fifo;
 use super::frame::{announced, take_frame};
+use super::lease::Wait;
 use super::limits::LimitShare;
 use super::output::Output;
 use super::stats::{ConnStats, Latencies, Tally};
@@ -62,6 +64,10 @@ pub struct ClientConn {
     pub(super) shared: Arc<Shared>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) phase: Phase,
+    /// Set while the lease has ended.
+    pub(super) wait: Option<Wait>,
+    /// A handshake that waits for the lease.
+    pub(super) connect_request: Option<Box<ConnectRequest>>,
     /// 0 before the session is known.
     pub(super) session: SessionId,
     pub(super) timeout_ms: i32,
@@ -114,6 +120,8 @@ impl ClientConn {
             config,
             shared,
             phase: Phase::Handshake,
+            wait: None,
+            connect_request: None,
             session: SessionId(0),
             timeout_ms: 0,
             ids: Arc::from([ip_id(peer_ip)]),
@@ -141,6 +149,8 @@ impl ClientConn {
     /// Handles messages and `input` as far as the limits allow. The rest stays in `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
         self.output.begin_round(self.config.output_max);
+        self.check_lease(now);
+        self.connect_if_due(now);
         loop {
             self.write_on(now);
             self.advance(now);
@@ -234,6 +244,7 @@ impl ClientConn {
         self.closing.is_none()
             && !self.input_ended
             && !matches!(self.phase, Phase::Connecting { .. })
+            && self.connect_request.is_none()
             && (!self.overloaded || self.round < ROUND || self.fifo.is_empty())
             && self.fifo.len() < self.config.outstanding_max
             && self.fifo.bytes() < self.config.outstanding_bytes_max
@@ -296,7 +307,8 @@ impl ClientConn {
     pub fn next_deadline(&self) -> Option<Instant> {
         let silent = self.last_heard.plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
-        self.closing.is_none().then_some(self.unwritten.look_at.map_or(deadline, |look| look.min(deadline)))
+        let others = [self.unwritten.look_at, self.lease_deadline()];
+        self.closing.is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
     }
 
     /// True while the client waits for this server. Nothing may be read from it then, so its silence says nothing.
@@ -310,7 +322,7 @@ impl ClientConn {
         self.last_touch.plus_ms(self.silence_limit_ms() / KEEP_ALIVES_PER_TIMEOUT)
     }
 
-    /// Closes the connection if it has been silent for too long.
+    /// Closes the connection if it has been silent for too long. Call [`Self::drive`] next.
     pub fn on_tick(&mut self, now: Now) {
         if self.client_waits() && now.mono >= self.keep_alive_at() {
             self.last_heard = now.mono;

@@ -13,20 +13,36 @@ use crate::time::Now;
 
 impl ClientConn {
     pub(super) fn on_connect_request(&mut self, now: Now, frame: Bytes) {
-        if let Err(reason) = self.connect(now, frame) {
+        match ConnectRequest::decode(&mut Reader::new(frame)) {
+            Ok(request) => {
+                self.timeout_ms = self.config.negotiate(request.timeout_ms);
+                self.connect_request = Some(Box::new(request));
+                self.check_lease(now);
+                self.connect_if_due(now);
+            }
+            Err(_) if self.shared.service() == Service::Nothing => self.close(CloseReason::NotServing),
+            Err(error) => self.close(CloseReason::BadConnectRequest(error)),
+        }
+    }
+
+    /// Carries out the connect request, unless it has to wait.
+    pub(super) fn connect_if_due(&mut self, now: Now) {
+        let due =
+            self.closing().is_none() && (self.wait.is_none() || self.shared.service() == Service::Nothing);
+        if let Some(request) = self.connect_request.take_if(|_| due)
+            && let Err(reason) = self.connect(now, &request)
+        {
             self.close(reason);
         }
     }
 
     /// Checks in upstream's order, then asks the core for the session.
-    fn connect(&mut self, now: Now, frame: Bytes) -> Result<(), CloseReason> {
+    fn connect(&mut self, now: Now, request: &ConnectRequest) -> Result<(), CloseReason> {
         self.read_only = match self.shared.service() {
             Service::Nothing => return Err(CloseReason::NotServing),
             Service::ReadOnly => true,
             Service::Everything => false,
         };
-        let request =
-            ConnectRequest::decode(&mut Reader::new(frame)).map_err(CloseReason::BadConnectRequest)?;
         self.take_tokens(now, request.session_id != 0)?;
         self.stats.connect_requested(request.session_id != 0);
         if self.read_only && request.read_only != Some(true) {
@@ -38,7 +54,6 @@ impl ClientConn {
             // to a server that is as far.
             return Err(CloseReason::ZxidAhead { seen, ours });
         }
-        self.timeout_ms = self.config.negotiate(request.timeout_ms);
         let session = SessionId(request.session_id);
         let asked = (session.0 == 0).then_some(now.mono);
         self.phase = Phase::Connecting { read_only: request.read_only, asked };

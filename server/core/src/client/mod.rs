@@ -20,6 +20,7 @@ mod fifo;
 mod frame;
 mod handshake;
 mod inbox;
+mod lease;
 mod limits;
 mod login;
 mod output;

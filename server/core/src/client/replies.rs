@@ -34,6 +34,7 @@ impl ClientConn {
 
     fn carry_out(&mut self, now: Now) {
         while !self.output_full()
+            && self.wait.is_none()
             && !self.next_read_waits(now)
             && let Some((since, step)) = self.fifo.pop_local()
         {

@@ -8,6 +8,7 @@ mod quorum_verifier;
 pub mod reconfig;
 pub mod server_line;
 pub mod static_file;
+mod timing;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ pub use membership::{Member, Membership};
 pub use memory::{MemoryBudget, TreeAge};
 pub use quorum_verifier::QuorumVerifier;
 pub use server_line::{HostPort, ServerLine};
+pub use timing::Timing;
 
 /// The configurations of the ensemble that a member knows.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +55,7 @@ pub struct PeerConfig {
     pub init_limit: u64,
     /// Ticks.
     pub sync_limit: u64,
+    pub timing: Timing,
     /// Transactions kept in memory for DIFF synchronization (`commitLogCount`, 500).
     pub commit_log_count: usize,
     /// `snapshotSizeFactor`: a learner whose history begins before those transactions gets the transactions from the
@@ -63,7 +66,7 @@ pub struct PeerConfig {
     pub snap_count: u64,
     /// Bytes of log between snapshots (`snapSizeLimitInKb` x 1024, 4 GiB).
     pub snap_size_limit: u64,
-    /// Milliseconds; `fastleader.minNotificationInterval` 200, `maxNotificationInterval` 60000, finalizeWait 200.
+    /// Milliseconds; `fastleader.minNotificationInterval` 200, `maxNotificationInterval` 500, finalizeWait 200.
     pub election_min_ms: u64,
     pub election_max_ms: u64,
     pub election_finalize_ms: u64,

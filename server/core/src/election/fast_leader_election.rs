@@ -3,7 +3,7 @@
 //! It decides nothing about durability: its caller starts it only from a zxid that is in the log (invariant 5), and with
 //! [`Zxid::NONE`] when the member has no history to offer (invariant 9).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
@@ -89,6 +89,8 @@ pub struct Election {
     received: BTreeMap<ServerId, Vote>,
     /// Votes of members that are settled, whatever their round.
     settled: BTreeMap<ServerId, Vote>,
+    /// Set until this member may offer itself: the members that it has heard from. See [`Self::listen_first`].
+    heard: Option<BTreeSet<ServerId>>,
     interval_ms: u64,
     next_broadcast: Instant,
     /// Set while a quorum supports the proposal: when it is final unless a better vote comes first.
@@ -118,10 +120,41 @@ impl Election {
             proposal: own,
             received: BTreeMap::new(),
             settled: BTreeMap::new(),
+            heard: None,
             interval_ms: intervals.min_ms,
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
         }
+    }
+
+    /// This member offers itself only when it has heard from a quorum. Otherwise a leader that can send and not receive
+    /// would win with its longer log, and the others would wait initLimit for it. Call this before [`Self::begin`].
+    pub fn listen_first(&mut self) {
+        self.heard = Some(BTreeSet::new());
+        self.own.leader = NO_CANDIDATE;
+        self.proposal = self.own;
+    }
+
+    /// True if the proposal has changed, because `from` completes the quorum that this member waited for.
+    fn hear(&mut self, from: ServerId, quorum: &QuorumVerifier) -> bool {
+        let Some(heard) = self.heard.as_mut().filter(|_| quorum.is_voter(from)) else { return false };
+        heard.insert(from);
+        if !quorum.is_quorum_of_any(heard.iter().copied().chain([self.my_id])) {
+            return false;
+        }
+        self.heard = None;
+        self.own.leader = self.offer();
+        let leads = self.proposal.leader == NO_CANDIDATE
+            || self.own.beats(&self.proposal, quorum.weight(self.own.leader));
+        if leads {
+            (self.proposal, self.finalize_at) = (self.own, None);
+        }
+        leads
+    }
+
+    /// Whom this member proposes at the start of the present round.
+    fn offer(&self) -> ServerId {
+        if self.heard.is_none() && self.candidacy.offers(self.round) { self.my_id } else { NO_CANDIDATE }
     }
 
     /// The proposal to broadcast.
@@ -142,6 +175,7 @@ impl Election {
 
     /// What to do at the start: broadcast, and count the own vote.
     pub fn begin(&mut self, quorum: &QuorumVerifier, now: Instant) -> Vec<ElectionAction> {
+        self.hear(self.my_id, quorum);
         self.evaluate(quorum, now);
         vec![ElectionAction::Broadcast]
     }
@@ -172,6 +206,21 @@ impl Election {
 
     /// A notification from another member.
     pub fn receive(
+        &mut self,
+        from: ServerId,
+        notification: &Notification,
+        quorum: &QuorumVerifier,
+        now: Instant,
+    ) -> Vec<ElectionAction> {
+        let offers = self.hear(from, quorum);
+        let mut actions = self.count(from, notification, quorum, now);
+        if offers && !actions.contains(&ElectionAction::Broadcast) {
+            actions.insert(0, ElectionAction::Broadcast);
+        }
+        actions
+    }
+
+    fn count(
         &mut self,
         from: ServerId,
         notification: &Notification,
@@ -233,7 +282,7 @@ impl Election {
         self.round = round;
         self.own_round = false;
         self.own.round = round;
-        self.own.leader = if self.candidacy.offers(round) { self.my_id } else { NO_CANDIDATE };
+        self.own.leader = self.offer();
         self.proposal = self.own;
         self.received.clear();
         self.finalize_at = None;
@@ -268,6 +317,9 @@ impl Election {
             self.proposal = self.adopted(vote);
             self.finalize_at = None;
             actions.push(ElectionAction::Broadcast);
+        } else if !self.proposal.supports(&vote) && !self.received.contains_key(&from) {
+            // It may have had a leader when the proposal came, and would wait for the next broadcast.
+            actions.push(ElectionAction::Answer(from));
         }
         self.received.insert(from, vote);
         self.evaluate(quorum, now);

@@ -7,7 +7,7 @@ use zk_jute::{ServerId, Zxid};
 use super::{Peer, RoleState};
 use crate::config::Membership;
 use crate::facts::{Facts, LearnerFacts, Role, SessionExpiries};
-use crate::session::LocalSessions;
+use crate::session::{Expiries, LocalSessions};
 use crate::shared::Service;
 use crate::zab::leader::Phase;
 use crate::zab::learner::Stage;
@@ -71,8 +71,9 @@ impl Peer {
 
     /// When sessions expire, as far as this member decides that.
     pub fn expiries(&self) -> SessionExpiries {
-        let global = self.primary().map(Primary::session_expiries);
-        SessionExpiries { global, local: self.base.local.as_ref().map(LocalSessions::expiries) }
+        let real = |all: Expiries| all.into_iter().map(|(at, due)| (self.base.clock.real(at), due)).collect();
+        let global = self.primary().map(Primary::session_expiries).map(real);
+        SessionExpiries { global, local: self.base.local.as_ref().map(LocalSessions::expiries).map(real) }
     }
 
     /// Present while this member orders the writes.

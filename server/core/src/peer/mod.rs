@@ -18,6 +18,7 @@ mod read_only;
 mod restore;
 mod roles;
 mod room;
+mod slow_disk;
 mod unusable;
 mod votes;
 mod waiting;
@@ -25,6 +26,10 @@ mod waiting;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use handover_pause::HandoverPause;
+use pending_act::PendingAct;
+use read_only::ReadOnlyService;
+use waiting::WaitingLinks;
 use zk_jute::ServerId;
 use zk_jute::election::Notification;
 
@@ -33,6 +38,7 @@ use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
 use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
+use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::time::{Instant, Now};
 use crate::zab::base::{Base, Ctx, RoleResult};
@@ -41,11 +47,6 @@ use crate::zab::learner::{Learner, Stage};
 use crate::zab::standalone::Standalone;
 use crate::zab::trail::Trail;
 use crate::{Input, Shared, Sink};
-
-use handover_pause::HandoverPause;
-use pending_act::PendingAct;
-use read_only::ReadOnlyService;
-use waiting::WaitingLinks;
 
 /// What a peer is doing.
 #[derive(Debug)]
@@ -93,6 +94,8 @@ pub struct Peer {
     announced_members: Option<Membership>,
     /// The leader that a reconfiguration named, so that no election is needed.
     designated: Option<Outcome>,
+    /// The last role was that of a leader that heard from no quorum.
+    unheard: bool,
     read_only: ReadOnlyService,
     /// Links of learners that know the outcome of the election before this member does.
     waiting: WaitingLinks,
@@ -113,13 +116,14 @@ impl Peer {
     pub fn new(config: PeerConfig, shared: Arc<Shared>, now: Now, out: &mut dyn Sink) -> Self {
         shared.watches.lock().set_rules(config.rules.clone());
         let mut peer = Self {
-            base: Base::new(config, shared),
+            base: Base::new(config, shared, now.mono),
             role: RoleState::Loading,
             round: Round::NONE,
             vote: None,
             kept_votes: BTreeMap::new(),
             announced_members: None,
             designated: None,
+            unheard: false,
             read_only: ReadOnlyService::default(),
             waiting: WaitingLinks::default(),
             drain: None,
@@ -135,6 +139,8 @@ impl Peer {
 
     /// Handles one input. Everything that it causes goes to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut dyn Sink) {
+        let gap_max_ms = self.pulse_ms().filter(|_| !mutant!("pauses_count")).map_or(u64::MAX, |ms| 2 * ms);
+        let now = Now { mono: self.base.clock.advance(now.mono, gap_max_ms), ..now };
         let parts = &mut CtxParts { now, out };
         if matches!(self.role, RoleState::Halted) {
             return;
@@ -153,6 +159,7 @@ impl Peer {
             Input::Space(space) => self.space_measured(parts, &space),
         }
         self.tick(parts);
+        self.watch_disk(parts);
         self.hand_over_if_full(parts);
         self.release_appends(parts);
         self.audit_role(parts);
@@ -160,8 +167,7 @@ impl Peer {
 
     /// Which kinds of input the member accepts now. The others have to wait at the adapter, each kind in its order.
     pub fn accepted_inputs(&self) -> AcceptedInputs {
-        let orders = self.primary().is_some();
-        if !orders && !self.base.shared.is_serving() {
+        if self.serves() != Some(true) {
             // A snapshot that is being written holds the old tree. The leader's has to wait for that memory.
             let awaits_image = matches!(&self.role, RoleState::Learning(learner) if matches!(learner.stage, Stage::AwaitingImage(_)));
             return AcceptedInputs {
@@ -169,7 +175,9 @@ impl Peer {
                 links: !(awaits_image && self.base.is_writing_snapshot()),
             };
         }
-        self.base.accepted_inputs(orders)
+        let accepted = self.base.accepted_inputs(self.primary().is_some());
+        let resigns = matches!(&self.role, RoleState::Leading(leader) if leader.is_resigning());
+        AcceptedInputs { links: accepted.links || resigns, ..accepted }
     }
 
     /// Bytes that may wait for one learner. Transactions in flight are in memory anyway, and come on top.
@@ -193,7 +201,14 @@ impl Peer {
         [self.role_deadline(), self.act_deadline(), self.local_deadline(), self.base.hold_deadline(), audit]
             .into_iter()
             .flatten()
+            .map(|deadline| self.base.clock.real(deadline))
+            .chain(self.pulse_ms().map(|ms| self.base.clock.real_now().plus_ms(ms)))
             .min()
+    }
+
+    /// A member that serves asks for a tick this often. A much longer time without an input shows that it did not run.
+    fn pulse_ms(&self) -> Option<u64> {
+        (self.serves() == Some(true)).then_some(self.base.config.timing.heartbeat_ms)
     }
 
     fn local_deadline(&self) -> Option<Instant> {
@@ -207,10 +222,7 @@ impl Peer {
                 self.read_only.deadline().into_iter().chain([election.deadline()]).min()
             }
             RoleState::Leading(leader) => leader.next_deadline(),
-            RoleState::Learning(learner) => {
-                let sync_limit_ms = self.base.ticks_ms(self.base.config.sync_limit);
-                learner.next_deadline(sync_limit_ms, self.base.journal.unlogged_since())
-            }
+            RoleState::Learning(learner) => learner.next_deadline(),
             RoleState::Standalone(standalone) => standalone.next_deadline(),
             RoleState::Loading
             | RoleState::AwaitingDisk
@@ -283,7 +295,7 @@ impl Peer {
     }
 
     fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
-        if crate::mutants::mutant!("backlog_ends_role")
+        if mutant!("backlog_ends_role")
             && matches!(self.role, RoleState::Leading(_))
             && self.base.clients.outstanding() + 1 >= self.base.config.intake.requests
         {
@@ -338,7 +350,7 @@ impl Peer {
         let Err(end) = flow else { return };
         let designated = end.successor.map(|leader| self.designated(leader));
         self.end_role(parts, &end.why);
-        self.designated = designated;
+        (self.designated, self.unheard) = (designated, end.unheard);
         self.await_disk(parts);
     }
 

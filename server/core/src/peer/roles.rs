@@ -162,6 +162,9 @@ impl Peer {
         self.read_only.expect(&self.base, now);
         let candidacy = self.candidacy(now);
         let mut election = Election::start(self.base.my_id(), candidacy, intervals, self.round, offer, now);
+        if self.unheard && !mutant!("deaf_leader_stands") {
+            election.listen_first();
+        }
         let actions = election.begin(self.base.quorum(), now);
         self.round = election.round();
         self.role = RoleState::Looking(Box::new(election));
@@ -182,7 +185,7 @@ impl Peer {
     /// Leads, or learns from the leader.
     fn go_with(&mut self, parts: &mut CtxParts<'_>, outcome: Outcome) {
         self.read_only.stop(&mut parts.ctx(&mut self.base));
-        self.vote = Some(outcome.vote);
+        (self.vote, self.unheard) = (Some(outcome.vote), false);
         self.act_elected(parts, outcome.leader);
         if outcome.leader == self.base.my_id() {
             self.lead(parts, outcome);

@@ -162,7 +162,7 @@ impl Clients {
         }
     }
 
-    fn answer_session_in_turn(&mut self, session: SessionId, applied: Zxid, out: &mut dyn Sink) {
+    pub(crate) fn answer_session_in_turn(&mut self, session: SessionId, applied: Zxid, out: &mut dyn Sink) {
         let Some(queue) = self.waiting.get_mut(&session) else { return };
         while let Some(Waiting { awaited: Awaited::Turn { after: Some(after), .. }, .. }) = queue.front() {
             if *after > applied {
@@ -249,6 +249,13 @@ impl Clients {
         if let Some(queue) = self.waiting.remove(&session) {
             self.outstanding -= queue.len() as u64;
             self.outstanding_bytes -= queue.iter().map(|waiting| waiting.bytes).sum::<usize>();
+        }
+    }
+
+    /// A `closeSession` with the xid 0 is proposed. That is an expiry, unless the client itself has sent it.
+    pub(crate) fn expiring(&mut self, session: SessionId, out: &mut dyn Sink) {
+        if !self.waiting.get(&session).into_iter().flatten().any(|waiting| waiting.xid == 0) {
+            self.moved_away(session, out);
         }
     }
 

@@ -11,6 +11,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, Zxid};
 
 use super::base::Ctx;
+use super::heartbeat::Answers;
 use super::packets::{admitting, bare, with_data};
 use super::sync_plan::{SyncPlan, plan};
 use crate::effect::{Effect, Observation, Sink, SyncMode};
@@ -59,6 +60,7 @@ pub(crate) struct LearnerHandler {
     pub acked: Zxid,
     /// Last time anything came from it.
     pub last_heard: Instant,
+    pub(super) answers: Answers,
     /// It gets a snapshot, or transactions from the logs.
     large_sync: bool,
     /// When the transfer of a large snapshot to it began.
@@ -70,7 +72,7 @@ pub(crate) struct LearnerHandler {
 }
 
 impl LearnerHandler {
-    pub(crate) const fn new(link: LinkId, now: Instant) -> Self {
+    pub(crate) fn new(link: LinkId, now: Instant) -> Self {
         Self {
             link,
             sid: ServerId(0),
@@ -82,6 +84,7 @@ impl LearnerHandler {
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,
             last_heard: now,
+            answers: Answers::default(),
             large_sync: false,
             transfer: None,
             unacked: None,
@@ -121,6 +124,24 @@ impl LearnerHandler {
 
     pub(crate) fn send(&self, packet: QuorumPacket, out: &mut dyn Sink) {
         out.emit(Effect::Send { link: self.link, packet });
+    }
+
+    /// Sends a PING, and renews the leases of the learner with it.
+    pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, ping: QuorumPacket) {
+        let ping = self.answers.sending(ping, self.confirmed(ctx));
+        self.send(ping, ctx.out);
+    }
+
+    /// True if its leases are so old that it should not wait for the next heartbeat.
+    pub(super) fn awaits_lease(&self, ctx: &Ctx<'_>) -> bool {
+        let usual_ms = 2 * ctx.base.config.timing.heartbeat_ms;
+        self.confirmed(ctx).is_some_and(|confirmed| self.answers.would_gain(confirmed, usual_ms))
+    }
+
+    /// `None` while an observer lacks an expiry. It gets one only after the commit, and would answer that session.
+    fn confirmed(&self, ctx: &Ctx<'_>) -> Option<Instant> {
+        (self.last_queued >= ctx.base.last_expiry.min(ctx.base.journal.appended()))
+            .then(|| ctx.base.shared.confirmed())
     }
 
     /// Queues one transaction, as PROPOSAL or INFORM.

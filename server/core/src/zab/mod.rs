@@ -9,6 +9,7 @@
 
 pub(crate) mod base;
 pub(crate) mod clients;
+mod heartbeat;
 pub(crate) mod io_stream;
 pub(crate) mod journal;
 pub(crate) mod leader;

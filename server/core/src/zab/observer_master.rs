@@ -10,6 +10,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use super::base::Ctx;
+use super::heartbeat::of_round;
 use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{ForwardedRequest, bare, with_data};
 use crate::effect::{Effect, Observation, Sink};
@@ -142,6 +143,15 @@ impl ObserverMaster {
             (HandlerState::Syncing, PacketType::Ack) => {
                 handler.state = HandlerState::Serving;
                 handler.send(bare(PacketType::UpToDate, Zxid(-1)), ctx.out);
+                ping(ctx, handler);
+            }
+            (HandlerState::Serving, PacketType::Ping) => {
+                let touched = decode_ping(packet.data.as_ref()).map_err(|error| format!("PING: {error}"))?;
+                handler.answers.heard(packet, ctx.base.clock.real_now());
+                if handler.awaits_lease(ctx) {
+                    ping(ctx, handler);
+                }
+                return Ok(Some(Forward::Touches(touched)));
             }
             (HandlerState::Serving, kind) => return self.conversation(link, kind, packet),
             (state, kind) => return Err(format!("{kind:?} while {state:?}")),
@@ -157,10 +167,6 @@ impl ObserverMaster {
     ) -> Result<Option<Forward>, String> {
         match kind {
             PacketType::Ack => Ok(None),
-            PacketType::Ping => {
-                let touched = decode_ping(packet.data.as_ref()).map_err(|error| format!("PING: {error}"))?;
-                Ok(Some(Forward::Touches(touched)))
-            }
             PacketType::Revalidate => {
                 let data = packet.data.as_ref().ok_or("REVALIDATE without data")?;
                 let (session, _) = decode_revalidate(data).map_err(|error| format!("REVALIDATE: {error}"))?;
@@ -225,18 +231,18 @@ impl ObserverMaster {
         if self.next_ping > ctx.now.mono {
             return;
         }
-        self.next_ping = ctx.now.mono.plus_ms((ctx.base.config.tick_ms / 2).max(1));
+        self.next_ping = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
         self.synchronize_waiting(ctx);
         let serving_ms = ctx.base.ticks_ms(ctx.base.config.sync_limit);
         let syncing_ms = ctx.base.ticks_ms(ctx.base.config.init_limit + ctx.base.config.sync_limit);
         let now = ctx.now.mono;
         let mut overdue = Vec::new();
-        for handler in self.handlers.values() {
+        for handler in self.handlers.values_mut() {
             let limit = if handler.state == HandlerState::Serving { serving_ms } else { syncing_ms };
             if handler.is_overdue(now, limit) {
                 overdue.push(handler.link);
             } else if handler.state == HandlerState::Serving {
-                handler.send(bare(PacketType::Ping, ctx.base.journal.applied()), ctx.out);
+                ping(ctx, handler);
             }
         }
         for link in overdue {
@@ -260,6 +266,11 @@ impl ObserverMaster {
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
     }
+}
+
+/// An observer master counts no answers, so all its PINGs are of one round.
+fn ping(ctx: &mut Ctx<'_>, observer: &mut LearnerHandler) {
+    observer.ping(ctx, of_round(bare(PacketType::Ping, ctx.base.journal.applied()), 1, None));
 }
 
 #[cfg(test)]

@@ -64,9 +64,10 @@ pub(super) fn epoch_acknowledgement(packet: &QuorumPacket) -> Result<(i32, Zxid)
 }
 
 /// Adds named figures to a packet as its identities. Java servers and earlier releases do not read them.
-pub(super) fn with_figures(packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
+pub(super) fn with_figures(mut packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
     let ids = figures.iter().map(|(name, value)| Id { scheme: (*name).into(), id: value.to_string().into() });
-    QuorumPacket { auth_info: Some(ids.collect()), ..packet }
+    packet.auth_info.get_or_insert_default().extend(ids);
+    packet
 }
 
 pub(super) fn figure(packet: &QuorumPacket, name: &str) -> Option<usize> {

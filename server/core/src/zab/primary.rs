@@ -1,7 +1,6 @@
 //! What a leader and a standalone server have in common: they order writes and own the sessions (upstream
 //! `PrepRequestProcessor`, `SessionTracker`, `ContainerManager` together).
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,11 +11,11 @@ use super::base::{Base, Ctx, Epochs, RoleEnd};
 use super::clients::{Clients, PendingSession};
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
-use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
+use crate::input::{ClientCommand, ClientRequest, ConnId, Room};
 use crate::pipeline::containers::{ContainerManager, delete_request};
 use crate::pipeline::{Prep, ProposedRequest, WriteRoom};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
-use crate::time::Instant;
+use crate::time::{Instant, Now};
 use crate::tree::DataTree;
 
 /// Least time between two warnings that memory is full.
@@ -30,8 +29,6 @@ pub(crate) struct Primary {
     containers: ContainerManager,
     last_zxid: Zxid,
     span: EpochSpan,
-    /// Learners' syncs that wait for a transaction to be committed. Bound: part of the requests outstanding.
-    syncs: VecDeque<(Zxid, LinkId)>,
     /// The log says that memory is full; and when it may say so again.
     warned: bool,
     next_warning: Instant,
@@ -54,16 +51,7 @@ impl Primary {
         prep.reset(&tree);
         let containers = ContainerManager::new(&config.rules, ctx.now);
         let span = ctx.base.config.epoch_span;
-        Self {
-            prep,
-            sessions,
-            containers,
-            last_zxid,
-            span,
-            syncs: VecDeque::new(),
-            warned: false,
-            next_warning: ctx.now.mono,
-        }
+        Self { prep, sessions, containers, last_zxid, span, warned: false, next_warning: ctx.now.mono }
     }
 
     /// Turns one request into transactions and appends them. Failed writes become error transactions: they take a
@@ -184,11 +172,12 @@ impl Primary {
     }
 
     /// Requests of the server itself: to close expired sessions, and to delete containers and TTL nodes that are due.
-    pub(crate) fn due(&mut self, ctx: &mut Ctx<'_>) -> Vec<ProposedRequest> {
+    /// Until `heard_until` it is known which clients were heard from.
+    pub(crate) fn due(&mut self, ctx: &mut Ctx<'_>, heard_until: Instant) -> Vec<ProposedRequest> {
         let owner = ctx.base.my_id();
         let op = OpCode::CloseSession as i32;
         let mut requests = Vec::new();
-        for session in self.sessions.expired(ctx.now) {
+        for session in self.sessions.expired(Now { mono: heard_until, ..ctx.now }) {
             ctx.observe(Observation::SessionExpired(session));
             requests.push(ProposedRequest {
                 session,
@@ -209,9 +198,14 @@ impl Primary {
         requests
     }
 
-    /// When [`Self::due`] has something to do.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        [self.sessions.next_deadline(), Some(self.containers.next_deadline())].into_iter().flatten().min()
+    /// When the next session expires, unless it is heard from.
+    pub(crate) fn next_expiry(&self) -> Option<Instant> {
+        self.sessions.next_deadline()
+    }
+
+    /// When [`Self::due`] looks for containers and TTL nodes next.
+    pub(crate) fn next_cleanup(&self) -> Instant {
+        self.containers.next_deadline()
     }
 
     /// A session was heard from through a learner.
@@ -246,14 +240,14 @@ impl Primary {
         self.sessions.len() as u64
     }
 
-    /// Handles one command of a client connected to this member; returns what was proposed for it.
+    /// Handles one command of a client connected to this member; returns what was proposed for it. It answers a `sync`
+    /// and a resumption without asking other members, so a leader handles those itself.
     pub(crate) fn client(
         &mut self,
         ctx: &mut Ctx<'_>,
         conn: ConnId,
         command: ClientCommand,
     ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
-        let Some(command) = ctx.local_client(conn, command) else { return Ok(Vec::new()) };
         match command {
             ClientCommand::CreateSession { timeout_ms } => {
                 let session = self.sessions.create(timeout_ms, ctx.now, |_| false);
@@ -332,22 +326,8 @@ impl Primary {
     }
 
     /// The last transaction of this leadership, or what was applied before it if there is none yet.
-    fn last_proposed(&self, ctx: &Ctx<'_>) -> Zxid {
+    pub(crate) fn last_proposed(&self, ctx: &Ctx<'_>) -> Zxid {
         if self.last_zxid.counter() == 0 { ctx.base.journal.applied() } else { self.last_zxid }
-    }
-
-    /// A learner asks for a sync on behalf of its client.
-    pub(crate) fn learner_sync(&mut self, ctx: &Ctx<'_>, link: LinkId) {
-        self.syncs.push_back((self.last_proposed(ctx), link));
-    }
-
-    /// The learners whose sync is complete: every COMMIT that it waited for has been sent to them, and no later one.
-    pub(crate) fn ready_syncs(&mut self, committed: Zxid) -> Vec<LinkId> {
-        let mut learners = Vec::new();
-        while let Some((_, link)) = self.syncs.pop_front_if(|(after, _)| *after <= committed) {
-            learners.push(link);
-        }
-        learners
     }
 }
 

@@ -35,14 +35,14 @@ impl Standalone {
     }
 
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
-        for request in self.primary.due(ctx) {
+        for request in self.primary.due(ctx, ctx.now.mono) {
             self.primary.submit(ctx, &request)?;
         }
         Ok(())
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.primary.next_deadline()
+        self.primary.next_expiry().into_iter().chain([self.primary.next_cleanup()]).min()
     }
 
     pub(crate) fn session_count(&self) -> u64 {

@@ -15,6 +15,7 @@ pub mod members;
 pub mod memory;
 pub mod model;
 pub mod replies;
+pub mod sessions;
 pub mod streams;
 pub mod trees;
 mod violation;
@@ -36,10 +37,12 @@ use self::ledger::{Entry, Ledgers};
 use self::members::Members;
 use self::model::Model;
 use self::replies::Replies;
+use self::sessions::Sessions;
 use self::streams::Streams;
 use self::trees::Trees;
 pub use self::violation::Violation;
 use self::watches::Watches;
+use crate::clock::Nanos;
 
 /// Which process of which member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,6 +64,7 @@ pub struct Oracles {
     pub streams: Streams,
     pub trees: Trees,
     pub replies: Replies,
+    pub sessions: Sessions,
     pub watches: Watches,
     pub members: Members,
     /// The member whose tree a scenario has damaged.
@@ -89,7 +93,8 @@ impl Oracles {
     }
 
     /// An established leader hands a transaction of its own epoch to its storage.
-    pub fn proposed(&mut self, node: i64, entry: &Entry, standalone: bool) {
+    pub fn proposed(&mut self, node: i64, entry: &Entry, standalone: bool, now: Nanos) {
+        self.sessions.proposed(entry, now);
         // A standalone server has no epochs. If a crash loses a transaction before its fsync, the server uses the zxid
         // again.
         let result = self.committed.proposed(node, entry);

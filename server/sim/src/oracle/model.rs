@@ -43,6 +43,8 @@ pub struct Model {
     sessions: BTreeSet<SessionId>,
     /// Every session that was ever one of the ensemble; others are known to their member alone.
     ever: BTreeSet<SessionId>,
+    /// The transaction that ended each session.
+    ends: BTreeMap<SessionId, Zxid>,
     summaries: BTreeMap<Zxid, Summary>,
     /// Which session's request made which transaction: a duplicate is a write carried out twice.
     requests: BTreeMap<(i64, i32), Zxid>,
@@ -108,6 +110,10 @@ impl Model {
         self.ever.contains(&session)
     }
 
+    pub fn end_of(&self, session: SessionId) -> Option<Zxid> {
+        self.ends.get(&session).copied()
+    }
+
     /// Every path that exists at the end of the history, with its node.
     pub fn live(&self) -> impl Iterator<Item = (&Arc<str>, &NodeState)> {
         self.paths.iter().filter_map(|(path, versions)| Some((path, versions.last()?.1.as_ref()?)))
@@ -165,7 +171,9 @@ impl Model {
                 self.ever.insert(SessionId(header.client_id));
             }
             Txn::CloseSession { .. } => {
-                self.sessions.remove(&SessionId(header.client_id));
+                if self.sessions.remove(&SessionId(header.client_id)) {
+                    self.ends.insert(SessionId(header.client_id), header.zxid);
+                }
                 for path in self.ephemerals.remove(&header.client_id).unwrap_or_default() {
                     self.delete(&path, header.zxid);
                 }

@@ -108,6 +108,7 @@ impl Player {
         if !self.pass(super::player::PATIENCE, |world| world.settled().is_ok()) {
             return self.world.settled();
         }
+        self.world.oracles.check(self.world.oracles.sessions.judge(&self.world.oracles.model));
         for id in self.world.up() {
             let result = crate::run::judge_tree(&self.world, id);
             self.world.oracles.check(result);

@@ -44,7 +44,7 @@ impl Player {
     }
 
     /// `move S to N`: the same session, at another member.
-    pub(super) fn move_session(&mut self, name: &str, home: i64) -> Step {
+    pub(super) fn move_session(&mut self, name: &str, home: i64, later: bool) -> Step {
         let client = self.named(name)?.client;
         if self.world.clients[client].link != Link::Down {
             self.world.client_hangs_up(client);
@@ -53,6 +53,10 @@ impl Player {
             (named.home, named.lively) = (home, true);
         }
         self.world.client_connects(client, Some(home));
+        if later {
+            self.pass(AFTER, |_| false);
+            return Ok(());
+        }
         self.wait("the connection", |world| world.clients[client].link == Link::Up)
     }
 

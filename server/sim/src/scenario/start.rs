@@ -1,11 +1,11 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
+//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
 use super::player::Player;
-use zk_core::config::{EpochSpan, Rules};
+use zk_core::config::{EpochSpan, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::MS;
@@ -45,6 +45,10 @@ impl Player {
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,
+                "usual-ticks" => {
+                    (options.tick_ms, options.timing) = (2_000, Timing::of(2_000, 5));
+                    options.session_timeout_ms = 30_000;
+                }
                 "purge" => options.purge = true,
                 "wait-unusable" => options.wait_unusable = true,
                 // Empty directories without the marker that allows an empty database.
@@ -87,6 +91,7 @@ fn plain(voters: u64) -> Options {
         tick_ms: 200,
         init_limit: 10,
         sync_limit: 5,
+        timing: Timing::of(200, 5),
         snap_count: 100_000,
         commit_log_count: 500,
         log_sync_factor: -1.0,

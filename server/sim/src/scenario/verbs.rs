@@ -1,9 +1,9 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
+//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS]`, `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
-//!   `set S PATH`, `delete S PATH`, `read S PATH`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
+//!   `set S PATH`, `delete S PATH`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
 //!   if it does not vote)
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
@@ -39,7 +39,7 @@ impl Player {
             return self.expectation(what, rest);
         }
         match *verb {
-            "elect" | "drain" | "stop" | "crash" | "restart" | "wipe" | "lose" | "ask" => {
+            "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "lose" | "ask" => {
                 self.member_verb(verb, rest, later)
             }
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
@@ -68,6 +68,11 @@ impl Player {
             ("crash", [members @ .., "torn"]) => self.crash(&ids(members)?, true),
             ("crash", members) => self.crash(&ids(members)?, false),
             ("restart", members) => self.restart(&ids(members)?),
+            ("pause", [members @ .., "for", ms]) => {
+                let until = self.world.now() + number(Some(ms))? * MS;
+                ids(members)?.into_iter().for_each(|id| self.world.pause_until(id, until));
+                Ok(())
+            }
             ("wipe", [member]) => {
                 self.world.wipe(id(member)?);
                 Ok(())
@@ -126,7 +131,7 @@ impl Player {
             ("session", [name, "at", home, "timeout", ms]) => {
                 return self.open_session(name, id(home)?, Some(number(Some(ms))? as i32));
             }
-            ("move", [name, "to", home]) => return self.move_session(name, id(home)?),
+            ("move", [name, "to", home]) => return self.move_session(name, id(home)?, later),
             ("stall", [name]) => return self.abandon_session(name, false),
             ("hang-up", [name]) => return self.abandon_session(name, true),
             ("create", [name, path]) => (name, create(path, 0)),
@@ -134,6 +139,7 @@ impl Player {
             ("set", [name, at]) => (name, Request::SetData { path: path(at), data: None, version }),
             ("delete", [name, at]) => (name, Request::Delete { path: path(at), version }),
             ("read", [name, at]) => (name, Request::GetData { path: path(at), watch: false }),
+            ("sync", [name]) => (name, Request::Sync { path: "/".into() }),
             ("close", [name]) => (name, Request::CloseSession),
             ("reconfig", [name, how, members @ ..]) => (name, change_members(how, members)?),
             _ => return Err("no such verb".to_owned()),

@@ -62,7 +62,6 @@ impl World {
     pub(crate) fn client_requests(&mut self, id: usize, request: Request) {
         let now = self.agenda.now();
         let floor = self.oracles.committed.last();
-        let epoch = self.oracles.leadership.latest();
         let client = &mut self.clients[id];
         let (xid, bytes) = client.request(&request);
         let session = client.session;
@@ -78,7 +77,7 @@ impl World {
         if self.trace.keeps_lines() {
             self.trace.note(now, &format!("client {id} asks {xid} {request:?}"));
         }
-        self.clients[id].pending.push_back(Pending { xid, request, number, floor, epoch, since: now });
+        self.clients[id].pending.push_back(Pending { xid, request, number, floor, since: now });
         self.client_sends(id, bytes);
     }
 
@@ -86,6 +85,7 @@ impl World {
     pub(crate) fn client_connects(&mut self, id: usize, node: Option<i64>) {
         let members = self.nodes.len() as u64;
         let node = node.unwrap_or_else(|| self.client_prng.between(1, members) as i64);
+        self.clients[id].known = self.oracles.model.had(self.clients[id].session);
         let bytes = self.clients[id].connect(node);
         self.client_sends(id, bytes);
     }
@@ -114,6 +114,9 @@ impl World {
         let now = self.agenda.now();
         let delay = self.client_prng.between(self.options.delays.least, self.options.delays.most);
         let client = &mut self.clients[id];
+        if client.link == Link::Up && now - client.last_sent > client.timeout_ms as u64 * MS / 2 {
+            client.neglected = client.connection;
+        }
         client.last_sent = now;
         client.to_server = client.to_server.max(now + delay);
         let (at, connection) = (client.to_server, client.connection);
@@ -148,6 +151,9 @@ impl World {
         if response.session_id == 0 {
             let session = client.session;
             client.forget_session();
+            if client.known {
+                self.oracles.sessions.told_expired(session, self.agenda.now());
+            }
             self.oracles.watches.forget(session);
             self.note(&format!("client {id} session {session} is gone"));
             self.client_down(id);
@@ -185,8 +191,7 @@ impl World {
             Request::SetWatches2 { relative_zxid, data, exist, child, persistent, persistent_recursive }
         };
         let since = self.agenda.now();
-        let pending =
-            Pending { xid: xid::SET_WATCHES, request, number: None, floor: Zxid::ZERO, epoch: None, since };
+        let pending = Pending { xid: xid::SET_WATCHES, request, number: None, floor: Zxid::ZERO, since };
         self.client_sends(id, request_frame(xid::SET_WATCHES, &pending.request));
         self.clients[id].pending.push_front(pending);
     }
@@ -254,19 +259,8 @@ impl World {
             self.history.closed(number, outcome);
             self.say(&format!("client {id} {:?} -> err {} at {zxid}", pending.request.op(), header.err));
         }
-        let latest = self.oracles.leadership.latest();
-        let node = self.clients[id].node;
-        let current = self.facts(node).map(|facts| facts.current_epoch);
-        let fresh = latest.is_some() && latest == pending.epoch && latest == current;
-        let answer = Answer {
-            client: id,
-            session,
-            request: &pending.request,
-            header,
-            response,
-            floor: pending.floor,
-            fresh,
-        };
+        let answer =
+            Answer { client: id, session, request: &pending.request, header, response, floor: pending.floor };
         self.oracles.answered(&answer)?;
         if pending.request == Request::CloseSession && header.err == 0 {
             self.oracles.watches.forget(session);

@@ -3,12 +3,17 @@
 use bytes::Bytes;
 use zk_core::client::CloseReason;
 use zk_core::input::{ConnId, Input};
+use zk_jute::SessionId;
 
 use super::World;
 use crate::client::Link;
 use crate::clock::{MS, Nanos};
 use crate::event::Event;
 use crate::oracle::Violation;
+use crate::oracle::sessions::Sessions;
+
+/// The length and the xid of the answer to a ping.
+const PING_ANSWER: [u8; 8] = [0, 0, 0, 16, 255, 255, 255, 254];
 
 impl World {
     pub(super) fn reaches_server(&mut self, id: usize, connection: u64, bytes: Option<Bytes>) {
@@ -75,6 +80,9 @@ impl World {
         server.conn.drive(local, &mut server.input);
         let commands: Vec<_> = server.conn.drain_commands().collect();
         let output = Bytes::copy_from_slice(server.conn.output());
+        let mut answers = output.windows(PING_ANSWER.len()).any(|bytes| bytes == PING_ANSWER);
+        server.conn.take_reads(|_, _| answers = true);
+        let answered = server.conn.session().filter(|_| answers);
         let more = server.conn.output_full();
         server.conn.consume_output(output.len());
         let reason = server.conn.closing().cloned();
@@ -89,6 +97,9 @@ impl World {
             let text = format!("{id} closed a connection of client {client}: {text}");
             self.oracles.check(Err(Violation::new("AnswersInOrder", text)));
         }
+        if let Some(session) = answered {
+            self.check_answer(id, client, connection, session);
+        }
         if !output.is_empty() {
             self.server_sends(client, connection, Some(output));
         }
@@ -98,6 +109,16 @@ impl World {
         for command in commands {
             self.input_only(id, Input::Client { conn, command });
             self.check_applied(id);
+        }
+    }
+
+    /// `id` has answered a read or a ping.
+    fn check_answer(&mut self, id: i64, client: usize, connection: u64, session: SessionId) {
+        let (client, timing) = (&self.clients[client], self.options.timing);
+        let timeout_ms = client.timeout_ms as u64;
+        let kept_alive = client.connection == connection && client.neglected != connection;
+        if kept_alive && timing.lease_ms(timeout_ms) == timeout_ms / 3 {
+            self.oracles.check(Sessions::answered(id, session, &self.oracles.model));
         }
     }
 

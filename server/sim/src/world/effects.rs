@@ -88,7 +88,7 @@ impl World {
             && self.node(id).proc.as_ref().is_some_and(|process| process.leading == Some(packet.zxid.epoch()))
             && let Some(bytes) = &packet.data
         {
-            self.oracles.proposed(id, &Entry::new(packet.zxid, bytes), false);
+            self.oracles.proposed(id, &Entry::new(packet.zxid, bytes), false, now);
         }
         if let Some(facts) = self.facts(id) {
             self.oracles.sent(Process { node: id, boot }, link, packet, &facts);
@@ -108,7 +108,7 @@ impl World {
         if let zk_core::effect::PersistOp::Append { zxid, bytes } = &op
             && self.node(id).proc.as_ref().is_some_and(|process| leads(process, zxid.epoch()))
         {
-            self.oracles.proposed(id, &Entry::new(*zxid, bytes), self.options.standalone);
+            self.oracles.proposed(id, &Entry::new(*zxid, bytes), self.options.standalone, self.agenda.now());
         }
         if matches!(&op, zk_core::effect::PersistOp::Mark(zk_core::acts::Mark::Resync { .. })) {
             self.node_mut(id).wiped = true;
@@ -177,6 +177,8 @@ impl World {
             Observation::ElectionFinished { .. }
             | Observation::LinkFault { .. }
             | Observation::DiskFault(_)
+            | Observation::SlowDisk { .. }
+            | Observation::DiskRecovered
             | Observation::Committed { .. }
             | Observation::Acknowledged { .. }
             | Observation::Audited(_)
@@ -252,6 +254,8 @@ fn observation_line(observation: &Observation) -> String {
         Observation::LinkFault { peer, why } => format!("link fault with {peer}: {why}"),
         Observation::DigestMismatch { zxid, .. } => format!("digest mismatch at {zxid}"),
         Observation::DiskFault(text) => format!("disk fault: {text}"),
+        Observation::SlowDisk { .. } => "has a slow disk".to_owned(),
+        Observation::DiskRecovered => "takes clients again".to_owned(),
         Observation::SnapshotStarted { zxid } => format!("snapshot at {zxid}"),
         Observation::SessionExpired(session) => format!("session {session} expired"),
         Observation::Audited(audited) => format!("{audited:?}"),

@@ -112,6 +112,13 @@ impl World {
                 }
             }
             FaultKind::Pause => self.pause(node),
+            FaultKind::Freeze => {
+                let until = self.agenda.now() + self.fault_prng.between(200, 4_000) * MS;
+                // Members that do not serve yet count all time.
+                if self.options.machines().all(|id| self.facts(id).is_some_and(|facts| facts.serving)) {
+                    self.options.machines().for_each(|id| self.pause_until(id, until));
+                }
+            }
             FaultKind::Partition => self.partition(),
             FaultKind::OneWay => self.one_way(node),
             FaultKind::BreakLink => self.break_some_link(),

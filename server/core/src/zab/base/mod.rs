@@ -4,6 +4,7 @@
 mod admission;
 mod audit;
 mod configuration;
+mod disk_lag;
 mod durable;
 mod load_state;
 mod local_sessions;
@@ -13,8 +14,9 @@ mod tentative;
 use std::sync::Arc;
 
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{Epoch, OpCode, ServerId, Zxid};
+use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
+use self::disk_lag::DiskLag;
 use self::load_state::{LoadState, TreePlace};
 use super::clients::Clients;
 use super::io_stream::IoStream;
@@ -30,7 +32,7 @@ use crate::effect::{ClientMessage, Effect, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
-use crate::time::{Instant, Now};
+use crate::time::{AwakeClock, Instant, Now};
 use crate::tree::DataTree;
 
 /// Bytes of a node in a snapshot, beside its path and data.
@@ -42,16 +44,22 @@ pub(crate) struct RoleEnd {
     pub why: String,
     /// The next leader, if this one has named it. The member then follows it without an election.
     pub successor: Option<ServerId>,
+    /// This member led, and heard from no quorum.
+    pub unheard: bool,
 }
 
 impl RoleEnd {
     pub(crate) fn because(why: impl Into<String>) -> Self {
-        Self { why: why.into(), successor: None }
+        Self { why: why.into(), successor: None, unheard: false }
     }
 
     /// A reconfiguration gives this member another role or another leader.
     pub(crate) fn for_successor(successor: ServerId, why: impl Into<String>) -> Self {
-        Self { why: why.into(), successor: Some(successor) }
+        Self { successor: Some(successor), ..Self::because(why) }
+    }
+
+    pub(crate) fn without_quorum(why: impl Into<String>) -> Self {
+        Self { unheard: true, ..Self::because(why) }
     }
 }
 
@@ -77,6 +85,10 @@ pub(crate) struct Base {
     epochs: Epochs,
     pub io: IoStream,
     pub clients: Clients,
+    pub clock: AwakeClock,
+    pub disk_lag: DiskLag,
+    /// The last appended transaction that ends an expired session.
+    pub last_expiry: Zxid,
     /// Present with `audit.enable`.
     pub trail: Option<Trail>,
     /// Present while a role serves and `localSessionsEnabled`.
@@ -114,7 +126,7 @@ pub(crate) struct Ctx<'a> {
 }
 
 impl Base {
-    pub(crate) fn new(config: PeerConfig, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(config: PeerConfig, shared: Arc<Shared>, now: Instant) -> Self {
         let members =
             config.membership.clone().unwrap_or_else(|| Configurations::only(Membership::default()));
         let log_limit = Written { txns: config.snap_count, bytes: config.snap_size_limit };
@@ -128,6 +140,9 @@ impl Base {
             epochs: Epochs::default(),
             io: IoStream::default(),
             clients: Clients::default(),
+            clock: AwakeClock::new(now),
+            disk_lag: DiskLag::default(),
+            last_expiry: Zxid::ZERO,
             trail: config.rules.audit.then(Trail::default),
             local: None,
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
@@ -296,6 +311,11 @@ impl Ctx<'_> {
             self.see_members(seen);
         }
         let (zxid, bytes) = (txn.header.zxid, txn.bytes.clone());
+        if is_expiry(&txn) {
+            // Other members may apply it before this one does, and give the locks of the session to another client.
+            self.base.last_expiry = zxid;
+            self.base.clients.expiring(SessionId(txn.header.client_id), self.out);
+        }
         self.base.journal.handed_over(&txn, self.now.mono);
         self.base.journal.push(txn);
         self.append_or_hold(zxid, bytes);
@@ -411,10 +431,13 @@ impl Ctx<'_> {
     }
 }
 
+const fn is_expiry(txn: &LoggedTxn) -> bool {
+    txn.header.op == OpCode::CloseSession as i32 && txn.header.cxid == 0
+}
+
 /// The transaction to apply: always `txn`, unless the mutant `expiry_lost` keeps an expired session on some members.
 fn expiry_or_mutant(txn: &Arc<LoggedTxn>, my_id: ServerId) -> Arc<LoggedTxn> {
-    let expiry = txn.header.op == OpCode::CloseSession as i32 && txn.header.cxid == 0;
-    if !(mutant!("expiry_lost") && expiry && my_id.0 % 2 == 1) {
+    if !(mutant!("expiry_lost") && is_expiry(txn) && my_id.0 % 2 == 1) {
         return Arc::clone(txn);
     }
     let header = TxnHeader { op: OpCode::Error as i32, ..txn.header };

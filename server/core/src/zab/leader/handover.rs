@@ -67,7 +67,9 @@ impl Leader {
         if self.phase != Phase::Broadcast || handover.until <= ctx.now.mono {
             return resigned;
         }
-        if ctx.base.journal.backlog() > 0 {
+        // The clients of this member get their answers first, unless its disk is the reason for the handover.
+        let journal = &ctx.base.journal;
+        if journal.next_uncommitted().is_some() || journal.backlog() > 0 && !ctx.base.disk_lag.is_slow() {
             return Ok(());
         }
         let standing = handover.successor.filter(|sid| self.link_of(*sid).is_some());

@@ -6,6 +6,9 @@
 //!
 //! The files of this folder hold parts of [`Leader`]. Only [`crate::peer`] imports it.
 
+mod barriers;
+mod clients;
+mod contact;
 mod handover;
 mod reconfig;
 mod reconfig_state;
@@ -14,22 +17,24 @@ mod tentative;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, Zxid};
 
+use self::barriers::Barrier;
+use self::contact::Rounds;
 use self::reconfig_state::ReconfigState;
-use super::base::{Ctx, RoleEnd, RoleResult};
+use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{admitting, bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::Vote;
-use crate::input::{ClientCommand, ConnId, LinkId};
+use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::time::Instant;
 
@@ -69,8 +74,9 @@ pub(crate) struct Leader {
     /// From the establishment on.
     pub primary: Option<Primary>,
     next_ping: Instant,
-    /// Whether the next ping checks the quorum: pings are sent twice a tick, and the quorum is checked once.
-    check_quorum: bool,
+    rounds: Rounds,
+    /// Bound: part of the requests outstanding, and the handshakes.
+    barriers: VecDeque<Barrier>,
     pub reconfig: ReconfigState,
     /// Set while the leader hands over: it takes no new requests.
     handover: Option<Handover>,
@@ -105,8 +111,9 @@ impl Leader {
             handlers: BTreeMap::new(),
             claims: BTreeMap::new(),
             primary: None,
-            next_ping: ctx.now.mono.plus_ms(ctx.base.config.tick_ms / 2),
-            check_quorum: false,
+            next_ping: ctx.now.mono,
+            rounds: Rounds::default(),
+            barriers: VecDeque::new(),
             reconfig: ReconfigState::begin(ctx),
             handover: None,
             withheld: BTreeMap::new(),
@@ -299,11 +306,11 @@ impl Leader {
         ctx.base.publish_configuration(ctx.now);
         self.primary = Some(Primary::new(ctx, self.new_leader_zxid()));
         ctx.start_serving(self.epoch, ctx.base.config.leader_serves);
-        self.next_ping = ctx.now.mono.plus_ms((ctx.base.config.tick_ms / 2).max(1));
-        self.check_quorum = false;
+        self.next_ping = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
         for link in self.links_in(HandlerState::Synced) {
             self.admit(ctx, link);
         }
+        self.ping(ctx);
         Ok(())
     }
 
@@ -347,9 +354,10 @@ impl Leader {
             if !enough && !short || self.reconfig.holds_commits() || self.activate(ctx, &txn) {
                 break;
             }
+            self.release_barriers(ctx, zxid);
             ctx.base.journal.commit_to(zxid);
             self.announce(ctx, &txn);
-            self.answer_syncs(ctx);
+            self.release_barriers(ctx, zxid);
         }
         let applied = ctx.apply_committed();
         if let Some(primary) = &mut self.primary {
@@ -377,47 +385,20 @@ impl Leader {
         }
     }
 
-    /// Sends SYNC to learners right after the COMMIT that it waited for, and before the next COMMIT: a client's writes
-    /// after the sync must not be answered first.
-    pub(crate) fn answer_syncs(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(primary) = &mut self.primary else { return };
-        for link in primary.ready_syncs(ctx.base.journal.committed()) {
-            if let Some(handler) = self.handlers.get(&link) {
-                handler.send(bare(PacketType::Sync, Zxid::ZERO), ctx.out);
-            }
-        }
-    }
-
-    /// A client connected to this member.
-    pub(crate) fn client(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, command: ClientCommand) -> RoleResult {
-        let disconnected = matches!(command, ClientCommand::Disconnected);
-        let closed = self.is_resigning() && !disconnected;
-        if let ClientCommand::Request(request) = &command {
-            self.prepare_reconfig(ctx, request.op, &request.body);
-        }
-        let Some(primary) = self.primary.as_mut().filter(|_| !closed) else {
-            super::clients::Clients::tell(conn, crate::effect::ClientMessage::Close, ctx.out);
-            return Ok(());
-        };
-        let txns = primary.client(ctx, conn, command)?;
-        self.propose(ctx, &txns);
-        Ok(())
-    }
-
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         self.hand_over(ctx)?;
         if self.phase != Phase::Broadcast {
             if self.deadline <= ctx.now.mono {
                 self.reload_for_waiting(ctx);
-                return Err(RoleEnd::because(format!("no quorum in {:?} within initLimit", self.phase)));
+                return Err(RoleEnd::without_quorum(format!(
+                    "no quorum in {:?} within initLimit",
+                    self.phase
+                )));
             }
             return Ok(());
         }
-        if !self.is_resigning() {
-            self.submit_due(ctx)?;
-        }
         if self.next_ping <= ctx.now.mono {
-            self.next_ping = ctx.now.mono.plus_ms((ctx.base.config.tick_ms / 2).max(1));
+            self.next_ping = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
             // Followers can commit without this disk, but the clients of this member would wait for it for ever.
             ctx.require_disk()?;
             self.reconfig.require_disk(ctx)?;
@@ -425,30 +406,30 @@ impl Leader {
             for link in self.links_in(HandlerState::Agreed) {
                 self.synchronize(ctx, link);
             }
+            self.require_contact(ctx)?;
             self.ping(ctx);
-            self.check_quorum = !self.check_quorum;
-            if self.check_quorum {
-                self.require_quorum(ctx)?;
-            }
         }
-        Ok(())
+        // A session expires only when a quorum has reported its sessions after the deadline.
+        let expiry = self.primary.as_ref().and_then(Primary::next_expiry);
+        if expiry.is_some_and(|at| at <= ctx.now.mono && self.rounds.lacks_since(at)) {
+            self.ping(ctx);
+        }
+        if self.is_resigning() { Ok(()) } else { self.submit_due(ctx) }
     }
 
     fn submit_due(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         let Some(primary) = &mut self.primary else { return Ok(()) };
         let mut proposed = Vec::new();
-        for request in primary.due(ctx) {
+        for request in primary.due(ctx, self.rounds.heard_until()) {
             proposed.extend(primary.submit(ctx, &request)?);
         }
         self.propose(ctx, &proposed);
         Ok(())
     }
 
-    fn ping(&self, ctx: &mut Ctx<'_>) {
-        let zxid = ctx.base.journal.appended();
-        for handler in self.handlers.values().filter(|handler| handler.state == HandlerState::Serving) {
-            handler.send(ctx.base.memory.offering(bare(PacketType::Ping, zxid)), ctx.out);
-        }
+    /// A leader that hands over logs nothing more, so it reads its links however far its disk is behind.
+    fn reads_links(&self, base: &Base) -> bool {
+        self.is_resigning() || base.accepted_inputs(true).links
     }
 
     fn drop_overdue(&mut self, ctx: &mut Ctx<'_>) {
@@ -467,16 +448,6 @@ impl Leader {
             .collect();
         for link in overdue {
             self.drop_learner(ctx, link, "silent for too long");
-        }
-    }
-
-    fn require_quorum(&mut self, ctx: &Ctx<'_>) -> RoleResult {
-        let synced = self.handlers.values().filter(|handler| handler.is_synced());
-        let members: Vec<ServerId> = synced.map(|handler| handler.sid).chain([ctx.base.my_id()]).collect();
-        if self.reconfig.has_quorum(ctx, &members) {
-            Ok(())
-        } else {
-            Err(RoleEnd::because("not sufficient followers synced"))
         }
     }
 
@@ -506,9 +477,12 @@ impl Leader {
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let phase = if self.phase == Phase::Broadcast { self.next_ping } else { self.deadline };
         // Nothing is submitted during a handover, so requests that are due need no tick.
-        let due = self.primary.as_ref().filter(|_| !self.is_resigning()).and_then(Primary::next_deadline);
+        let primary = self.primary.as_ref().filter(|_| !self.is_resigning());
+        let expiry = primary.and_then(Primary::next_expiry);
+        let expiry = expiry.filter(|at| *at <= self.rounds.heard_until() || self.rounds.lacks_since(*at));
         let handover = self.handover.as_ref().map(|handover| handover.until);
-        [Some(phase), due, handover, self.reconfig.deadline()].into_iter().flatten().min()
+        let others = [expiry, primary.map(Primary::next_cleanup), handover, self.reconfig.deadline()];
+        others.into_iter().flatten().chain([phase]).min()
     }
 
     fn links_in(&self, state: HandlerState) -> Vec<LinkId> {

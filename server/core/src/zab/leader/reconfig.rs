@@ -94,11 +94,12 @@ impl Leader {
         let (zxid, my_id) = (txn.header.zxid, ctx.base.my_id());
         let leads_on = self.reconfig.leads_in(members, my_id);
         let leader = if leads_on { my_id } else { self.next_leader(zxid, members).unwrap_or(my_id) };
+        self.release_barriers(ctx, zxid);
         ctx.base.journal.commit_to(zxid);
         for handler in self.handlers.values_mut().filter(|handler| handler.is_forwarding()) {
             handler.queue_activation(txn, leader, ctx.out);
         }
-        self.answer_syncs(ctx);
+        self.release_barriers(ctx, zxid);
         for link in self.links_in(HandlerState::Agreed) {
             self.synchronize(ctx, link);
         }

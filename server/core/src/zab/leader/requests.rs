@@ -5,16 +5,17 @@
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{OpCode, ServerId, Zxid};
 
+use super::barriers::Answer;
 use super::{Leader, Phase};
 use crate::effect::{Effect, Observation};
 use crate::input::{LinkEvent, LinkId};
 use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
-use crate::session::{decode_ping, decode_revalidate, encode_revalidate_reply};
+use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
-use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement, with_data};
+use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
 
 /// Learners at once: members of one ensemble, with room for reconnects that overlap. 256 handlers of about 100 bytes.
 const HANDLERS_MAX: usize = 256;
@@ -69,6 +70,7 @@ impl Leader {
         handler.last_heard = ctx.now.mono;
         if packet.kind == PacketType::Ping && handler.is_synced() {
             ctx.base.heard_of_memory(handler.sid, packet);
+            handler.answers.heard(packet, ctx.base.clock.real_now());
         }
         let result = match (handler.state, packet.kind) {
             (HandlerState::Connected, PacketType::FollowerInfo | PacketType::ObserverInfo) => {
@@ -203,6 +205,7 @@ impl Leader {
         }
         if self.phase == Phase::Broadcast {
             self.admit(ctx, link);
+            self.ping(ctx);
             // Its earlier acknowledgements count now, and may complete a quorum.
             self.commit(ctx)?;
         } else {
@@ -256,6 +259,8 @@ impl Leader {
             for (session, timeout_ms) in touched {
                 primary.touch(session, timeout_ms, ctx);
             }
+            self.confirm(ctx);
+            self.renew_old_leases(ctx);
         }
         Ok(())
     }
@@ -264,12 +269,7 @@ impl Leader {
         let data = packet.data.as_ref().ok_or("REVALIDATE without data")?;
         let (session, timeout_ms) =
             decode_revalidate(data).map_err(|error| format!("REVALIDATE: {error}"))?;
-        let Some(handler) = self.handlers.get(&link) else { return Ok(()) };
-        let owner = handler.sid;
-        let valid =
-            self.primary.as_mut().is_some_and(|primary| primary.revalidate(session, timeout_ms, owner, ctx));
-        let reply = encode_revalidate_reply(session, valid);
-        handler.send(with_data(PacketType::Revalidate, Zxid(-1), reply), ctx.out);
+        self.resume_at(ctx, link, session, timeout_ms);
         Ok(())
     }
 
@@ -292,8 +292,7 @@ impl Leader {
             return Ok(Ok(()));
         };
         if request.op == OpCode::Sync as i32 {
-            primary.learner_sync(ctx, link);
-            self.answer_syncs(ctx);
+            self.answer_when_confirmed(ctx, Answer::SyncAt(link));
             return Ok(Ok(()));
         }
         let ForwardedRequest { session, cxid, op, body, auth } = request;

@@ -7,7 +7,7 @@ use zk_jute::{Epoch, ErrorCode, ServerId, Writer, Zxid};
 use super::{Leader, Phase};
 use crate::Shared;
 use crate::config::reconfig::Change;
-use crate::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules};
+use crate::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules, Timing};
 use crate::effect::{Effect, Observation};
 use crate::election::{Round, Vote};
 use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
@@ -34,6 +34,7 @@ fn config(voters: i64) -> PeerConfig {
         tick_ms: 200,
         init_limit: 10,
         sync_limit: 5,
+        timing: Timing::of(200, 5),
         commit_log_count: 500,
         log_sync_factor: 0.33,
         sync_limits: crate::config::SyncLimits::default(),
@@ -70,7 +71,7 @@ impl Harness {
 
     /// The epoch is entered, and server 1 is being brought up to date.
     fn synchronizing(voters: i64) -> Self {
-        let mut base = Base::new(config(voters), Shared::new());
+        let mut base = Base::new(config(voters), Shared::new(), Instant(0));
         let mut out = Vec::new();
         let vote = Vote {
             leader: ServerId(voters),

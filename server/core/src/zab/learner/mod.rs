@@ -5,6 +5,7 @@
 //!
 //! The files of this folder hold parts of [`Learner`]. Only [`crate::peer`] imports it.
 
+mod contact;
 mod reconfig;
 mod requests;
 mod resync;
@@ -18,6 +19,7 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumP
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
+use self::contact::Contact;
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
@@ -86,6 +88,9 @@ pub(crate) struct Learner {
     /// When the synchronization must be complete.
     deadline: Instant,
     last_heard: Instant,
+    contact: Contact,
+    /// True while this member follows, and takes no clients and no observers because its disk is slow.
+    pub stands_aside: bool,
     /// End of what is known to be committed while synchronizing; becomes `journal.committed()` with UPTODATE.
     sync_committed: Zxid,
     /// End of the history that NEWLEADER's ACK covers; later proposals are acknowledged one by one.
@@ -129,6 +134,8 @@ impl Learner {
             epoch: Epoch::ZERO,
             deadline: ctx.now.mono.plus_ms(limit),
             last_heard: ctx.now.mono,
+            contact: Contact::default(),
+            stands_aside: false,
             sync_committed: Zxid::ZERO,
             acked_history: Zxid::ZERO,
             sessions: LearnerSessions::new(ctx.base.my_id(), ctx.now.wall_ms),
@@ -390,10 +397,7 @@ impl Learner {
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         let now = ctx.now.mono;
         if self.stage == Stage::Broadcast {
-            let limit = ctx.base.ticks_ms(ctx.base.config.sync_limit);
-            if now.ms_since(self.last_heard) >= limit {
-                return Err(RoleEnd::because("nothing heard from the leader within syncLimit"));
-            }
+            self.require_contact(ctx)?;
             // No leader watches the disk of an observer, and the clients of a follower would read an old tree.
             ctx.require_disk()?;
             if let Some(master) = &mut self.master {
@@ -405,20 +409,10 @@ impl Learner {
         Ok(())
     }
 
-    /// `unlogged_since`: see [`super::journal::Journal::unlogged_since`].
-    pub(crate) fn next_deadline(
-        &self,
-        sync_limit_ms: u64,
-        unlogged_since: Option<Instant>,
-    ) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         match self.stage {
             Stage::Broadcast => {
-                let silence = self.last_heard.plus_ms(sync_limit_ms);
-                let disk = unlogged_since.map(|since| since.plus_ms(sync_limit_ms));
-                [Some(silence), disk, self.master.as_ref().map(ObserverMaster::next_deadline)]
-                    .into_iter()
-                    .flatten()
-                    .min()
+                self.master.iter().map(ObserverMaster::next_deadline).chain([self.contact.next_check]).min()
             }
             _ if self.waits_for_disk() => None,
             _ => Some(self.deadline),
@@ -428,6 +422,22 @@ impl Learner {
     /// True while this member waits for its own disk. The leader limits how long that may take.
     const fn waits_for_disk(&self) -> bool {
         matches!(self.stage, Stage::AcceptingEpoch | Stage::EnteringEpoch | Stage::Activating)
+    }
+
+    /// Begins to serve. With a slow disk it takes no clients yet.
+    fn start_serving(&mut self, ctx: &mut Ctx<'_>) {
+        self.stands_aside = ctx.base.disk_lag.is_slow();
+        ctx.start_serving(self.epoch, !self.stands_aside);
+    }
+
+    /// Sends clients and observers away, or takes them again. The member goes on logging, so the quorum keeps its copy.
+    pub(crate) fn stand_aside(&mut self, ctx: &mut Ctx<'_>, aside: bool) {
+        self.stands_aside = aside;
+        ctx.base.shared.set_serving(!aside);
+        if aside {
+            ctx.out.emit(Effect::CloseAllClients);
+            self.master.iter_mut().for_each(|master| master.close_all(ctx, "the disk is slow"));
+        }
     }
 
     /// The role ends: closes all its links.

@@ -8,7 +8,7 @@ use zk_jute::{OpCode, SessionId, Zxid};
 use super::{Learner, Stage, SyncOrigin, answer_observers};
 use crate::effect::{ClientMessage, Effect};
 use crate::input::{ClientCommand, ClientRequest, ConnId, LinkEvent, LinkId};
-use crate::session::{SessionUpgrade, encode_ping, encode_revalidate};
+use crate::session::{SessionUpgrade, encode_revalidate};
 use crate::zab::base::{Ctx, RoleResult};
 use crate::zab::clients::{Clients, PendingSession};
 use crate::zab::observer_master::{Forward, RevalidatedFor};
@@ -79,15 +79,6 @@ impl Learner {
         self.send(ctx, ForwardedRequest { session, cxid: xid, op, body, auth }.encode());
     }
 
-    /// Answers PING with the sessions that were heard from.
-    pub(super) fn answer_ping(&mut self, ctx: &mut Ctx<'_>) {
-        let touched = self.sessions.drain();
-        let ping = with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched));
-        ctx.base.count_memory();
-        let ping = ctx.base.memory.reporting(ping);
-        self.send(ctx, ping);
-    }
-
     /// The leader has answered whether a client may resume its session: a client of this member, or of an observer.
     pub(super) fn session_revalidated(
         &mut self,
@@ -123,7 +114,7 @@ impl Learner {
 
     /// An event of a link from an observer.
     pub(super) fn observer_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: LinkEvent) -> RoleResult {
-        let Some(master) = &mut self.master else {
+        let Some(master) = self.master.as_mut().filter(|_| !self.stands_aside) else {
             if !matches!(event, LinkEvent::Closed { .. }) {
                 ctx.out.emit(Effect::Close { link, reason: "not serving observers".into() });
             }

@@ -21,7 +21,7 @@ impl Learner {
     /// Serves, unless the data must be proven first.
     pub(super) fn serve_if_proven(&mut self, ctx: &mut Ctx<'_>) {
         if !ctx.base.resync.as_ref().is_some_and(Resync::unproven) {
-            return ctx.start_serving(self.epoch, true);
+            return self.start_serving(ctx);
         }
         let session = {
             let tree = ctx.base.shared.tree.read();
@@ -41,7 +41,7 @@ impl Learner {
         let Some(verdict) = resync.verdict.take() else { return };
         let Some(session) = resync.probe.take() else { return };
         match verdict {
-            Verdict::Proven => ctx.start_serving(self.epoch, true),
+            Verdict::Proven => self.start_serving(ctx),
             Verdict::Differs(why) => {
                 resync.phase = ResyncPhase::Failed;
                 resync.error = Some(why);

@@ -225,8 +225,7 @@ impl Learner {
             PacketType::Commit => self.commit(ctx, packet.zxid),
             PacketType::CommitAndActivate | PacketType::InformAndActivate => self.activation(ctx, &packet),
             PacketType::Ping => {
-                ctx.base.memory.heard_offer(&packet);
-                self.answer_ping(ctx);
+                self.pinged(ctx, &packet);
                 Ok(())
             }
             PacketType::Revalidate => self.revalidated(ctx, &packet),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zk_core::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules};
+use zk_core::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules, Timing};
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, PersistOp, Port};
 use zk_core::facts::Facts;
 use zk_core::input::{
@@ -69,6 +69,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         tick_ms: 200,
         init_limit: 10,
         sync_limit: 5,
+        timing: Timing::of(200, 5),
         commit_log_count: 500,
         log_sync_factor: 0.33,
         sync_limits: zk_core::config::SyncLimits::default(),

@@ -1,0 +1,43 @@
+//! What a member does if a quorum of the others has logged a transaction long before its own disk.
+//!
+//! It applies only what its own disk has, so its clients would wait and read old data. A leader hands over. A learner
+//! sends its clients away until the disk keeps up again. If all disks are slow, none is behind a quorum, and nothing happens.
+
+use super::{CtxParts, Peer, RoleState};
+use crate::effect::Observation;
+use crate::mutants::mutant;
+
+impl Peer {
+    /// Runs after each input.
+    pub(super) fn watch_disk(&mut self, parts: &mut CtxParts<'_>) {
+        if self.serves() != Some(true) || mutant!("slow_disk_serves") {
+            return self.base.disk_lag.suspend(parts.now.mono);
+        }
+        let lag_ms = self.base.measure_disk_lag(parts.now.mono);
+        let mut ctx = parts.ctx(&mut self.base);
+        let slow = ctx.base.disk_lag.is_slow();
+        match &mut self.role {
+            RoleState::Learning(learner) if slow && ctx.base.shared.is_serving() => {
+                ctx.observe(Observation::SlowDisk { lag_ms });
+                learner.stand_aside(&mut ctx, true);
+            }
+            RoleState::Learning(learner) if !slow && learner.stands_aside => {
+                ctx.observe(Observation::DiskRecovered);
+                learner.stand_aside(&mut ctx, false);
+            }
+            // While the members change, new voters may still need this leader's data.
+            RoleState::Leading(leader)
+                if slow
+                    && lag_ms >= ctx.base.config.timing.silence_ms
+                    && !leader.is_resigning()
+                    && ctx.base.members().seen.is_none() =>
+            {
+                let Ok(successor) = leader.successor(&ctx, None) else { return };
+                ctx.observe(Observation::SlowDisk { lag_ms });
+                let flow = leader.resign(&mut ctx, Some(successor));
+                self.conclude(parts, flow);
+            }
+            _ => {}
+        }
+    }
+}

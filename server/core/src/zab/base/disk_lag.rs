@@ -1,0 +1,45 @@
+//! How far this member's disk is behind a quorum of the other members' disks.
+
+use zk_jute::Zxid;
+
+use super::Base;
+use crate::time::Instant;
+
+#[derive(Debug, Default)]
+pub(crate) struct DiskLag {
+    /// A transaction that is committed and not logged here, and since when that is so.
+    behind: Option<(Zxid, Instant)>,
+    /// Set while the disk counts as slow: the last sign of that.
+    slow_at: Option<Instant>,
+}
+
+impl DiskLag {
+    pub(crate) const fn is_slow(&self) -> bool {
+        self.slow_at.is_some()
+    }
+
+    /// The member has no leader, so this time does not show that a slow disk has recovered.
+    pub(crate) fn suspend(&mut self, now: Instant) {
+        *self = Self { behind: None, slow_at: self.slow_at.and(Some(now)) };
+    }
+}
+
+impl Base {
+    /// Call this after each input while the member serves. Returns the lag in milliseconds.
+    pub(crate) fn measure_disk_lag(&mut self, now: Instant) -> u64 {
+        let (committed, durable) = (self.journal.committed(), self.journal.durable());
+        // Appends that wait for a snapshot say nothing about the disk.
+        let lags = committed > durable && self.io.held_since().is_none();
+        let DiskLag { behind, slow_at } = &mut self.disk_lag;
+        *behind = lags.then(|| behind.filter(|(zxid, _)| *zxid > durable).unwrap_or((committed, now)));
+        let lag_ms = behind.map_or(0, |(_, since)| now.ms_since(since));
+        let timing = self.config.timing;
+        // A disk near the limit must not send its clients away again and again.
+        let limit_ms = if slow_at.is_some() { timing.silence_ms / 2 } else { timing.silence_ms };
+        if behind.is_some() && lag_ms >= limit_ms {
+            *slow_at = Some(now);
+        }
+        slow_at.take_if(|at| now.ms_since(*at) >= timing.recovery_ms());
+        lag_ms
+    }
+}

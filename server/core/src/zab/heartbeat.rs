@@ -1,0 +1,144 @@
+//! What members of this release add to PING, and what the side that serves a learner knows from the answers.
+//!
+//! A leader numbers its PINGs in rounds. A learner answers with the round and with the time of its own clock. The next PING
+//! returns that time, set back to the last round that a quorum has answered. So a learner gets the start of its leases in
+//! its own clock, and no two clocks are compared.
+
+use zk_jute::quorum::QuorumPacket;
+
+use super::packets::{figure, with_figures};
+use crate::time::Instant;
+
+/// In both directions. A Java learner returns all figures of a PING.
+const ROUND: &str = "round";
+/// From a learner: its clock, in milliseconds.
+const CLOCK: &str = "clock";
+/// To a learner: the start of its leases, in milliseconds of its clock.
+const CONFIRMED: &str = "confirmed";
+/// To a follower: after so many milliseconds of silence, it may look for another leader.
+const SILENCE: &str = "silence";
+
+/// What a learner reads in a PING.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Heartbeat {
+    pub round: usize,
+    pub confirmed: Option<Instant>,
+    pub silence_ms: Option<u64>,
+}
+
+impl Heartbeat {
+    /// `None` for a PING of a Java server or of an earlier release.
+    pub(super) fn read(ping: &QuorumPacket) -> Option<Self> {
+        Some(Self {
+            round: figure(ping, ROUND)?,
+            confirmed: figure(ping, CONFIRMED).map(|ms| Instant(0).plus_ms(ms as u64)),
+            silence_ms: figure(ping, SILENCE).map(|ms| ms as u64),
+        })
+    }
+
+    /// Adds the figures to the answer of a learner.
+    pub(super) fn answer(self, ping: QuorumPacket, real_now: Instant) -> QuorumPacket {
+        with_figures(ping, &[(ROUND, self.round), (CLOCK, real_now.ms_since(Instant(0)) as usize)])
+    }
+}
+
+/// Adds the round to a PING. With `silence_ms`, followers replace a silent leader before syncLimit.
+pub(super) fn of_round(ping: QuorumPacket, round: usize, silence_ms: Option<u64>) -> QuorumPacket {
+    let ping = with_figures(ping, &[(ROUND, round)]);
+    match silence_ms {
+        Some(ms) => with_figures(ping, &[(SILENCE, ms as usize)]),
+        None => ping,
+    }
+}
+
+/// The PINGs of one learner.
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    /// The first and the last round that it was sent.
+    sent: Option<(usize, usize)>,
+    /// The last round that it has answered.
+    round: usize,
+    /// Its clock in the last answer, and this member's clock when that answer came.
+    clock: Option<(usize, Instant)>,
+    /// The last start of its leases that it was sent.
+    granted: usize,
+}
+
+impl Answers {
+    pub(super) const fn round(&self) -> usize {
+        self.round
+    }
+
+    /// True if the learner has leases, and so is of this release.
+    pub(super) const fn has_leases(&self) -> bool {
+        self.clock.is_some()
+    }
+
+    /// Completes a PING for this learner. `confirmed`: the start of this member's leases, if the learner may have it.
+    pub(super) fn sending(&mut self, ping: QuorumPacket, confirmed: Option<Instant>) -> QuorumPacket {
+        let round = figure(&ping, ROUND).unwrap_or_default();
+        self.sent = Some((self.sent.map_or(round, |(first, _)| first), round));
+        let Some(start) = confirmed.and_then(|confirmed| self.lease_start(confirmed)) else { return ping };
+        self.granted = start;
+        with_figures(ping, &[(CONFIRMED, start)])
+    }
+
+    /// An earlier release names no round. It answers each PING at most once, so counting gives a lower bound.
+    pub(super) fn heard(&mut self, ping: &QuorumPacket, real_now: Instant) {
+        let Some((first, last)) = self.sent else { return };
+        let round = figure(ping, ROUND).unwrap_or_else(|| first.max(self.round + 1));
+        self.round = self.round.max(round.min(last));
+        self.clock = figure(ping, CLOCK).map(|clock| (clock, real_now));
+    }
+
+    /// True if a PING would now move the start of its leases by more than `ms`.
+    pub(super) fn would_gain(&self, confirmed: Instant, ms: u64) -> bool {
+        self.lease_start(confirmed).is_some_and(|start| start.saturating_sub(self.granted) as u64 > ms)
+    }
+
+    fn lease_start(&self, confirmed: Instant) -> Option<usize> {
+        let (clock, heard) = self.clock?;
+        Some(clock.saturating_sub(heard.ms_since(confirmed) as usize))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_jute::Zxid;
+    use zk_jute::quorum::PacketType;
+
+    use super::*;
+    use crate::zab::packets::bare;
+
+    const PING: QuorumPacket = bare(PacketType::Ping, Zxid::ZERO);
+
+    fn at(ms: u64) -> Instant {
+        Instant(0).plus_ms(ms)
+    }
+
+    #[test]
+    fn an_answer_without_a_round_counts_for_the_oldest_open_one() {
+        let mut answers = Answers::default();
+        answers.heard(&PING, at(0));
+        assert_eq!(answers.round(), 0, "it was not asked");
+        let pings: Vec<_> = (7..=9).map(|round| answers.sending(of_round(PING, round, None), None)).collect();
+        answers.heard(&PING, at(0));
+        assert_eq!((answers.round(), answers.has_leases()), (7, false));
+        answers.heard(&pings[1], at(0));
+        assert_eq!((answers.round(), answers.has_leases()), (8, false), "a Java learner");
+        answers.heard(&of_round(PING, 100, None), at(0));
+        assert_eq!(answers.round(), 9, "no round counts before it is sent");
+    }
+
+    #[test]
+    fn a_lease_starts_at_the_answer_or_at_the_older_confirmation() {
+        let mut answers = Answers::default();
+        let mut send = |confirmed| {
+            let heartbeat = Heartbeat::read(&answers.sending(of_round(PING, 1, None), Some(at(confirmed))));
+            let heartbeat = heartbeat.expect("it has a round");
+            answers.heard(&heartbeat.answer(PING, at(50_000)), at(1_000));
+            heartbeat.confirmed
+        };
+        assert_eq!([send(0), send(1_200), send(700)], [None, Some(at(50_000)), Some(at(49_700))]);
+    }
+}

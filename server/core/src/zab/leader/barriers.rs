@@ -1,0 +1,75 @@
+//! Answers that are true only if this member still leads: a `sync`, and that a session has expired.
+//!
+//! Such an answer waits until all earlier proposals are committed, and until a quorum has answered something that was sent
+//! after the question came. That is a round of PINGs, or a later proposal.
+
+use zk_jute::quorum::PacketType;
+use zk_jute::{SessionId, Zxid};
+
+use super::Leader;
+use crate::effect::ClientMessage;
+use crate::input::{ConnId, LinkId};
+use crate::mutants::mutant;
+use crate::session::encode_revalidate_reply;
+use crate::zab::base::Ctx;
+use crate::zab::clients::Clients;
+use crate::zab::packets::{bare, with_data};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Answer {
+    SyncHere(SessionId),
+    SyncAt(LinkId),
+    ExpiredHere(ConnId),
+    ExpiredAt(LinkId, SessionId),
+}
+
+/// An answer that waits for the commit of `after`, and for a quorum to answer `round`.
+#[derive(Debug)]
+pub(super) struct Barrier {
+    after: Zxid,
+    pub round: usize,
+    answer: Answer,
+}
+
+impl Leader {
+    pub(super) fn answer_when_confirmed(&mut self, ctx: &mut Ctx<'_>, answer: Answer) {
+        let Some(primary) = &self.primary else { return };
+        let (after, round) = (primary.last_proposed(ctx), self.rounds.next());
+        let is_sync = matches!(answer, Answer::SyncHere(_) | Answer::SyncAt(_));
+        if !is_sync && mutant!("expired_before_commit") {
+            return self.give(ctx, answer, after);
+        }
+        let round = if mutant!("sync_without_quorum") { 0 } else { round };
+        self.barriers.push_back(Barrier { after, round, answer });
+        self.confirm(ctx);
+    }
+
+    /// Gives the answers whose wait is over. Call this before the commit of `proven`, which a quorum has logged, and again
+    /// after it. A sync is then answered after the writes before it, and before the writes behind it.
+    pub(super) fn release_barriers(&mut self, ctx: &mut Ctx<'_>, proven: Zxid) {
+        let (committed, confirmed) = (ctx.base.journal.committed(), self.rounds.confirmed());
+        let is_over = |barrier: &mut Barrier| {
+            barrier.after <= committed && (barrier.round <= confirmed || barrier.after < proven)
+        };
+        while let Some(Barrier { after, answer, .. }) = self.barriers.pop_front_if(is_over) {
+            self.give(ctx, answer, after);
+        }
+    }
+
+    fn give(&self, ctx: &mut Ctx<'_>, answer: Answer, after: Zxid) {
+        let (link, packet) = match answer {
+            Answer::SyncHere(session) => {
+                ctx.base.clients.settle_sync(session, after);
+                return ctx.base.clients.answer_session_in_turn(session, ctx.base.journal.applied(), ctx.out);
+            }
+            Answer::ExpiredHere(conn) => return Clients::tell(conn, ClientMessage::SessionInvalid, ctx.out),
+            Answer::SyncAt(link) => (link, bare(PacketType::Sync, Zxid::ZERO)),
+            Answer::ExpiredAt(link, session) => {
+                (link, with_data(PacketType::Revalidate, Zxid(-1), encode_revalidate_reply(session, false)))
+            }
+        };
+        if let Some(handler) = self.handlers.get(&link) {
+            handler.send(packet, ctx.out);
+        }
+    }
+}

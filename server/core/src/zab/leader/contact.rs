@@ -1,0 +1,157 @@
+//! How an established leader finds out that a quorum still follows it.
+
+use std::collections::VecDeque;
+
+use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{ServerId, Zxid};
+
+use super::Leader;
+use crate::time::Instant;
+use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::heartbeat::of_round;
+use crate::zab::learner_handler::{HandlerState, LearnerHandler};
+use crate::zab::packets::bare;
+
+/// The rounds of PINGs. Their numbers begin with 1.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    /// The last round that a quorum has answered, and when it was sent.
+    confirmed: (usize, Instant),
+    /// When each later round was sent, by the awake clock and by the caller's. Bound: the heartbeats of `initLimit`,
+    /// after which a leader without a quorum has left.
+    open: VecDeque<(Instant, Instant)>,
+    /// True if the last round allowed the followers to replace a silent leader before syncLimit.
+    hurried: bool,
+    /// This member read its links all the time since then.
+    listening_since: Instant,
+    /// When the leader next checks that a quorum is connected.
+    next_check: Instant,
+}
+
+impl Rounds {
+    pub(super) const fn confirmed(&self) -> usize {
+        self.confirmed.0
+    }
+
+    /// Until when a quorum has reported its sessions.
+    pub(super) const fn heard_until(&self) -> Instant {
+        self.confirmed.1
+    }
+
+    pub(super) fn next(&self) -> usize {
+        self.confirmed.0 + self.open.len() + 1
+    }
+
+    /// True if no round was sent at or after `at`.
+    pub(super) fn lacks_since(&self, at: Instant) -> bool {
+        self.open.back().map_or(self.confirmed.1, |(sent, _)| *sent) < at
+    }
+}
+
+impl Leader {
+    /// Begins a round. A single voter confirms it at once.
+    pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>) {
+        self.send_round(ctx);
+        self.confirm(ctx);
+    }
+
+    fn send_round(&mut self, ctx: &mut Ctx<'_>) {
+        self.rounds.open.push_back((ctx.now.mono, ctx.base.clock.real_now()));
+        let ping = self.last_ping(ctx);
+        for handler in self.handlers.values_mut().filter(|handler| handler.state == HandlerState::Serving) {
+            handler.ping(ctx, ping.clone());
+        }
+    }
+
+    fn last_ping(&self, ctx: &Ctx<'_>) -> QuorumPacket {
+        let ping = ctx.base.memory.offering(bare(PacketType::Ping, ctx.base.journal.appended()));
+        of_round(
+            ping,
+            self.rounds.next() - 1,
+            self.rounds.hurried.then_some(ctx.base.config.timing.silence_ms),
+        )
+    }
+
+    /// Acts on the rounds that a quorum has answered. Answers that wait share the next round, which begins when the open
+    /// ones are confirmed.
+    pub(super) fn confirm(&mut self, ctx: &mut Ctx<'_>) {
+        loop {
+            while let Some((sent, real)) = self.rounds.open.front().copied() {
+                let round = self.rounds.confirmed() + 1;
+                let answered = self.followers_with(ctx, |handler| handler.answers.round() >= round);
+                if !ctx.base.quorum().is_quorum(answered) {
+                    break;
+                }
+                self.rounds.open.pop_front();
+                self.rounds.confirmed = (round, sent);
+                ctx.base.shared.confirm(real);
+            }
+            self.release_barriers(ctx, Zxid::ZERO);
+            let wanted = self.barriers.back().is_some_and(|barrier| barrier.round == self.rounds.next());
+            if !wanted || !self.rounds.open.is_empty() {
+                return;
+            }
+            self.send_round(ctx);
+        }
+    }
+
+    /// After an election or a pause, the clients of learners must not wait for the next heartbeat.
+    pub(super) fn renew_old_leases(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.handlers.values().any(|handler| handler.awaits_lease(ctx)) {
+            return;
+        }
+        let ping = self.last_ping(ctx);
+        for handler in self.handlers.values_mut() {
+            if handler.awaits_lease(ctx) {
+                handler.ping(ctx, ping.clone());
+            }
+        }
+    }
+
+    /// Runs with each heartbeat. A leader that allowed its followers to hurry is as quick to leave.
+    pub(super) fn require_contact(&mut self, ctx: &Ctx<'_>) -> RoleResult {
+        let (now, silence_ms) = (ctx.now.mono, ctx.base.config.timing.silence_ms);
+        if !self.reads_links(ctx.base) {
+            self.rounds.listening_since = now;
+        }
+        let since = self.rounds.listening_since;
+        let heard =
+            self.followers_with(ctx, |handler| now.ms_since(handler.last_heard.max(since)) < silence_ms);
+        if !ctx.base.quorum().is_quorum_of_committed(heard) && self.rounds.hurried {
+            return Err(RoleEnd::without_quorum(format!("no quorum answered within {silence_ms} ms")));
+        }
+        self.rounds.hurried = self.may_hurry(ctx);
+        if self.rounds.next_check > now {
+            return Ok(());
+        }
+        self.rounds.next_check = now.plus_ms(ctx.base.config.tick_ms);
+        let synced: Vec<ServerId> = self.followers_with(ctx, |_| true).collect();
+        if self.reconfig.has_quorum(ctx, &synced) {
+            Ok(())
+        } else {
+            Err(RoleEnd::without_quorum("not sufficient followers synced"))
+        }
+    }
+
+    /// A learner without leases answers its clients for syncLimit, so no other leader may expire their sessions earlier.
+    /// Followers that are no quorum would leave in vain.
+    fn may_hurry(&self, ctx: &Ctx<'_>) -> bool {
+        let serving = || self.handlers.values().filter(|handler| handler.state == HandlerState::Serving);
+        ctx.base.members().seen.is_none()
+            && serving().all(|handler| handler.answers.has_leases())
+            && ctx
+                .base
+                .quorum()
+                .is_quorum(serving().filter(|handler| handler.follower).map(|handler| handler.sid))
+    }
+
+    /// This member, and the synced followers that pass `test`.
+    fn followers_with(
+        &self,
+        ctx: &Ctx<'_>,
+        test: impl Fn(&LearnerHandler) -> bool,
+    ) -> impl Iterator<Item = ServerId> {
+        let synced = self.handlers.values().filter(|handler| handler.follower && handler.is_synced());
+        synced.filter(move |handler| test(handler)).map(|handler| handler.sid).chain([ctx.base.my_id()])
+    }
+}

@@ -1,0 +1,78 @@
+//! A learner's side of the heartbeat: it reports its sessions, gets its leases, and notices a silent leader.
+
+use zk_jute::quorum::{PacketType, QuorumPacket};
+
+use super::Learner;
+use crate::session::encode_ping;
+use crate::time::Instant;
+use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::heartbeat::Heartbeat;
+use crate::zab::packets::with_data;
+
+#[derive(Debug, Default)]
+pub(super) struct Contact {
+    /// The last PING, if it came from a member of this release.
+    heartbeat: Option<Heartbeat>,
+    /// When this member last sent a PING.
+    reported: Instant,
+    /// This member read its link all the time since then.
+    listening_since: Instant,
+    /// When [`Learner::require_contact`] is due.
+    pub next_check: Instant,
+}
+
+impl Learner {
+    pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
+        ctx.base.memory.heard_offer(ping);
+        self.contact.heartbeat = Heartbeat::read(ping);
+        let now = ctx.base.clock.real_now();
+        let confirmed = match self.contact.heartbeat {
+            Some(heartbeat) => heartbeat.confirmed.map(|confirmed| confirmed.min(now)),
+            // A Java leader grants no leases. Its PING counts as a confirmation until the next one is due.
+            None => Some(now.plus_ms(ctx.base.config.tick_ms / 2)),
+        };
+        confirmed.into_iter().for_each(|until| ctx.base.shared.confirm(until));
+        self.report(ctx);
+    }
+
+    /// Sends a PING with the sessions that were heard from.
+    fn report(&mut self, ctx: &mut Ctx<'_>) {
+        let touched = self.sessions.drain();
+        let ping = with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched));
+        ctx.base.count_memory();
+        let mut ping = ctx.base.memory.reporting(ping);
+        if let Some(heartbeat) = self.contact.heartbeat {
+            ping = heartbeat.answer(ping, ctx.base.clock.real_now());
+        }
+        self.contact.reported = ctx.now.mono;
+        self.send(ctx, ping);
+    }
+
+    /// Ends the role if the leader is silent.
+    pub(super) fn require_contact(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
+        let (now, timing) = (ctx.now.mono, ctx.base.config.timing);
+        let mut end = self.last_heard.plus_ms(ctx.base.ticks_ms(ctx.base.config.sync_limit));
+        if end <= now {
+            return Err(RoleEnd::because("nothing heard from the leader within syncLimit"));
+        }
+        if !ctx.base.accepted_inputs(false).links {
+            self.contact.listening_since = now;
+        }
+        if let Some(silence_ms) = self.contact.heartbeat.and_then(|heartbeat| heartbeat.silence_ms) {
+            let silence_ms = silence_ms.max(timing.silence_ms);
+            end = end.min(self.last_heard.max(self.contact.listening_since).plus_ms(silence_ms));
+            if end <= now {
+                return Err(RoleEnd::because(format!(
+                    "nothing heard from the leader within {silence_ms} ms"
+                )));
+            }
+        }
+        // The leader's PINGs may wait behind proposals. It must hear of this member and its sessions all the same.
+        if self.contact.heartbeat.is_some() && now.ms_since(self.contact.reported) >= 2 * timing.heartbeat_ms
+        {
+            self.report(ctx);
+        }
+        self.contact.next_check = end.min(now.plus_ms(timing.heartbeat_ms));
+        Ok(())
+    }
+}

@@ -1,0 +1,65 @@
+//! ExpiredIsTrue and AnsweredSessionLives: what a member tells a client about its session holds for the ensemble.
+
+use std::collections::BTreeMap;
+
+use zk_jute::txn::LoggedTxn;
+use zk_jute::{OpCode, SessionId, Zxid};
+
+use super::ledger::Entry;
+use super::model::Model;
+use super::violation::Violation;
+use crate::clock::Nanos;
+
+#[derive(Debug, Default)]
+pub struct Sessions {
+    /// When each `closeSession` was proposed.
+    closings: BTreeMap<Zxid, Nanos>,
+    /// When a client first heard that its session has expired.
+    told: BTreeMap<SessionId, Nanos>,
+}
+
+impl Sessions {
+    pub fn proposed(&mut self, entry: &Entry, now: Nanos) {
+        if LoggedTxn::decode(entry.bytes.clone())
+            .is_ok_and(|txn| txn.header.op == OpCode::CloseSession as i32)
+        {
+            self.closings.entry(entry.zxid).or_insert(now);
+        }
+    }
+
+    pub fn told_expired(&mut self, session: SessionId, now: Nanos) {
+        self.told.entry(session).or_insert(now);
+    }
+
+    /// How many sessions their clients have lost.
+    pub fn lost(&self) -> usize {
+        self.told.len()
+    }
+
+    /// Call this when all members have applied the history. A commit is not visible from outside until a member applies
+    /// it, so the end of the session only has to be proposed before the client heard of it.
+    pub fn judge(&self, model: &Model) -> Result<(), Violation> {
+        let is_true = |session, told| {
+            model.end_of(session).and_then(|end| self.closings.get(&end)).is_some_and(|at| *at <= told)
+        };
+        match self.told.iter().find(|(session, told)| !is_true(**session, **told)) {
+            Some((session, _)) => Err(Violation::new(
+                "ExpiredIsTrue",
+                format!("the ensemble had {session} after its client heard of the end"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// `node` answers a read or a ping of a client that has kept its session alive.
+    pub fn answered(node: i64, session: SessionId, model: &Model) -> Result<(), Violation> {
+        let expiry =
+            model.end_of(session).filter(|end| model.summary(*end).is_some_and(|txn| txn.header.cxid == 0));
+        expiry.map_or(Ok(()), |zxid| {
+            Err(Violation::new(
+                "AnsweredSessionLives",
+                format!("{node} answers {session}, which expired with {zxid}"),
+            ))
+        })
+    }
+}
