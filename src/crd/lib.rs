@@ -100,6 +100,14 @@ impl ZkEnsemble {
         self.metadata.name.as_deref().unwrap_or_default()
     }
 
+    /// The start of a command of the plugin in a message. Without the namespace, a pasted command could act on another
+    /// ensemble of the same name.
+    #[must_use]
+    pub fn plugin(&self) -> String {
+        let namespace = self.metadata.namespace.as_ref();
+        namespace.map_or_else(|| "kubectl zk".to_owned(), |namespace| format!("kubectl zk -n {namespace}"))
+    }
+
     /// The name and the offset of the ids, which together say which member runs in a pod.
     #[must_use]
     pub fn numbering(&self) -> (&str, u64) {

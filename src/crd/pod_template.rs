@@ -60,7 +60,7 @@ pub struct PodTemplate {
     /// Labels a node must have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Replaces the operator's preference for members on different nodes.
+    /// Affinity of the pods. The operator adds its preference for different nodes and zones.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "terse::<Affinity>")]
     pub affinity: Option<Affinity>,

@@ -184,6 +184,25 @@ tests:
               description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
 
+  - name: EnsembleDegraded
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="Degraded"}'
+        values: '1x30'
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="well", type="Degraded"}'
+        values: '0x30'
+    alert_rule_test:
+      - alertname: EnsembleDegraded
+        eval_time: 14m
+      - alertname: EnsembleDegraded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo needs attention.
+              description: The condition Degraded names the cause, such as a missing Secret or a damaged file.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembledegraded
+
   - name: QuorumAtRisk
     interval: 1m
     input_series:

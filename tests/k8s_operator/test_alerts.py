@@ -32,7 +32,7 @@ def test_a_member_that_lacks_a_write_alerts_until_the_user_resyncs_it(operator, 
     assert prometheus.wait_firing("MembersDivergent")["ensemble"] == "zoo"
     labels = prometheus.wait_firing("DigestMismatch")
     assert pod_of(zoo, labels) == pod
-    zoo.wait_message("MembersConsistent", f"kubectl annotate zke zoo --overwrite zkensemble.dev/resync={labels['member']}@")
+    zoo.wait_message("MembersConsistent", f"kubectl zk -n {zoo.namespace.name} resync zoo {labels['member']}")
     assert "MemberFenced" not in namespace.reasons("zoo") and prometheus.firing("MembersDivergent")
 
     page.run("MembersDivergent", "zk resync", POD=pod)

@@ -124,7 +124,7 @@ def recover(zoo, page):
     lost = ("keeper-0", "keeper-1")
     for pod in lost:
         wait_state(zoo, pod, "its volume is lost")
-    page.expect("QuorumLost", "zk status", "not serving", "kubectl zk recover keeper 3")
+    page.expect("QuorumLost", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper 3")
     page.expect("QuorumLost", "get pods", "Pending", "Running")
     page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD=lost[0])
     until(lambda: any("no member that answers leads" in request.get("message", "") for request in zoo.status().get("requests", [])), "replace waits for a leader")
@@ -185,6 +185,26 @@ def no_majority_agrees(site):
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
+
+
+def a_majority_is_damaged(site):
+    with site.ensemble("damaged", node=1) as (zoo, page):
+        keep(zoo.apply())
+        zoo.annotate("pause", "true")
+        survivor = zoo.leader()
+        damaged = sorted(zoo.pods().keys() - {survivor})
+        for pod in damaged:
+            zoo.namespace.kubectl("exec", pod, "--", "sh", "-c", "echo five >/var/lib/zookeeper/data/version-2/acceptedEpoch")
+        zoo.namespace.kubectl("delete", "pod", *damaged)
+        for pod in damaged:
+            wait_state(zoo, pod, "data cannot be used")
+        page.run("EpochFileUnhealthy", "zk resume")
+        page.run("QuorumLost", "zk recover", POD=survivor, stdin="keeper\n")
+        named = until(lambda: re.search(r"member (\d) has data that cannot be used, and may hold", zoo.namespace.zk("status")), "the request names a member")
+        pod = f"keeper-{int(named[1]) - 1}"
+        page.run("QuorumLost", "mv", POD=pod)
+        page.run("QuorumLost", "delete pod", POD=pod)
+        assert_kept(zoo)
 
 
 def members_restart(site):
@@ -288,6 +308,7 @@ PROCEDURES = (
     (members_do_not_trust_each_other, ("quorum",), "/spec/tls"),
     (members_do_not_trust_each_other, ("quorum", "client"), "/spec/tls/quorum"),
     (no_majority_agrees,),
+    (a_majority_is_damaged,),
     (members_restart,),
     (the_memory_is_full,),
     (a_disk_fills_and_a_backup_is_damaged,),

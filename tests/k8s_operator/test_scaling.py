@@ -86,7 +86,7 @@ def test_the_last_copy_is_recovered_after_the_resource_was_made_again(operator, 
     wait_until(lambda: not namespace.list("statefulset,pod", "-l", "app.kubernetes.io/instance=zoo"), 60, "nothing runs", pause_s=0.5)
     namespace.kubectl("delete", "pvc", "data-zoo-0", "data-zoo-1")
     zoo.apply()
-    wait_until(lambda: "kubectl zk recover zoo 3" in zoo.condition("Progressing")["message"], 120, "the way out is named", pause_s=0.5)
+    wait_until(lambda: " recover zoo 3`" in zoo.condition("Progressing")["message"], 120, "the way out is named", pause_s=0.5)
     expiry = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1800))
     zoo.annotate("recover", f"3@{expiry}")
     zoo.wait_rolled_out()

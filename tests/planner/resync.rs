@@ -120,10 +120,7 @@ fn a_manual_policy_waits_for_the_annotation_and_gives_the_command() {
     let planned = fake.run(60);
     assert_eq!(fake.acts(), Vec::<&str>::new());
     let (_, _, message) = told(&planned, ConditionType::MembersConsistent);
-    assert!(
-        message.contains("kubectl annotate zke zoo --overwrite zkensemble.dev/resync=3@$(date"),
-        "{message}"
-    );
+    assert!(message.contains("`kubectl zk resync zoo 3`"), "{message}");
     fake.annotate(RESYNC, "3@2027-01-15T09:00:00Z");
     fake.run(60);
     assert!(consistent(&fake), "{}", fake.picture());
@@ -196,8 +193,37 @@ fn files_that_a_new_epoch_does_not_mend_are_replaced() {
     let planned = fake.run(60);
     assert_eq!(fake.acts(), Vec::<&str>::new());
     assert_eq!(told(&planned, ConditionType::EpochFilesHealthy).1, "SelfCheckFailed");
-    fake.run(60);
-    assert_eq!(fake.acts(), ["fence member 2", "resync member 2"]);
+    fake.run(120);
+    assert_eq!(
+        fake.acts(),
+        ["fence member 2", "resync member 2"],
+        "a second resync would delete the old data"
+    );
+}
+
+/// Fault: each of two such members waited for the other.
+#[test]
+fn one_change_of_leader_repairs_the_epoch_files_of_several_voters() {
+    for ids in [&[2, 3][..], &[1, 2], &[1, 2, 3]] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        for id in ids {
+            fake.member(*id).epoch_files_error = Some("currentEpoch: empty".to_owned());
+        }
+        fake.run(60);
+        assert!(fake.acts().len() == 1 && fake.done(), "{ids:?}: {:?}\n{}", fake.acts(), fake.picture());
+    }
+}
+
+/// Fault: the command acted on the ensemble of that name in the user's current namespace.
+#[test]
+fn a_command_in_a_message_names_the_namespace() {
+    let mut zoo = ensemble(3, 0);
+    (zoo.metadata.namespace, zoo.spec.resync.policy) = (Some("prod".to_owned()), ResyncPolicy::Manual);
+    let mut fake = Fake::settled(zoo);
+    fake.damage(MemberId(2));
+    let planned = fake.run(60);
+    let (_, _, message) = told(&planned, ConditionType::EpochFilesHealthy);
+    assert!(message.contains("`kubectl zk -n prod resync zoo 2`"), "{message}");
 }
 
 /// Fault: a member whose log had a gap ended, was started again, and ended again, for ever: a dead process can be told nothing.
@@ -264,10 +290,7 @@ fn a_manual_policy_waits_with_data_of_no_use_too() {
     let planned = fake.run(60);
     assert_eq!(fake.acts(), Vec::<&str>::new());
     let (_, _, message) = told(&planned, ConditionType::EpochFilesHealthy);
-    assert!(
-        message.contains("kubectl annotate zke zoo --overwrite zkensemble.dev/resync=2@$(date"),
-        "{message}"
-    );
+    assert!(message.contains("`kubectl zk resync zoo 2`"), "{message}");
     fake.annotate(RESYNC, "2@2027-01-15T09:00:00Z");
     fake.run(60);
     assert!(fake.done(), "{}", fake.picture());

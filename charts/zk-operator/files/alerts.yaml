@@ -104,6 +104,17 @@ groups:
           description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
 
+      # For the reasons that have no alert of their own.
+      - alert: EnsembleDegraded
+        expr: max by (namespace, ensemble) (zk_ensemble_condition{type="Degraded"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} needs attention.
+          description: The condition Degraded names the cause, such as a missing Secret or a damaged file.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembledegraded
+
       # A single voter is always at risk, so it causes no alert. The synced voters include the leader.
       - alert: QuorumAtRisk
         expr: |

@@ -192,6 +192,8 @@ impl Storage {
             return;
         }
         let load = matches!(op, PersistOp::Load { .. });
+        let repairs =
+            load || matches!(op, PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. });
         let result = match op {
             PersistOp::Load { hold, readers } => {
                 self.failed = false;
@@ -233,6 +235,9 @@ impl Storage {
             }
         };
         self.report(io, result);
+        if repairs {
+            self.monitor.check_again();
+        }
         // No operation waits behind a load, and a store that cannot be read accepts only the marks of an operator.
         self.failed &= !load;
     }

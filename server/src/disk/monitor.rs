@@ -43,6 +43,8 @@ pub(super) struct DiskMonitor {
     /// Held from a measurement to its report, so that the core gets the newest one last.
     reporting: Mutex<()>,
     tight: AtomicBool,
+    /// Files were written anew since the last self-check began.
+    repaired: AtomicBool,
 }
 
 impl DiskMonitor {
@@ -52,8 +54,8 @@ impl DiskMonitor {
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
-        let (thread, reporting, tight) = Default::default();
-        Arc::new(Self { config, storage, driver, status, thread, reporting, tight })
+        let (thread, reporting, tight, repaired) = Default::default();
+        Arc::new(Self { config, storage, driver, status, thread, reporting, tight, repaired })
     }
 
     /// Starts the thread, which ends with the process.
@@ -68,6 +70,13 @@ impl DiskMonitor {
     /// Makes the thread measure now.
     pub(super) fn wake(&self) {
         self.thread.get().into_iter().for_each(Thread::unpark);
+    }
+
+    /// The member has written files anew. If the last self-check failed, the next one runs now: the operator must not
+    /// repair a fault that is gone.
+    pub(super) fn check_again(&self) {
+        self.repaired.store(true, Ordering::Relaxed);
+        self.wake();
     }
 
     /// [`Space::is_tight`] of the last report.
@@ -117,6 +126,11 @@ impl DiskMonitor {
                 self.storage.send(Message::MakeRoom);
             }
             let interval = self.config.self_check_interval;
+            if self.repaired.swap(false, Ordering::Relaxed)
+                && self.status.self_check().is_some_and(|check| !check.faults.is_empty())
+            {
+                checked = None;
+            }
             if interval.is_some_and(|interval| checked.is_none_or(|at| at.elapsed() >= interval))
                 && let Some(faults) = self.self_check()
             {

@@ -89,3 +89,27 @@ fn a_member_that_waits_with_data_of_no_use_still_stops_and_says_so() {
     eventually("it waits", || member.role() == "unusable");
     assert_eq!(member.terminate(), Some(3), "{}", member.log());
 }
+
+/// Fault: the member reported the fault for up to a minute after the resync, and the operator resynced it again and again.
+#[test]
+fn a_failed_self_check_is_repeated_after_a_resync() {
+    let dir = tempfile::tempdir().expect("directory");
+    std::fs::write(dir.path().join("token"), TOKEN).expect("token");
+    let settings =
+        format!("selfCheck.intervalMs=6000\nadmin.actsTokenFile={}", dir.path().join("token").display());
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &settings);
+    ensemble.start();
+    let member = &ensemble.members[ensemble.others(ensemble.leader())[0]];
+    let faults = || member.facts().unwrap_or_default()["self_check"]["faults"].as_array().map(Vec::len);
+    std::fs::remove_file(member.data().join("version-2/currentEpoch")).expect("damage");
+    eventually("the self-check fails", || faults().is_some_and(|count| count > 0));
+    http_post(member.admin_port, "/acts/resync", Some(TOKEN), "{}").expect("answer");
+    eventually("the self-check passes", || faults() == Some(0));
+    let log = member.log();
+    let time = |text| {
+        let line = log.lines().find(|line| line.contains(text)).expect("it is logged");
+        line.split(' ').next().and_then(|time| time.parse::<jiff::Timestamp>().ok()).expect("a time")
+    };
+    let waited = time("holds all data again").duration_since(time("self-check failed"));
+    assert!(waited.as_secs() < 6, "it waited for the next interval:\n{log}");
+}

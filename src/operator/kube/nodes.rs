@@ -146,8 +146,9 @@ impl Cluster {
                 (Err(error), Process::Failed { detail }) if waits_for_volume(pod) => {
                     let (name, why) =
                         (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), api_message(&error));
+                    let namespace = pod.namespace().unwrap_or_default();
                     *detail = format!(
-                        "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk replace {name} {id}`; {detail}"
+                        "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk -n {namespace} replace {name} {id}`; {detail}"
                     );
                 }
                 _ => {}

@@ -32,7 +32,8 @@ impl Agents<'_> {
             status.claim = Some(volume.claim.clone());
             Job::Adopt { volume, install: true }
         } else {
-            return Err(format!("run `kubectl zk restore {} FILE`", self.blueprint.ensemble.name()));
+            let ensemble = &self.blueprint.ensemble;
+            return Err(format!("run `{} restore {} FILE`", ensemble.plugin(), ensemble.name()));
         };
         status.tree = Some(self.read(&job).await?.1);
         Ok(())

@@ -171,7 +171,8 @@ impl Bootstrap<'_> {
         let ids: Vec<u64> = having.iter().map(|seat| seat.id.0).collect();
         let recover = having.iter().find(|seat| seat.voter).map(|seat| {
             format!(
-                "go on with the data of one member (`kubectl zk recover {} {}`), ",
+                "go on with the data of one member (`{} recover {} {}`), ",
+                self.ensemble.plugin(),
                 self.ensemble.name(),
                 seat.id
             )

@@ -39,7 +39,7 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
     if let Some(ended) = scene.ended(RequestKind::Lead, &request.value) {
         return Some(ended);
     }
-    let (id, name) = (request.member, scene.ensemble.name());
+    let (id, zk, name) = (request.member, scene.ensemble.plugin(), scene.ensemble.name());
     if scene.view.leader().is_some_and(|leader| leader.my_id == id) {
         return Some((RequestState::Done, String::new()));
     }
@@ -51,8 +51,5 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
                 seat.node()?.trouble?
             )),
         })?;
-    Some((
-        RequestState::Refused,
-        format!("{why}; to remove the request, run `kubectl zk lead {name} --cancel`"),
-    ))
+    Some((RequestState::Refused, format!("{why}; to remove the request, run `{zk} lead {name} --cancel`")))
 }

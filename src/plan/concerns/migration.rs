@@ -115,7 +115,7 @@ impl Migration<'_> {
 
     /// The highest zxid of the members, if they may take over now.
     fn may_take_over(&self) -> Result<Zxid, String> {
-        let (name, seen) = (self.ensemble.name(), &self.observed.old);
+        let (zk, name, seen) = (self.ensemble.plugin(), self.ensemble.name(), &self.observed.old);
         if let Some(facts) = self.members.iter().find(|facts| facts.following.is_none()) {
             return Err(format!(
                 "spec.version: zk-server {} of member {} cannot migrate: use the operator's version",
@@ -153,7 +153,7 @@ impl Migration<'_> {
         }
         if !self.ensemble.wants_promotion() {
             return Err(format!(
-                "no old voter answers: if you have stopped them for good, run `kubectl zk promote {name}`"
+                "no old voter answers: if you have stopped them for good, run `{zk} promote {name}`"
             ));
         }
         if !seen.to_stop.is_empty() {
@@ -170,7 +170,7 @@ impl Migration<'_> {
         match old_reports::last_zxid(self.ensemble, seen) {
             Some(last) if last > newest.0 && survivor(self.ensemble, self.now).is_none() => Err(format!(
                 "the old ensemble reached {last}, and the members have only {}: start it again until they have caught up, or give up \
-                 those writes with `kubectl zk recover {name} {}`",
+                 those writes with `{zk} recover {name} {}`",
                 newest.0, newest.1
             )),
             _ => Ok(newest.0),

@@ -96,7 +96,7 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
         ),
         None => {
             let more = "one more voter has to run, with an empty volume, to make up a quorum";
-            scene.view.lost(scene.ensemble.name()).map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
+            scene.view.lost(scene.ensemble).map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
         }
     })?;
     let reason = "a majority lost its data, and a user chose the member whose data to keep".to_owned();
@@ -139,12 +139,12 @@ pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
     if scene.observed.membership.is_none() || left >= scene.view.membership.quorum() {
         return None;
     }
-    let name = scene.ensemble.name();
+    let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let newest = voters().filter_map(|seat| Some((history(seat.facts()?)?, seat.id))).max();
     let way = match newest {
-        Some((_, id)) => format!("if their volumes are gone for good, run `kubectl zk recover {name} {id}`"),
+        Some((_, id)) => format!("if their volumes are gone for good, run `{zk} recover {name} {id}`"),
         None if left > 0 => "bring back the other voters, which may still have theirs".to_owned(),
-        None => format!("restore a backup into a new ensemble: see `kubectl zk backups {name}`"),
+        None => format!("restore a backup into a new ensemble: see `{zk} backups {name}`"),
     };
     Some(format!("voters {lost:?} have lost their data: {way}"))
 }

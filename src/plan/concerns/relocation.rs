@@ -55,12 +55,9 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
     if let Some(ended) = scene.ended(RequestKind::Move, &request.value) {
         return Some(ended);
     }
-    let (id, name) = (request.member, scene.ensemble.name());
+    let (id, zk, name) = (request.member, scene.ensemble.plugin(), scene.ensemble.name());
     let refused = |why: String| {
-        (
-            RequestState::Refused,
-            format!("{why}; to remove the request, run `kubectl zk move {name} --cancel`"),
-        )
+        (RequestState::Refused, format!("{why}; to remove the request, run `{zk} move {name} --cancel`"))
     };
     let Some(seat) = scene.view.seat(id) else { return Some(refused(format!("there is no member {id}"))) };
     let volume = scene.observed.volumes.get(&id);

@@ -9,6 +9,7 @@ use super::handover::{Handover, hand_over};
 use super::scene::Scene;
 use super::turn::Turn;
 use super::{gate, resync};
+use crate::observation::facts::MemberFacts;
 use crate::observation::history::Trouble;
 use crate::observation::view::Seat;
 
@@ -46,15 +47,23 @@ fn epoch_files(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
         return Turn::closed(id, WHAT, &gate::Closed::NoLeader);
     };
     let since = scene.observed.history.trouble_epoch(id, Trouble::EpochFiles);
-    let follows =
-        seat.facts().is_some_and(|facts| facts.synced && facts.current_epoch == leader.current_epoch);
-    if !seat.voter || !follows || since != Some(leader.current_epoch) {
+    // Its files are all that keeps it from joining, and a new epoch writes them.
+    let repairable = |seat: &Seat<'_>| {
+        let follows = |facts: &MemberFacts| facts.synced && facts.current_epoch == leader.current_epoch;
+        seat.voter && seat.facts().is_some_and(|facts| follows(facts) && facts.epoch_trouble().is_some())
+    };
+    if !repairable(seat) || since != Some(leader.current_epoch) {
         return resync::automatic(scene, id);
     }
-    if let Err(closed) = gate::whole(scene, |other| other == id, true) {
+    if let Err(closed) = gate::whole(scene, |other| scene.view.seat(other).is_some_and(repairable), true) {
         return Turn::closed(id, WHAT, &closed);
     }
-    let Some(successor) = scene.successor(|other| other.id != id) else {
+    let fits = |other: &&Seat<'_>| {
+        let roomy = other.facts().is_some_and(|facts| !facts.disk_pressure());
+        repairable(other) && other.id != leader.my_id && roomy && !scene.found.divergent.contains(&other.id)
+    };
+    let repairable_follower = || scene.view.seats.iter().find(fits).map(|other| other.id);
+    let Some(successor) = scene.successor(|_| true).or_else(repairable_follower) else {
         return Turn::Wait(format!(
             "member {id} must wait {WHAT}: that needs a new leader, and no other voter is ready to take over"
         ));

@@ -62,9 +62,9 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
     }
     let id = request.member;
     if scene.observed.volumes.get(&id).is_none_or(|volume| volume.created_at < request.time) {
-        let name = scene.ensemble.name();
+        let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
         let why = refusal(scene, request)?;
-        let text = format!("{why}; to remove the request, run `kubectl zk replace {name} --cancel`");
+        let text = format!("{why}; to remove the request, run `{zk} replace {name} --cancel`");
         return Some((RequestState::Refused, text));
     }
     Some(match scene.view.seat(id).is_some_and(|seat| seat.standing == Standing::Joined) {
@@ -75,7 +75,7 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
 
 /// Why the operator never carries out the request.
 fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
-    let (id, name) = (request.member, scene.ensemble.name());
+    let (id, zk, name) = (request.member, scene.ensemble.plugin(), scene.ensemble.name());
     if let Some(why) = request.untimely(scene.now) {
         return Some(why);
     }
@@ -86,7 +86,7 @@ fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
     let has_read = seat.facts().is_some_and(|facts| facts.past() != Past::Open) && !seat.unusable();
     if has_read || runs && scene.view.counted(id) {
         return Some(format!(
-            "member {id} could use its volume after the request: to replace only its data, run `kubectl zk resync {name} {id}`"
+            "member {id} could use its volume after the request: to replace only its data, run `{zk} resync {name} {id}`"
         ));
     }
     only_voter(scene, seat)
@@ -99,7 +99,7 @@ pub(super) fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
 
 /// The step that replaces the volume, or the reason why it has to wait.
 fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> {
-    let name = scene.ensemble.name();
+    let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let seat = scene
         .view
         .all()
@@ -113,13 +113,13 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
     only_voter(scene, seat).map_or(Ok(()), Err)?;
     match &member.process {
         Process::Failed { .. } | Process::Stranded { .. } => {}
-        Process::Lost { .. } => return Err(seat.lost(name).unwrap_or_default()),
+        Process::Lost { .. } => return Err(seat.lost(scene.ensemble).unwrap_or_default()),
         Process::Terminating => {
             return Err(format!("member {id} must wait {WHAT}: {}", Closed::Terminating(id)));
         }
         Process::Running if seat.facts().is_some() => {
             return Err(format!(
-                "member {id} must wait {WHAT}: it runs; to replace only its data, run `kubectl zk resync {name} {id}`"
+                "member {id} must wait {WHAT}: it runs; to replace only its data, run `{zk} resync {name} {id}`"
             ));
         }
         Process::Running => {

@@ -16,7 +16,7 @@ use super::requests;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;
-use crate::observation::facts::{MemberFacts, RESYNC_FENCE, fenced_for_resync, in_resync};
+use crate::observation::facts::{MemberFacts, RESYNC_FENCE, fenced_for_resync, has_faulty_files, in_resync};
 use crate::observation::history::Trouble;
 use crate::observation::view::{Leadership, Seat, Standing};
 use crate::step::Step;
@@ -110,10 +110,8 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<
 
 /// Whether the member is about to replace its data. It should not get a vote before that.
 pub(crate) fn suspect(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
-    let faulty =
-        |facts: &MemberFacts| facts.self_check.as_ref().is_some_and(|check| !check.faults.is_empty());
     scene.found.divergent.contains(&seat.id)
-        || seat.facts().is_some_and(|facts| in_resync(facts) || facts.no_history || faulty(facts))
+        || seat.facts().is_some_and(|facts| in_resync(facts) || facts.no_history || has_faulty_files(facts))
         // The request for a new server takes effect when it is a member.
         || scene.view.seat(seat.id).is_some() && requested(scene) == Some(Ok(seat.id))
 }
@@ -149,10 +147,9 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
         }
         ResyncPolicy::Automatic => begin(scene, id),
         ResyncPolicy::Manual => Turn::Wait(format!(
-            "member {id} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `kubectl annotate zke {} --overwrite {}={id}@{}`",
-            scene.ensemble.name(),
-            zk_crd::RESYNC,
-            "$(date -u +%FT%TZ)"
+            "member {id} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `{} resync {} {id}`",
+            scene.ensemble.plugin(),
+            scene.ensemble.name()
         )),
     }
 }

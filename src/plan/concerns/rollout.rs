@@ -190,7 +190,7 @@ fn complete(
                 _ => "has yet to join".to_owned(),
             };
             let message = format!("member {} runs revision {} and {lacks}", seat.id, view.target);
-            Rollout::idle(Phase::Waiting, Some(seat.id), seat.lost(ensemble.name()).unwrap_or(message))
+            Rollout::idle(Phase::Waiting, Some(seat.id), seat.lost(ensemble).unwrap_or(message))
         }
         _ => {
             let hold = hold.map(|hold| format!("; {hold}")).unwrap_or_default();
@@ -280,7 +280,7 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         }
         let stopping = view.seats.iter().find(|seat| seat.standing == Standing::Terminating);
         let lost = view.seats.iter().find(|seat| seat.standing == Standing::Lost);
-        let message = lost.filter(|_| stopping.is_none()).and_then(|seat| seat.lost(ensemble.name()));
+        let message = lost.filter(|_| stopping.is_none()).and_then(|seat| seat.lost(ensemble));
         let message = message.unwrap_or_else(|| "waiting for a member to stop".to_owned());
         return Rollout::idle(Phase::Waiting, stopping.or(lost).map(|seat| seat.id), message);
     };

@@ -265,7 +265,7 @@ impl Scaling<'_> {
         let last = guests.filter(|guest| !blocked(guest.id, self.now())).max_by_key(|guest| guest.id);
         let Some(guest) = last else { return Turn::Idle };
         let Some(member) = guest.observed else { return Turn::Idle };
-        if let Some(lost) = guest.lost(self.scene.ensemble.name()).filter(|_| guest.stops()) {
+        if let Some(lost) = guest.lost(self.scene.ensemble).filter(|_| guest.stops()) {
             return Turn::Await(lost);
         }
         if guest.standing == Standing::Terminating {

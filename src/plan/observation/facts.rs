@@ -43,3 +43,13 @@ impl Membership {
         })
     }
 }
+
+/// Whether the member's own check found a fault in its present files. A check from before its last resync is about the
+/// old files. To act on it would repeat the resync, and that deletes the quarantine with the old data.
+pub(crate) fn has_faulty_files(facts: &MemberFacts) -> bool {
+    facts.self_check.as_ref().is_some_and(|check| {
+        let resync = facts.resync.as_ref().zip(check.checked_ms_ago);
+        !check.faults.is_empty()
+            && resync.is_none_or(|(resync, checked_ms_ago)| checked_ms_ago < resync.decided_ms_ago)
+    })
+}

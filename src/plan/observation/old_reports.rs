@@ -85,9 +85,9 @@ fn unsupported(summary: &SourceSummary) -> Option<&'static str> {
 
 /// The user's next step while all members follow.
 pub(crate) fn advice(ensemble: &ZkEnsemble, old: &OldEnsemble) -> String {
-    let name = ensemble.name();
+    let (zk, name) = (ensemble.plugin(), ensemble.name());
     let step = match (ensemble.wants_promotion(), old.to_stop.is_empty()) {
-        (false, _) => format!("run `kubectl zk promote {name}`"),
+        (false, _) => format!("run `{zk} promote {name}`"),
         (true, true) if !old.ending.is_empty() => {
             "wait until Kubernetes has stopped the old voters".to_owned()
         }

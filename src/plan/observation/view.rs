@@ -185,7 +185,7 @@ impl<'a> View<'a> {
 
     /// A message about the first member whose node is lost.
     #[must_use]
-    pub fn lost(&self, ensemble: &str) -> Option<String> {
+    pub fn lost(&self, ensemble: &ZkEnsemble) -> Option<String> {
         self.lost_majority().or_else(|| self.seats.iter().find_map(|seat| seat.lost(ensemble)))
     }
 
@@ -264,15 +264,15 @@ impl<'a> Seat<'a> {
 
     /// A message that its node is lost, with what the user can do.
     #[must_use]
-    pub fn lost(&self, ensemble: &str) -> Option<String> {
-        let id = self.id;
+    pub fn lost(&self, ensemble: &ZkEnsemble) -> Option<String> {
+        let (id, zk, name) = (self.id, ensemble.plugin(), ensemble.name());
         match &self.observed?.process {
             Process::Lost { node } => Some(format!(
                 "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
                  is gone for good"
             )),
             Process::Stranded { needs } => Some(format!(
-                "the volume of member {id} needs a node with {needs}, and the cluster has none: run `kubectl zk replace {ensemble} {id}` \
+                "the volume of member {id} needs a node with {needs}, and the cluster has none: run `{zk} replace {name} {id}` \
                  to give the member a new volume"
             )),
             Process::Running | Process::Terminating | Process::Failed { .. } => None,

@@ -83,7 +83,7 @@ fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
 /// Why members take no part. A lost node comes first, because the user has to act on it.
 fn away(scene: &Scene<'_>, down: &[u64]) -> Option<(Reason, String)> {
     let down = || (!down.is_empty()).then(|| (Reason::MemberDown, format!("members {down:?} take no part")));
-    let lost = scene.view.lost(scene.ensemble.name()).map(|text| (Reason::NodeLost, text));
+    let lost = scene.view.lost(scene.ensemble).map(|text| (Reason::NodeLost, text));
     let absent = scene.view.seats.iter().any(|seat| seat.standing == Standing::Missing);
     lost.or_else(|| refused(scene).filter(|_| absent))
         .or_else(|| unreachable(scene.view).map(|text| (Reason::MembersUnreachable, text)))

@@ -87,7 +87,11 @@ fn why_waits(scene: &Scene<'_>, decision: &Decision, concern: Concern) -> String
             decision.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
         }
         _ if scene.ensemble.reconciliation_paused() => {
-            format!("the annotation {PAUSE} is set: run `kubectl zk resume {}`", scene.ensemble.name())
+            format!(
+                "the annotation {PAUSE} is set: run `{} resume {}`",
+                scene.ensemble.plugin(),
+                scene.ensemble.name()
+            )
         }
         _ if scene.observed.membership.is_none() => {
             "the operator first checks the members' data: see the condition Progressing".to_owned()

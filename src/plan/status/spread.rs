@@ -12,6 +12,7 @@ const ZONES_MIN: usize = 3;
 /// None for a single voter, and while no voter has a node.
 pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
     let (view, name, room) = (scene.view, scene.ensemble.name(), scene.observed.room);
+    let zk = scene.ensemble.plugin();
     let voters = view.seats.iter().filter(|seat| seat.voter);
     let placed: Vec<(u64, &Node)> = voters.filter_map(|seat| Some((seat.id.0, seat.node()?))).collect();
     let spared = view.membership.voters.len().saturating_sub(view.membership.quorum());
@@ -26,7 +27,7 @@ pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
             let last = ids.get(spared..)?.last().copied()?;
             Some((
                 format!("{here} has the voters {ids:?}, so its loss ends the quorum"),
-                format!("run `kubectl zk move {name} {last}`"),
+                format!("run `{zk} move {name} {last}`"),
             ))
         })
     };

@@ -56,6 +56,7 @@ impl Fake {
             epoch_files_error: None,
             rotten: false,
             faults: Vec::new(),
+            old_faults: Vec::new(),
             leaving: false,
             lie: None,
         };
@@ -193,7 +194,8 @@ impl Fake {
             // The fence goes with the data that it was for.
             member.store =
                 Store { no_history: true, resync: Some((ResyncPhase::Syncing, decided)), ..Store::default() };
-            (member.epoch_files_error, member.rotten, member.faults) = (None, false, Vec::new());
+            (member.epoch_files_error, member.rotten) = (None, false);
+            member.old_faults = std::mem::take(&mut member.faults);
             return;
         }
         match (member.state, quality) {

@@ -119,6 +119,8 @@ pub(crate) struct FakeMember {
     pub(crate) rotten: bool,
     /// The faults that its self-check found.
     pub(crate) faults: Vec<String>,
+    /// Those of the files before its last resync. Earlier releases report them until the next self-check.
+    pub(crate) old_faults: Vec<String>,
     /// Whether it is stopped for good.
     pub(crate) leaving: bool,
     /// Falsifies the facts that it reports.

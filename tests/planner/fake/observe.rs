@@ -164,7 +164,12 @@ impl Fake {
             decided_ms_ago: elapsed(since),
             ..ResyncFacts::default()
         });
-        facts.self_check = Some(SelfCheck { checked_ms_ago: Some(0), faults: member.faults.clone() });
+        let unchecked_ms =
+            facts.resync.as_ref().map(|resync| resync.decided_ms_ago + 1_000).filter(|ms| *ms < 60_000);
+        facts.self_check = Some(match unchecked_ms.filter(|_| !member.old_faults.is_empty()) {
+            Some(ms) => SelfCheck { checked_ms_ago: Some(ms), faults: member.old_faults.clone() },
+            None => SelfCheck { checked_ms_ago: Some(0), faults: member.faults.clone() },
+        });
         if self.ensemble.spec.old_ensemble().is_some() {
             self.migrating(member, &mut facts);
         }

@@ -8,6 +8,7 @@ use zk_crd::ZkEnsemble;
 use super::{Disk, Growing, History, Joined, Mismatches, NO_LEADER_GRACE_SECONDS, Sighting, Trouble};
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
+use crate::observation::facts::has_faulty_files;
 use crate::observation::observed::{Observed, Process, Volume};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
@@ -68,7 +69,7 @@ impl History {
                 (Trouble::Divergent, divergent.contains(&seat.id)),
                 (Trouble::Unusable, facts.data_error.is_some()),
                 (Trouble::EpochFiles, facts.epoch_trouble().is_some()),
-                (Trouble::SelfCheck, facts.self_check.as_ref().is_some_and(|check| !check.faults.is_empty())),
+                (Trouble::SelfCheck, has_faulty_files(facts)),
             ];
             for (trouble, _) in troubles.into_iter().filter(|(_, there)| *there) {
                 let key = (seat.id, trouble);
