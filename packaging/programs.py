@@ -17,7 +17,8 @@ def build(architecture: Architecture) -> Path:
     environment = {
         "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(f"--remap-path-prefix={place}={name}" for place, name in places.items()),
         "CARGO_PROFILE_RELEASE_DEBUG": "false",
-        f"CARGO_TARGET_{target.upper().replace('-', '_')}_LINKER": tool(f"{architecture.triplet}-gcc"),
+        # Build scripts use the native linker. If it differed between the architectures, each release would compile all crates again.
+        **{f"CARGO_TARGET_{each.machine.upper()}_UNKNOWN_LINUX_GNU_LINKER": tool(f"{each.triplet}-gcc") for each in (Architecture.native(), architecture)},
         "CFLAGS": " ".join(f"-ffile-prefix-map={place}={name}" for place, name in places.items() if " " not in str(place)),
         # The allocator records the date of its build.
         "SOURCE_DATE_EPOCH": "0",

@@ -57,6 +57,14 @@ def test_the_krew_manifest_leads_to_the_plugin(dist, tmp_path):
     assert VERSION in call(tmp_path / Architecture.native() / platforms[Architecture.native()]["bin"], "--version")
 
 
+def test_a_second_release_compiles_nothing(dist):
+    """Fault: the builds for the two architectures made each other's build scripts out of date."""
+    programs = sorted(TARGET.glob("*-unknown-linux-gnu/release/zk-operator"))
+    before = [program.stat().st_mtime_ns for program in programs]
+    make("release", SAME_PACKAGES="1")
+    assert len(programs) == len(Architecture) and [program.stat().st_mtime_ns for program in programs] == before
+
+
 def test_a_build_in_another_folder_gives_the_same_bytes(dist, tmp_path):
     other = tmp_path / "another checkout"
     call("git", "clone", "--quiet", "--no-checkout", REPO, other)
