@@ -90,6 +90,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     number("fastleader.minNotificationInterval", 1, 3_600_000),
     number("fsync.warningthresholdms", 1, BILLION),
     number("globalOutstandingLimit", 1, 10_000_000),
+    flag("holdConnections"),
     number("initLimit", 1, 10_000),
     text("java.security.krb5.conf", "/etc/krb5/krb5.conf"),
     // Four times the size of a packet must fit into an i32.

@@ -89,6 +89,18 @@ pub const ALL: &[(&str, &str)] = &[
     ("pauses_count", "sessions expire because their server did not run"),
     ("deaf_leader_stands", "a leader that hears nothing is elected again"),
     ("slow_disk_serves", "a member keeps its clients although its disk is far behind the others"),
+    (
+        "repeats_in_same_epoch",
+        "a member sends a held write again to the leader that may still commit the first copy",
+    ),
+    ("resumptions_not_logged", "a held connection writes for a session that has moved"),
+    (
+        "held_sessions_revalidated",
+        "a member asks the next leader for its held sessions, and takes them from newer connections",
+    ),
+    ("holds_across_snap", "a connection outlives a snapshot, which brings no answers and no watch events"),
+    ("answers_in_hold", "a member without a leader answers pings and reads"),
+    ("drain_drops_answers", "a member stops before it has answered the writes that it forwarded"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -21,6 +21,8 @@ pub enum Service {
     /// Only clients that accept read-only mode, and only reads.
     ReadOnly = 1,
     Everything = 2,
+    /// The member has lost its leader a moment ago. Connections stay, and their requests wait.
+    Holding = 3,
 }
 
 /// Shared between the core and every client connection.
@@ -46,7 +48,8 @@ impl Shared {
         match self.service.load(Ordering::Acquire) {
             0 => Service::Nothing,
             1 => Service::ReadOnly,
-            _ => Service::Everything,
+            2 => Service::Everything,
+            _ => Service::Holding,
         }
     }
 

@@ -28,6 +28,8 @@ pub struct ServerConn {
     pub client: usize,
     /// The client's number for it.
     pub connection: u64,
+    /// It has sent the core a command, so [`zk_core::Effect::CloseAllClients`] reaches it.
+    pub registered: bool,
 }
 
 /// A running process.
@@ -141,7 +143,10 @@ impl Proc {
         let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let conn = ClientConn::new(id, ip, self.client_config.clone(), self.shared.clone(), now);
         let inbox = conn.inbox();
-        self.conns.insert(id, ServerConn { conn, inbox, input: BytesMut::new(), client, connection });
+        self.conns.insert(
+            id,
+            ServerConn { conn, inbox, input: BytesMut::new(), client, connection, registered: false },
+        );
     }
 
     /// The connection that `client` knows by this number.
@@ -197,6 +202,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         election_finalize_ms: 50,
         epoch_wait_ms: None,
         leader_serves: true,
+        hold_connections: options.hold_connections,
         observer_master: options.observer_master,
         wait_unusable: options.wait_unusable,
         epoch_span: options.epoch_span,

@@ -110,6 +110,7 @@ pub struct Options {
     pub init_limit: u64,
     pub sync_limit: u64,
     pub timing: Timing,
+    pub hold_connections: bool,
     /// Small, so that snapshots, DIFF, TRUNC and SNAP all occur within a short run.
     pub snap_count: u64,
     pub commit_log_count: usize,
@@ -196,6 +197,7 @@ impl Options {
             init_limit: 10,
             sync_limit: 5,
             timing: choose_timing(seed),
+            hold_connections: Prng::new(seed, "holds").chance(850),
             snap_count: *prng.pick(&[6, 12, 30, 100]).unwrap_or(&30),
             commit_log_count: *prng.pick(&[1, 3, 10, 50, 500]).unwrap_or(&10) as usize,
             log_sync_factor: if Prng::new(seed, "logs").chance(500) { 3.0 } else { -1.0 },
@@ -242,6 +244,13 @@ impl Options {
         }
         let data = 8_000 + 1_200 * ((self.seed / 16 + node as u64) % 3) as usize;
         MemoryBudget { data, window: 3_000, image: 2_000, ..MemoryBudget::default() }
+    }
+
+    /// True if each write of an older connection of a session comes before the answer to a newer connection's handshake.
+    /// The leader takes the observers of an observer master for that follower.
+    pub const fn orders_connections(&self) -> bool {
+        let relayed = self.observer_master && (self.observers > 0 || self.rules.reconfig_enabled);
+        self.hold_connections && !self.standalone && !relayed
     }
 
     /// True if `node` votes at first.

@@ -201,13 +201,19 @@ fn digest(world: &World, id: i64) -> Option<i64> {
     Some(world.node(id).proc.as_ref()?.shared.tree.read().digest())
 }
 
-/// Without any fault nothing may go wrong: no session expires, no answer is missing. Members that get another role or
-/// another leader hang up on their clients: so it is when the members change, when an operator acts, and when an epoch is full.
+/// Without any fault nothing may go wrong: no session expires, no answer is missing. Members may close connections when
+/// the members change and when an operator acts. At the end of a full epoch, the leader hands over.
 fn judge_quiet(world: &mut World) {
     let options = &world.options;
-    let hangs_up = options.rules.reconfig_enabled
-        || !options.acts.is_empty()
-        || options.epoch_span != EpochSpan::default();
+    let hands_over = options.epoch_span != EpochSpan::default();
+    // A member that is far behind gets a snapshot. With the short hold of quick runs, a slow election outlasts it.
+    let holds = options.orders_connections()
+        && options.commit_log_count >= 50
+        && !options.little_memory
+        && options.timing.hold_ms() > 500;
+    let freezes = !options.faults.is_empty();
+    let hangs_up =
+        options.rules.reconfig_enabled || !options.acts.is_empty() || hands_over && (!holds || freezes);
     if options.faults == [(FaultKind::Freeze, 1)] && !hangs_up {
         let (lost, epochs) = (world.oracles.sessions.lost(), world.oracles.leadership.epochs());
         if lost > 0 || epochs > 1 {

@@ -473,6 +473,7 @@ fn read_peer(
         ))
         .ok(),
         leader_serves: !settings.disables_protection("leaderServes", "no", "yes"),
+        hold_connections: settings.flag("holdConnections", true),
         observer_master: read_observer_master_port(settings).is_some(),
         wait_unusable: read_wait_unusable(settings),
         epoch_span: EpochSpan::default(),

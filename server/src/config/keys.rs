@@ -90,6 +90,7 @@ const USED: &[&str] = &[
     "forceSync",
     "fsync.warningthresholdms",
     "globalOutstandingLimit",
+    "holdConnections",
     "initLimit",
     "IPAuthenticationProvider.usexforwardedfor",
     "java.security.auth.login.config",

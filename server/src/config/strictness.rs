@@ -52,7 +52,8 @@ const PARSED: &[&str] = &[
 ];
 
 /// Keys that upstream does not have.
-const OWN: &[&str] = &["admin.restore.sessions", "client.forceTls", "data.unusable", "disk.", "selfCheck."];
+const OWN: &[&str] =
+    &["admin.restore.sessions", "client.forceTls", "data.unusable", "disk.", "holdConnections", "selfCheck."];
 
 /// Keys that ask for encryption or authentication.
 const PROTECTION: &[&str] = &[

@@ -282,14 +282,11 @@ impl Server {
         lifecycle: &Lifecycle,
         announce: watch::Sender<Option<HaltReason>>,
     ) -> anyhow::Result<Self> {
-        let clock = Clock::start();
-        let metrics = Arc::new(Metrics::default());
-        let shared = Shared::new();
+        let (clock, metrics, shared) = (Clock::start(), Arc::new(Metrics::default()), Shared::new());
         let published = Arc::new(Mutex::default());
         let storage_status = Arc::new(StorageStatus::default());
         let connections = connections(&config);
-        let distributed = config.ensemble.is_some();
-        let runtime = if distributed { member_threads()? } else { tokio::runtime::Handle::current() };
+        let (distributed, runtime) = (config.ensemble.is_some(), member_threads(&config)?);
         let (driver, receiver) = Handle::new();
         let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
         let (storage, storage_handle) = Storage::new(disk, memory, driver.clone(), metrics.clone(), status);
@@ -345,11 +342,8 @@ impl Server {
             clock,
             outstanding_limit: outstanding_limit(&config),
         });
-        Ok(Self {
-            admin,
-            admin_thread,
-            servers: Servers { security, client, election, quorum, member_threads: runtime },
-        })
+        let servers = Servers { security, client, election, quorum, member_threads: runtime };
+        Ok(Self { admin, admin_thread, servers })
     }
 
     /// # Errors
@@ -389,7 +383,10 @@ impl Server {
 }
 
 /// Starts the threads for the traffic between members, so that clients cannot delay it. They end with the process.
-fn member_threads() -> io::Result<tokio::runtime::Handle> {
+fn member_threads(config: &Config) -> io::Result<tokio::runtime::Handle> {
+    if config.ensemble.is_none() {
+        return Ok(tokio::runtime::Handle::current());
+    }
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(MEMBER_THREADS).thread_name("members").enable_all().build()?;
     Ok(Box::leak(Box::new(runtime)).handle().clone())

@@ -11,7 +11,6 @@ use zk_jute::request::ConnectRequest;
 use super::credit::Credit;
 use super::fifo::Fifo;
 use super::frame::{announced, take_frame};
-use super::lease::Wait;
 use super::limits::LimitShare;
 use super::output::Output;
 use super::stats::{ConnStats, Latencies, Tally};
@@ -44,6 +43,16 @@ pub(super) enum Phase {
     Established,
 }
 
+/// A wait for the lease, or for the end of a hold.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wait {
+    pub since: Instant,
+    /// When the connection noticed the end of its lease. After a pause of the process that is later than the end itself.
+    pub ended: Option<Instant>,
+    /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost little.
+    pub look_at: Instant,
+}
+
 /// Requests of one connection that are not answered, and their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Outstanding {
@@ -64,7 +73,7 @@ pub struct ClientConn {
     pub(super) shared: Arc<Shared>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) phase: Phase,
-    /// Set while the lease has ended.
+    /// Set while requests wait; see [`super::lease`].
     pub(super) wait: Option<Wait>,
     /// A handshake that waits for the lease.
     pub(super) connect_request: Option<Box<ConnectRequest>>,

@@ -169,6 +169,11 @@ impl Fifo {
         Some(request)
     }
 
+    /// True if the next answer is not one of the core.
+    pub(super) fn is_local_next(&self) -> bool {
+        matches!(self.items.front(), Some((_, Item::Local(_))))
+    }
+
     /// The read whose turn has come.
     pub(super) fn next_read(&self) -> Option<&Read> {
         if let Some((_, Item::Local(Step::Read(read)))) = self.items.front() { Some(read) } else { None }

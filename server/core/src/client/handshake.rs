@@ -41,7 +41,7 @@ impl ClientConn {
         self.read_only = match self.shared.service() {
             Service::Nothing => return Err(CloseReason::NotServing),
             Service::ReadOnly => true,
-            Service::Everything => false,
+            Service::Everything | Service::Holding => false,
         };
         self.take_tokens(now, request.session_id != 0)?;
         self.stats.connect_requested(request.session_id != 0);

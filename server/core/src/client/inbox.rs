@@ -111,7 +111,7 @@ impl Inbox {
         self.len.store(0, Ordering::Release);
     }
 
-    fn take_if(&self, wanted: impl Fn(&ClientMessage) -> bool) -> Option<ClientMessage> {
+    pub(super) fn take_if(&self, wanted: impl Fn(&ClientMessage) -> bool) -> Option<ClientMessage> {
         let mut state = self.state.lock();
         let message = state.messages.pop_front_if(|message| wanted(message))?;
         let (own, shared) = bytes_of(&message);

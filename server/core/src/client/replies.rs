@@ -222,7 +222,11 @@ impl ClientConn {
     /// Takes messages while the output has room.
     pub(super) fn take_messages(&mut self, now: Now) {
         while self.closing().is_none() && !self.output_full() && !self.inbox.is_empty() {
-            let Some(message) = self.inbox.take() else { break };
+            // The answer to a write must not overtake a ping that waits for the lease.
+            let blocked = self.wait.is_some() && self.fifo.is_local_next();
+            let is_due =
+                |message: &ClientMessage| !blocked || !matches!(message, ClientMessage::Reply { .. });
+            let Some(message) = self.inbox.take_if(is_due) else { break };
             self.on_message(now, message);
             // The requests that waited behind this one are carried out before the next reply is taken.
             self.advance(now);

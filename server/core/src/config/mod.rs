@@ -75,6 +75,8 @@ pub struct PeerConfig {
     pub epoch_wait_ms: Option<u64>,
     /// `leaderServes`: a member that leads takes in clients.
     pub leader_serves: bool,
+    /// `holdConnections`: a member keeps its connections while the leader changes, and a leader logs resumed sessions.
+    pub hold_connections: bool,
     /// True if followers serve observers on `observerMasterPort`, and observers dial it.
     pub observer_master: bool,
     /// `data.unusable=wait`: if the data cannot be used, the process of an ensemble member stays, takes part in

@@ -31,6 +31,11 @@ impl Timing {
         3 * self.heartbeat_ms
     }
 
+    /// How long a member without a leader keeps its connections: 2,000.
+    pub const fn hold_ms(self) -> u64 {
+        self.silence_ms.saturating_mul(8) / 5
+    }
+
     /// How long a slow disk has to keep up before its member takes clients again: 5,000.
     pub const fn recovery_ms(self) -> u64 {
         self.silence_ms.saturating_mul(4)

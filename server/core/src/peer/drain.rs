@@ -1,12 +1,14 @@
 //! A graceful stop (upstream has none; its faults at shutdown are ZOOKEEPER-4541 and 4712).
 //!
-//! A leader hands over. The member accepts no new requests, completes its disk operations, writes how far the log goes
+//! A leader hands over. The member accepts no new requests, answers the open ones, completes its disk operations, writes how far the log goes
 //! into the clean marker, and halts. If an operation fails meanwhile, the process ends without a clean marker.
 
 use zk_jute::Zxid;
 
 use super::{CtxParts, Drain, Peer, RoleState};
 use crate::effect::{HaltReason, PersistOp};
+use crate::mutants::mutant;
+use crate::time::Instant;
 use crate::zab::leader::Phase;
 
 impl Peer {
@@ -15,13 +17,19 @@ impl Peer {
             return;
         }
         let resigned = matches!(&self.role, RoleState::Leading(leader) if leader.phase == Phase::Broadcast);
-        self.drain = Some(Drain { resigned });
+        self.drain = Some(Drain { resigned, answers_until: None });
+        parts.ctx(&mut self.base).abandon_hold();
         self.abandon_act(parts);
+        let serves = self.serves() == Some(true) && !mutant!("drain_drops_answers");
         match &mut self.role {
             RoleState::Leading(leader) => {
                 let mut ctx = parts.ctx(&mut self.base);
                 let flow = leader.resign(&mut ctx, None);
                 self.conclude(parts, flow);
+            }
+            RoleState::Learning(_) | RoleState::Standalone(_) if serves => {
+                let answers_until = Some(parts.now.mono.plus_ms(self.base.config.timing.silence_ms));
+                self.drain = Some(Drain { resigned, answers_until });
             }
             RoleState::Learning(_) | RoleState::Looking(_) | RoleState::Standalone(_) => {
                 self.leave(parts, "draining");
@@ -34,6 +42,17 @@ impl Peer {
             }
             // These write the marker before they would begin the next role.
             RoleState::Loading | RoleState::AwaitingDisk | RoleState::Stopping | RoleState::Halted => {}
+        }
+    }
+
+    /// Runs after each input. Without the answer, a client would repeat a write that was applied.
+    pub(super) fn leave_if_answered(&mut self, parts: &mut CtxParts<'_>) {
+        let serves = self.serves() == Some(true);
+        let Some(drain) = &mut self.drain else { return };
+        let is_over =
+            |until: &mut Instant| !serves || self.base.clients.outstanding() == 0 || *until <= parts.now.mono;
+        if drain.answers_until.take_if(is_over).is_some() && serves {
+            self.leave(parts, "draining");
         }
     }
 

@@ -7,6 +7,7 @@
 mod acts;
 mod audit;
 mod candidacy;
+mod commands;
 mod drain;
 mod facts;
 mod handover_pause;
@@ -36,7 +37,7 @@ use zk_jute::election::Notification;
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
-use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
+use crate::input::{LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
@@ -77,6 +78,8 @@ enum RoleState {
 struct Drain {
     /// True if the member was an established leader, which hands over.
     resigned: bool,
+    /// Until then, a learner or a standalone server waits for the answers to the requests that it has taken.
+    answers_until: Option<Instant>,
 }
 
 /// One member of the ensemble, all of its protocol state.
@@ -158,9 +161,11 @@ impl Peer {
             Input::Resident(bytes) => self.base.resident_measured(bytes),
             Input::Space(space) => self.space_measured(parts, &space),
         }
+        self.take_deferred(parts);
         self.tick(parts);
         self.watch_disk(parts);
         self.hand_over_if_full(parts);
+        self.leave_if_answered(parts);
         self.release_appends(parts);
         self.audit_role(parts);
     }
@@ -198,12 +203,22 @@ impl Peer {
     /// When [`Input::Tick`] is wanted next.
     pub fn next_deadline(&self) -> Option<Instant> {
         let audit = self.base.trail.as_ref().and_then(Trail::deadline);
-        [self.role_deadline(), self.act_deadline(), self.local_deadline(), self.base.hold_deadline(), audit]
-            .into_iter()
-            .flatten()
-            .map(|deadline| self.base.clock.real(deadline))
-            .chain(self.pulse_ms().map(|ms| self.base.clock.real_now().plus_ms(ms)))
-            .min()
+        let hold = self.base.clients.hold.as_ref().map(|hold| hold.until);
+        let answers = self.drain.as_ref().and_then(|drain| drain.answers_until);
+        [
+            self.role_deadline(),
+            self.act_deadline(),
+            self.local_deadline(),
+            self.base.hold_deadline(),
+            audit,
+            hold,
+            answers,
+        ]
+        .into_iter()
+        .flatten()
+        .map(|deadline| self.base.clock.real(deadline))
+        .chain(self.pulse_ms().map(|ms| self.base.clock.real_now().plus_ms(ms)))
+        .min()
     }
 
     /// A member that serves asks for a tick this often. A much longer time without an input shows that it did not run.
@@ -211,8 +226,13 @@ impl Peer {
         (self.serves() == Some(true)).then_some(self.base.config.timing.heartbeat_ms)
     }
 
+    /// No local session expires in a hold, because its touches wait.
     fn local_deadline(&self) -> Option<Instant> {
-        self.base.local.as_ref().and_then(LocalSessions::next_deadline)
+        self.base
+            .local
+            .as_ref()
+            .filter(|_| self.base.clients.hold.is_none())
+            .and_then(LocalSessions::next_deadline)
     }
 
     fn role_deadline(&self) -> Option<Instant> {
@@ -292,33 +312,6 @@ impl Peer {
     fn load(&mut self, parts: &mut CtxParts<'_>) {
         self.role = RoleState::Loading;
         parts.ctx(&mut self.base).begin_load();
-    }
-
-    fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
-        if mutant!("backlog_ends_role")
-            && matches!(self.role, RoleState::Leading(_))
-            && self.base.clients.outstanding() + 1 >= self.base.config.intake.requests
-        {
-            return self.conclude(parts, Err(crate::zab::base::RoleEnd::because("too much is under way")));
-        }
-        self.audit_command(conn, &command);
-        let mut ctx = parts.ctx(&mut self.base);
-        let flow = match &mut self.role {
-            RoleState::Leading(leader) => leader.client(&mut ctx, conn, command),
-            RoleState::Learning(learner) => {
-                learner.client(&mut ctx, conn, command);
-                Ok(())
-            }
-            RoleState::Standalone(standalone) if self.drain.is_none() => {
-                standalone.client(&mut ctx, conn, command)
-            }
-            // It closes the connection unless this member serves reads without a leader.
-            _ => {
-                self.read_only.client(&mut ctx, conn, command);
-                Ok(())
-            }
-        };
-        self.conclude(parts, flow);
     }
 
     fn link(&mut self, parts: &mut CtxParts<'_>, link: LinkId, event: LinkEvent) {

@@ -152,6 +152,7 @@ impl Peer {
     /// Leaves the role because of the disk, and rests before the disk is read again.
     pub(super) fn give_up(&mut self, parts: &mut CtxParts<'_>, why: &str) {
         self.end_role(parts, why);
+        parts.ctx(&mut self.base).abandon_hold();
         self.base.journal.mark_dirty();
         if self.drain.is_some() {
             self.load(parts);

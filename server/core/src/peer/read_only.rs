@@ -7,7 +7,7 @@
 use zk_jute::OpCode;
 use zk_jute::request::Response;
 
-use crate::effect::{ClientMessage, Effect, Observation};
+use crate::effect::{ClientMessage, Observation};
 use crate::input::{ClientCommand, ConnId};
 use crate::session::SessionIds;
 use crate::shared::Service;
@@ -76,6 +76,7 @@ impl ReadOnlyService {
         if self.due.is_none_or(|due| due > ctx.now.mono) {
             return;
         }
+        ctx.abandon_hold();
         let sessions = SessionIds::new(ctx.base.my_id(), ctx.now.wall_ms);
         *self = Self { due: None, sessions: Some(sessions) };
         ctx.base.shared.set_service(Service::ReadOnly);
@@ -86,9 +87,7 @@ impl ReadOnlyService {
     /// Stops the service: there is a leader, or this member stops looking for one.
     pub(super) fn stop(&mut self, ctx: &mut Ctx<'_>) {
         if std::mem::take(self).sessions.is_some() {
-            ctx.base.shared.set_serving(false);
-            ctx.base.clients.clear();
-            ctx.out.emit(Effect::CloseAllClients);
+            ctx.close_clients();
         }
     }
 }

@@ -28,19 +28,22 @@ impl Peer {
         self.await_disk(parts);
     }
 
-    /// Closes links and clients. Nothing is sent any more when disk operations of this role complete (invariant 5).
+    /// Closes the links, and holds or closes the clients. Nothing is sent any more when disk operations of this role complete (invariant 5).
     pub(super) fn end_role(&mut self, parts: &mut CtxParts<'_>, why: &str) {
         self.count_attempt();
         self.act_reconfigured(parts, true);
         self.read_only.stop(&mut parts.ctx(&mut self.base));
-        let mut successor_vote = None;
+        let (mut successor_vote, mut resumptions_logged) = (None, true);
         let mut ctx = parts.ctx(&mut self.base);
         match &mut self.role {
             RoleState::Leading(leader) => {
                 successor_vote = leader.successor_vote(&ctx);
                 leader.close_all(&mut ctx, why);
             }
-            RoleState::Learning(learner) => learner.close_all(&mut ctx, why),
+            RoleState::Learning(learner) => {
+                resumptions_logged = learner.leader_logs_resumptions;
+                learner.close_all(&mut ctx, why);
+            }
             RoleState::Standalone(_) | RoleState::Looking(_) => {}
             RoleState::Loading
             | RoleState::Resting(_)
@@ -55,10 +58,7 @@ impl Peer {
         if let Some(resync) = &mut self.base.resync {
             resync.interrupted(why);
         }
-        self.base.shared.set_serving(false);
-        self.base.clients.clear();
-        self.base.local = None;
-        parts.out.emit(Effect::CloseAllClients);
+        self.hold_or_close(parts, resumptions_logged);
         self.base.io.begin_incarnation();
         self.base.lose_held();
         self.vote = None;
@@ -68,6 +68,20 @@ impl Peer {
             successor_vote.filter(|_| self.drain.is_some() || self.base.fence().is_some())
         {
             self.vote_for_successor(parts, successor_vote);
+        }
+    }
+
+    /// A member that will look for a leader holds its clients. A hold goes on if an attempt to find one fails.
+    fn hold_or_close(&mut self, parts: &mut CtxParts<'_>, resumptions_logged: bool) {
+        let config = &self.base.config;
+        let returns = config.membership.is_some() && self.drain.is_none() && self.base.fence().is_none();
+        // A slow disk would keep them waiting.
+        let holds = returns && config.hold_connections && !self.base.disk_lag.is_slow();
+        let mut ctx = parts.ctx(&mut self.base);
+        if holds && ctx.base.shared.is_serving() {
+            ctx.begin_hold(resumptions_logged);
+        } else if !holds || ctx.base.clients.hold.is_none() {
+            ctx.close_clients();
         }
     }
 

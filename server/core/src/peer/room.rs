@@ -44,7 +44,8 @@ impl Peer {
         if self.base.io.held_since().is_none() || matches!(self.role, RoleState::Halted) {
             return;
         }
-        let (serves, reads_links) = (self.serves() == Some(true), self.accepted_inputs().links);
+        let serves = self.serves() == Some(true) && self.drain.is_none();
+        let reads_links = self.accepted_inputs().links;
         parts.ctx(&mut self.base).release_appends(serves, reads_links);
     }
 

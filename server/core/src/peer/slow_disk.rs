@@ -13,7 +13,9 @@ impl Peer {
         if self.serves() != Some(true) || mutant!("slow_disk_serves") {
             return self.base.disk_lag.suspend(parts.now.mono);
         }
-        let lag_ms = self.base.measure_disk_lag(parts.now.mono);
+        let (base, now) = (&mut self.base, parts.now.mono);
+        let lag_ms =
+            base.disk_lag.measure(&base.journal, base.io.held_since().is_some(), base.config.timing, now);
         let mut ctx = parts.ctx(&mut self.base);
         let slow = ctx.base.disk_lag.is_slow();
         match &mut self.role {

@@ -86,3 +86,14 @@ pub(crate) fn admitting(kind: PacketType, zxid: Zxid, diverged: bool) -> QuorumP
 pub(crate) fn admits_divergence(packet: &QuorumPacket) -> bool {
     figure(packet, DIVERGED).is_some()
 }
+
+/// The figure with which a leader says in LEADERINFO that it logs resumed sessions.
+const LOGS_RESUMPTIONS: &str = "resumptions";
+
+pub(crate) fn announcing_resumptions(leader_info: QuorumPacket, logs: bool) -> QuorumPacket {
+    if logs { with_figures(leader_info, &[(LOGS_RESUMPTIONS, 1)]) } else { leader_info }
+}
+
+pub(crate) fn announces_resumptions(leader_info: &QuorumPacket) -> bool {
+    figure(leader_info, LOGS_RESUMPTIONS).is_some()
+}

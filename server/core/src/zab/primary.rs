@@ -8,7 +8,7 @@ use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, ErrorCode, OpCode, ServerId, SessionId, Zxid};
 
 use super::base::{Base, Ctx, Epochs, RoleEnd};
-use super::clients::{Clients, PendingSession};
+use super::clients::{Clients, PendingSession, RESUMED_CXID};
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
 use crate::input::{ClientCommand, ClientRequest, ConnId, Room};
@@ -139,9 +139,24 @@ impl Primary {
     /// A transaction with the next zxid that changes nothing. After it was sent, this member leads no more: nothing may
     /// be submitted.
     pub(crate) fn no_op(&self, ctx: &Ctx<'_>) -> Result<LoggedTxn, RoleEnd> {
-        let zxid = self.next_zxid(ctx)?;
-        let op = OpCode::Error as i32;
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: ctx.now.wall_ms, op };
+        self.without_effect(ctx, SessionId(0), 0)
+    }
+
+    /// Appends the record that a client has resumed `session`. Each member that applies it closes older connections.
+    pub(crate) fn log_resumption(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        session: SessionId,
+    ) -> Result<Arc<LoggedTxn>, RoleEnd> {
+        let txn = Arc::new(self.without_effect(ctx, session, RESUMED_CXID)?);
+        self.last_zxid = txn.header.zxid;
+        ctx.append(Arc::clone(&txn));
+        Ok(txn)
+    }
+
+    fn without_effect(&self, ctx: &Ctx<'_>, session: SessionId, cxid: i32) -> Result<LoggedTxn, RoleEnd> {
+        let (zxid, op) = (self.next_zxid(ctx)?, OpCode::Error as i32);
+        let header = TxnHeader { client_id: session.0, cxid, zxid, time: ctx.now.wall_ms, op };
         Ok(LoggedTxn::new(header, Txn::Error { err: 0 }, None))
     }
 
@@ -304,20 +319,19 @@ impl Primary {
         }
         if request.op == OpCode::Sync as i32 {
             let (after, applied) = (self.last_proposed(ctx), ctx.base.journal.applied());
-            let path = sync_path(&request.body);
-            ctx.base.clients.syncing(request.session, conn, request.xid, path, Some(after));
+            ctx.base.clients.syncing(conn, request, Some(after));
             ctx.base.clients.answer_in_turn(applied, ctx.out);
             return Ok(Vec::new());
         }
         let upgrade = ctx.upgrade_for(&request);
-        let ClientRequest { session, xid, op, body, auth } = request;
+        let ClientRequest { session, xid, op, body, auth } = request.clone();
         let mut proposed = Vec::new();
         match upgrade {
-            SessionUpgrade::Forbidden => ctx.base.clients.waiting_for_refusal(session, conn, xid),
-            SessionUpgrade::NotNeeded => ctx.base.clients.waiting(session, conn, xid, body.len()),
+            SessionUpgrade::Forbidden => ctx.base.clients.waiting_for_refusal(conn, request),
+            SessionUpgrade::NotNeeded => ctx.base.clients.waiting(conn, request),
             SessionUpgrade::Needed(timeout_ms) => {
                 proposed = self.open_session(ctx, session, timeout_ms)?;
-                ctx.base.clients.waiting(session, conn, xid, body.len());
+                ctx.base.clients.waiting(conn, request);
             }
         }
         let owner = ctx.base.my_id();
@@ -328,13 +342,5 @@ impl Primary {
     /// The last transaction of this leadership, or what was applied before it if there is none yet.
     pub(crate) fn last_proposed(&self, ctx: &Ctx<'_>) -> Zxid {
         if self.last_zxid.counter() == 0 { ctx.base.journal.applied() } else { self.last_zxid }
-    }
-}
-
-/// The path of a sync request, which the answer repeats.
-pub(crate) fn sync_path(body: &Bytes) -> Arc<str> {
-    match zk_jute::request::Request::decode(OpCode::Sync, &mut zk_jute::Reader::new(body.clone())) {
-        Ok(zk_jute::request::Request::Sync { path }) => path,
-        _ => "".into(),
     }
 }

@@ -70,6 +70,14 @@ impl Trail {
         }
     }
 
+    /// A request of the last role was never applied, and the member takes it again.
+    pub(crate) fn forget(&mut self, session: SessionId, xid: i32) {
+        let Some(queue) = self.earlier.get_mut(&session) else { return };
+        if let Some(at) = queue.iter().rposition(|asked| asked.xid == xid) {
+            queue.remove(at);
+        }
+    }
+
     /// No role serves.
     pub(crate) fn pause(&mut self, out: &mut dyn Sink) {
         self.until = None;

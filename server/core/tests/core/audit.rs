@@ -67,6 +67,7 @@ fn a_member_that_stops_reports_what_it_has_passed_on() {
     world.hold_disk(1);
     assert_eq!(world.try_create(1, session, 1, "/a"), None);
     world.drain(1);
+    world.run_ms(1_000);
     world.release_disk(1);
     assert!(world.halted(1).is_some() && world.tree_has(3, "/a"));
     assert_eq!(*reports.borrow(), [(1, created("/a"), Outcome::Invoked)]);

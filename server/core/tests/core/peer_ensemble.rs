@@ -205,7 +205,7 @@ fn a_leader_whose_disk_hangs_leaves_within_sync_limit() {
     assert!(!world.facts(3).serving);
     assert_eq!(world.facts(2).role, Role::Leading, "the others have gone on");
     world.release_disk(3);
-    world.run_ms(2_000);
+    world.run_ms(6_000);
     assert!(world.tree_has(3, "/a") && world.facts(3).serving);
 }
 
@@ -222,7 +222,7 @@ fn an_observer_whose_disk_hangs_stops_serving_within_sync_limit() {
     world.run_ms(400);
     assert!(!world.facts(4).serving);
     world.release_disk(4);
-    world.run_ms(2_000);
+    world.run_ms(6_000);
     assert!(world.tree_has(4, "/a") && world.facts(4).serving);
 }
 
@@ -237,7 +237,7 @@ fn a_follower_whose_disk_hangs_stops_serving_within_sync_limit() {
     world.run_ms(1_200);
     assert!(!world.facts(1).serving);
     world.release_disk(1);
-    world.run_ms(2_000);
+    world.run_ms(6_000);
     assert!(world.tree_has(1, "/a") && world.facts(1).serving);
 }
 

@@ -46,8 +46,10 @@ pub struct Model {
     /// The transaction that ended each session.
     ends: BTreeMap<SessionId, Zxid>,
     summaries: BTreeMap<Zxid, Summary>,
-    /// Which session's request made which transaction: a duplicate is a write carried out twice.
-    requests: BTreeMap<(i64, i32), Zxid>,
+    /// The transactions of each session and xid. More of them than requests are a write carried out twice.
+    requests: BTreeMap<(i64, i32), Vec<Zxid>>,
+    /// How often a client has sent each xid. Some count anew on each connection.
+    asked: BTreeMap<(i64, i32), usize>,
 }
 
 impl Model {
@@ -110,6 +112,16 @@ impl Model {
         self.ever.contains(&session)
     }
 
+    pub fn asked(&mut self, session: SessionId, xid: i32) {
+        *self.asked.entry((session.0, xid)).or_default() += 1;
+    }
+
+    /// The last write of `session` that changed something and has an xid below `xid`.
+    pub fn last_success(&self, session: SessionId, xid: i32) -> Option<Zxid> {
+        let made = self.requests.range((session.0, 0)..(session.0, xid)).flat_map(|(_, made)| made);
+        made.copied().filter(|zxid| self.summary(*zxid).is_some_and(|txn| txn.err == 0)).max()
+    }
+
     pub fn end_of(&self, session: SessionId) -> Option<Zxid> {
         self.ends.get(&session).copied()
     }
@@ -128,14 +140,15 @@ impl Model {
             _ => 0,
         };
         self.summaries.insert(header.zxid, Summary { header, err });
-        if header.cxid > 0
-            && let Some(first) = self.requests.insert((header.client_id, header.cxid), header.zxid)
-        {
-            let text = format!(
-                "request {} of session 0x{:x} became {first} and {}",
-                header.cxid, header.client_id, header.zxid
-            );
-            return Err(Violation::new("OnceOnly", text));
+        if header.cxid > 0 {
+            let key = (header.client_id, header.cxid);
+            let made = self.requests.entry(key).or_default();
+            made.push(header.zxid);
+            if made.len() > self.asked.get(&key).copied().unwrap_or(1) {
+                let text =
+                    format!("request {} of session 0x{:x} became {made:?}", header.cxid, header.client_id);
+                return Err(Violation::new("OnceOnly", text));
+            }
         }
         if !failed_multi {
             self.require_session(&logged.txn, header)?;

@@ -1,4 +1,4 @@
-//! ExpiredIsTrue and AnsweredSessionLives: what a member tells a client about its session holds for the ensemble.
+//! ExpiredIsTrue, AnsweredSessionLives and ConnectionOrder: what a member tells a client about its session holds for the ensemble.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,8 @@ pub struct Sessions {
     closings: BTreeMap<Zxid, Nanos>,
     /// When a client first heard that its session has expired.
     told: BTreeMap<SessionId, Nanos>,
+    /// Each resumption: the session, the first xid of the new connection, and the end of the history at that time.
+    resumptions: Vec<(SessionId, i32, Zxid)>,
 }
 
 impl Sessions {
@@ -31,6 +33,10 @@ impl Sessions {
         self.told.entry(session).or_insert(now);
     }
 
+    pub fn resumed(&mut self, session: SessionId, next_xid: i32, committed: Zxid) {
+        self.resumptions.push((session, next_xid, committed));
+    }
+
     /// How many sessions their clients have lost.
     pub fn lost(&self) -> usize {
         self.told.len()
@@ -39,6 +45,14 @@ impl Sessions {
     /// Call this when all members have applied the history. A commit is not visible from outside until a member applies
     /// it, so the end of the session only has to be proposed before the client heard of it.
     pub fn judge(&self, model: &Model) -> Result<(), Violation> {
+        for (session, next_xid, committed) in &self.resumptions {
+            if let Some(zxid) = model.last_success(*session, *next_xid).filter(|zxid| zxid > committed) {
+                let text = format!(
+                    "{zxid} is a write of {session} from before the connection that it got at {committed}"
+                );
+                return Err(Violation::new("ConnectionOrder", text));
+            }
+        }
         let is_true = |session, told| {
             model.end_of(session).and_then(|end| self.closings.get(&end)).is_some_and(|at| *at <= told)
         };

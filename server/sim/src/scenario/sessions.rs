@@ -43,11 +43,11 @@ impl Player {
         Ok(())
     }
 
-    /// `move S to N`: the same session, at another member.
+    /// `move S to N`: the same session, at another member. The old member does not notice that.
     pub(super) fn move_session(&mut self, name: &str, home: i64, later: bool) -> Step {
         let client = self.named(name)?.client;
         if self.world.clients[client].link != Link::Down {
-            self.world.client_hangs_up(client);
+            self.world.client_abandons(client, 0);
         }
         if let Some(named) = self.sessions.get_mut(name) {
             (named.home, named.lively) = (home, true);

@@ -1,7 +1,7 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
+//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
 use super::player::Player;
@@ -49,6 +49,7 @@ impl Player {
                     (options.tick_ms, options.timing) = (2_000, Timing::of(2_000, 5));
                     options.session_timeout_ms = 30_000;
                 }
+                "no-hold" => options.hold_connections = false,
                 "purge" => options.purge = true,
                 "wait-unusable" => options.wait_unusable = true,
                 // Empty directories without the marker that allows an empty database.
@@ -92,6 +93,7 @@ fn plain(voters: u64) -> Options {
         init_limit: 10,
         sync_limit: 5,
         timing: Timing::of(200, 5),
+        hold_connections: true,
         snap_count: 100_000,
         commit_log_count: 500,
         log_sync_factor: -1.0,

@@ -6,7 +6,7 @@ use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
 use super::World;
 use crate::client::{Link, Pending, SimClient, reply_header, request_frame};
-use crate::clock::MS;
+use crate::clock::{MS, Nanos};
 use crate::event::Event;
 use crate::history::{Operation, Outcome};
 use crate::oracle::Violation;
@@ -51,6 +51,10 @@ impl World {
         let room = client.pending.len() < SimClient::PIPELINE;
         let closing = client.pending.back().is_some_and(|pending| pending.request == Request::CloseSession);
         if self.troubled && !client.scripted && room && !closing {
+            // Some libraries ping although they are busy.
+            if self.client_prng.chance(100) {
+                self.client_sends(id, request_frame(xid::PING, &Request::Ping));
+            }
             let request = self.workload.next(id);
             self.client_requests(id, request);
         } else if idle {
@@ -65,6 +69,7 @@ impl World {
         let client = &mut self.clients[id];
         let (xid, bytes) = client.request(&request);
         let session = client.session;
+        self.oracles.model.asked(session, xid);
         let operation = Operation {
             client: id,
             session,
@@ -95,6 +100,17 @@ impl World {
         let connection = self.clients[id].connection;
         let at = self.clients[id].to_server.max(self.agenda.now() + MS);
         self.agenda.at(at, Event::ToServer { client: id, connection, bytes: None });
+        self.client_down(id);
+    }
+
+    /// The client gives its connection up, and the server does not notice. Its last request arrives up to `late` later.
+    pub(crate) fn client_abandons(&mut self, id: usize, late: Nanos) {
+        if self.clients[id].link == Link::Up && !self.clients[id].scripted {
+            let (request, before) = (self.workload.next(id), self.clients[id].to_server);
+            self.clients[id].to_server = before.max(self.agenda.now() + late);
+            self.client_requests(id, request);
+            self.clients[id].to_server = before;
+        }
         self.client_down(id);
     }
 
@@ -165,6 +181,13 @@ impl World {
         client.password = response.password;
         client.link = Link::Up;
         let node = client.node;
+        if resumed && client.known && self.options.orders_connections() {
+            // Every second client counts anew on each connection, as kazoo does.
+            if id % 2 == 1 && !client.scripted {
+                client.next_xid = 1;
+            }
+            self.oracles.sessions.resumed(session, client.next_xid, self.oracles.committed.last());
+        }
         self.note(&format!(
             "client {id} {} session {session} at {node}",
             if resumed { "resumes" } else { "has" }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use zk_core::client::CloseReason;
 use zk_core::input::{ConnId, Input};
+use zk_core::shared::Service;
 use zk_jute::SessionId;
 
 use super::World;
@@ -79,6 +80,7 @@ impl World {
         };
         server.conn.drive(local, &mut server.input);
         let commands: Vec<_> = server.conn.drain_commands().collect();
+        server.registered |= !commands.is_empty();
         let output = Bytes::copy_from_slice(server.conn.output());
         let mut answers = output.windows(PING_ANSWER.len()).any(|bytes| bytes == PING_ANSWER);
         server.conn.take_reads(|_, _| answers = true);
@@ -114,6 +116,15 @@ impl World {
 
     /// `id` has answered a read or a ping.
     fn check_answer(&mut self, id: i64, client: usize, connection: u64, session: SessionId) {
+        let holds =
+            self.node(id).proc.as_ref().is_some_and(|process| process.shared.service() == Service::Holding);
+        // With little memory, the pieces of an earlier answer may leave now.
+        if holds && !self.options.little_memory {
+            self.oracles.check(Err(Violation::new(
+                "SilentInHold",
+                format!("{id} answers {session} without a leader"),
+            )));
+        }
         let (client, timing) = (&self.clients[client], self.options.timing);
         let timeout_ms = client.timeout_ms as u64;
         let kept_alive = client.connection == connection && client.neglected != connection;

@@ -1,7 +1,6 @@
 //! Carries out the effects of a peer, and writes them to the transcript of a scenario.
 
-use zk_core::client::CloseReason;
-use zk_core::effect::{Effect, Observation, SyncMode};
+use zk_core::effect::{ClientMessage, Effect, Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_jute::quorum::{PacketType, QuorumPacket};
@@ -129,8 +128,8 @@ impl World {
 
     fn close_clients(&mut self, id: i64) {
         let Some(process) = &mut self.node_mut(id).proc else { return };
-        for (conn, server) in &mut process.conns {
-            server.conn.close(CloseReason::NotServing);
+        for (conn, server) in process.conns.iter().filter(|(_, server)| server.registered) {
+            server.inbox.push(ClientMessage::Close);
             process.waken.insert(*conn);
         }
     }

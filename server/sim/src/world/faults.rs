@@ -140,7 +140,10 @@ impl World {
             }
             FaultKind::BreakClient => {
                 if let Some(client) = self.any_client() {
-                    self.client_hangs_up(client);
+                    match self.fault_prng.below(600) {
+                        late @ ..300 => self.client_abandons(client, late * MS),
+                        _ => self.client_hangs_up(client),
+                    }
                 }
             }
             FaultKind::StallClient => self.stall_client(),

@@ -44,6 +44,18 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("epoch_not_entered", Some(86)),
     ("backlog_ends_role", Some(434)),
     ("persistent_watch_once", Some(15)),
+    ("sync_without_quorum", Some(0)),
+    ("expired_before_commit", Some(0)),
+    ("answers_without_lease", Some(0)),
+    ("pauses_count", Some(0)),
+    ("deaf_leader_stands", None),
+    ("slow_disk_serves", None),
+    ("repeats_in_same_epoch", Some(0)),
+    ("resumptions_not_logged", Some(0)),
+    ("held_sessions_revalidated", Some(0)),
+    ("holds_across_snap", Some(0)),
+    ("answers_in_hold", Some(0)),
+    ("drain_drops_answers", None),
     ("expiry_lost", Some(0)),
 ];
 

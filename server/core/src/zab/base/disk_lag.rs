@@ -2,8 +2,9 @@
 
 use zk_jute::Zxid;
 
-use super::Base;
+use crate::config::Timing;
 use crate::time::Instant;
+use crate::zab::journal::Journal;
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskLag {
@@ -22,18 +23,15 @@ impl DiskLag {
     pub(crate) fn suspend(&mut self, now: Instant) {
         *self = Self { behind: None, slow_at: self.slow_at.and(Some(now)) };
     }
-}
 
-impl Base {
     /// Call this after each input while the member serves. Returns the lag in milliseconds.
-    pub(crate) fn measure_disk_lag(&mut self, now: Instant) -> u64 {
-        let (committed, durable) = (self.journal.committed(), self.journal.durable());
-        // Appends that wait for a snapshot say nothing about the disk.
-        let lags = committed > durable && self.io.held_since().is_none();
-        let DiskLag { behind, slow_at } = &mut self.disk_lag;
+    /// While appends are `held` for a snapshot, the lag says nothing about the disk.
+    pub(crate) fn measure(&mut self, journal: &Journal, held: bool, timing: Timing, now: Instant) -> u64 {
+        let (committed, durable) = (journal.committed(), journal.durable());
+        let lags = committed > durable && !held;
+        let Self { behind, slow_at } = self;
         *behind = lags.then(|| behind.filter(|(zxid, _)| *zxid > durable).unwrap_or((committed, now)));
         let lag_ms = behind.map_or(0, |(_, since)| now.ms_since(since));
-        let timing = self.config.timing;
         // A disk near the limit must not send its clients away again and again.
         let limit_ms = if slow_at.is_some() { timing.silence_ms / 2 } else { timing.silence_ms };
         if behind.is_some() && lag_ms >= limit_ms {

@@ -2,7 +2,7 @@
 //! `QuorumZooKeeperServer.checkUpgradeSession`).
 //!
 //! No transaction opens or closes them, so they cost the ensemble nothing. They cannot move to another member, and end
-//! when their member's role ends. With its first ephemeral node, a local session becomes a session of the ensemble,
+//! when their member closes all connections. With its first ephemeral node, a local session becomes a session of the ensemble,
 //! with the same id.
 
 use zk_jute::OpCode;
@@ -15,11 +15,14 @@ use crate::session::{LocalSessions, SessionTracker, SessionUpgrade};
 use crate::zab::clients::PendingSession;
 
 impl Ctx<'_> {
-    /// A role begins to serve, without local sessions yet. If they are not enabled, or on a standalone server, there
+    /// A role begins to serve, with the local sessions of a hold. If they are not enabled, or on a standalone server, there
     /// are none: a standalone server has no other members to relieve.
     pub(super) fn begin_local_sessions(&mut self) {
         let config = &self.base.config;
         let wanted = config.rules.local_sessions && config.membership.is_some();
+        if self.base.local.is_some() {
+            return;
+        }
         self.base.local = wanted.then(|| {
             let tracker = SessionTracker::new(config.my_id, config.tick_ms, self.now);
             LocalSessions::new(tracker, config.rules.local_sessions_upgrading)
@@ -56,8 +59,7 @@ impl Ctx<'_> {
             {
                 local.tracker.remove(request.session);
                 let applied = self.base.journal.applied();
-                let ClientRequest { session, xid, .. } = request;
-                self.base.clients.in_turn(session, conn, xid, Response::Empty, Some(applied));
+                self.base.clients.in_turn(conn, request, Response::Empty, Some(applied));
                 self.base.clients.answer_in_turn(applied, self.out);
                 None
             }

@@ -6,6 +6,7 @@ mod audit;
 mod configuration;
 mod disk_lag;
 mod durable;
+mod hold;
 mod load_state;
 mod local_sessions;
 mod space;
@@ -421,6 +422,7 @@ impl Ctx<'_> {
         // A quorum has the history of this member now, so each doubt ends.
         (self.base.needs_image, self.base.refuted) = (false, false);
         self.base.load.hold = None;
+        self.end_hold(epoch, clients);
         self.begin_local_sessions();
         self.base.shared.set_serving(clients);
         let zxid = self.base.journal.applied();

@@ -74,6 +74,7 @@ impl Ctx<'_> {
     /// Frees the tree and the transactions in memory, and asks for the disk to be read. While a snapshot is written, it
     /// does nothing: the snapshot holds the old tree, and there must not be two.
     pub(crate) fn begin_load(&mut self) {
+        self.abandon_hold();
         let base = &mut *self.base;
         if base.snapshots.is_in_flight() {
             return;

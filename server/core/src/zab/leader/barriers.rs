@@ -3,43 +3,30 @@
 //! Such an answer waits until all earlier proposals are committed, and until a quorum has answered something that was sent
 //! after the question came. That is a round of PINGs, or a later proposal.
 
+use zk_jute::Zxid;
 use zk_jute::quorum::PacketType;
-use zk_jute::{SessionId, Zxid};
 
 use super::Leader;
+use super::rounds::{Answer, Barrier};
 use crate::effect::ClientMessage;
-use crate::input::{ConnId, LinkId};
 use crate::mutants::mutant;
 use crate::session::encode_revalidate_reply;
 use crate::zab::base::Ctx;
 use crate::zab::clients::Clients;
 use crate::zab::packets::{bare, with_data};
 
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Answer {
-    SyncHere(SessionId),
-    SyncAt(LinkId),
-    ExpiredHere(ConnId),
-    ExpiredAt(LinkId, SessionId),
-}
-
-/// An answer that waits for the commit of `after`, and for a quorum to answer `round`.
-#[derive(Debug)]
-pub(super) struct Barrier {
-    after: Zxid,
-    pub round: usize,
-    answer: Answer,
-}
-
 impl Leader {
     pub(super) fn answer_when_confirmed(&mut self, ctx: &mut Ctx<'_>, answer: Answer) {
         let Some(primary) = &self.primary else { return };
         let (after, round) = (primary.last_proposed(ctx), self.rounds.next());
-        let is_sync = matches!(answer, Answer::SyncHere(_) | Answer::SyncAt(_));
-        if !is_sync && mutant!("expired_before_commit") {
-            return self.give(ctx, answer, after);
-        }
-        let round = if mutant!("sync_without_quorum") { 0 } else { round };
+        let round = match answer {
+            Answer::ExpiredHere(_) | Answer::ExpiredAt(..) if mutant!("expired_before_commit") => {
+                return self.give(ctx, answer, after);
+            }
+            Answer::SyncHere(_) | Answer::SyncAt(_) if mutant!("sync_without_quorum") => 0,
+            Answer::ResumedAt(..) => 0,
+            _ => round,
+        };
         self.barriers.push_back(Barrier { after, round, answer });
         self.confirm(ctx);
     }
@@ -66,6 +53,9 @@ impl Leader {
             Answer::SyncAt(link) => (link, bare(PacketType::Sync, Zxid::ZERO)),
             Answer::ExpiredAt(link, session) => {
                 (link, with_data(PacketType::Revalidate, Zxid(-1), encode_revalidate_reply(session, false)))
+            }
+            Answer::ResumedAt(link, session) => {
+                (link, with_data(PacketType::Revalidate, after, encode_revalidate_reply(session, true)))
             }
         };
         if let Some(handler) = self.handlers.get(&link) {

@@ -4,41 +4,44 @@ use zk_jute::quorum::PacketType;
 use zk_jute::{OpCode, SessionId, Zxid};
 
 use super::Leader;
-use super::barriers::Answer;
+use super::rounds::Answer;
 use crate::effect::ClientMessage;
 use crate::input::{ClientCommand, ConnId, LinkId};
+use crate::mutants::mutant;
 use crate::session::encode_revalidate_reply;
-use crate::zab::base::{Ctx, RoleResult};
+use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::clients::{Clients, PendingSession};
 use crate::zab::packets::with_data;
-use crate::zab::primary::sync_path;
 
 impl Leader {
-    /// A client connected to this member.
+    /// A client connected to this member. During a handover, only touches come here.
     pub(crate) fn client(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, command: ClientCommand) -> RoleResult {
-        let disconnected = matches!(command, ClientCommand::Disconnected);
-        let closed = self.is_resigning() && !disconnected;
         if let ClientCommand::Request(request) = &command {
             self.prepare_reconfig(ctx, request.op, &request.body);
         }
-        let Some(primary) = self.primary.as_mut().filter(|_| !closed) else {
+        let Some(primary) = &mut self.primary else {
             Clients::tell(conn, ClientMessage::Close, ctx.out);
             return Ok(());
         };
         match ctx.local_client(conn, command) {
             None => {}
             Some(ClientCommand::Reattach { session, timeout_ms }) => {
-                if primary.revalidate(session, timeout_ms, ctx.base.my_id(), ctx) {
-                    ctx.base.clients.attach(session, PendingSession { conn, timeout_ms }, ctx.out);
-                } else {
+                if !primary.revalidate(session, timeout_ms, ctx.base.my_id(), ctx) {
                     self.answer_when_confirmed(ctx, Answer::ExpiredHere(conn));
+                    return Ok(());
+                }
+                ctx.base.clients.reattaching(session, PendingSession { conn, timeout_ms }, ctx.out);
+                match self.log_resumption(ctx, session)? {
+                    Some(zxid) => ctx.base.clients.reattach_at(session, zxid),
+                    None => ctx.base.clients.reattached(session, true, ctx.out),
                 }
             }
             Some(ClientCommand::Request(sync))
                 if sync.op == OpCode::Sync as i32 && ctx.base.clients.owns(conn, sync.session) =>
             {
-                ctx.base.clients.syncing(sync.session, conn, sync.xid, sync_path(&sync.body), None);
-                self.answer_when_confirmed(ctx, Answer::SyncHere(sync.session));
+                let answer = Answer::SyncHere(sync.session);
+                ctx.base.clients.syncing(conn, sync, None);
+                self.answer_when_confirmed(ctx, answer);
             }
             Some(command) => {
                 let txns = primary.client(ctx, conn, command)?;
@@ -48,14 +51,33 @@ impl Leader {
         Ok(())
     }
 
-    /// A client wants to resume its session at the learner of `link`.
-    pub(super) fn resume_at(&mut self, ctx: &mut Ctx<'_>, link: LinkId, session: SessionId, timeout_ms: i32) {
-        let (Some(handler), Some(primary)) = (self.handlers.get(&link), &mut self.primary) else { return };
-        if primary.revalidate(session, timeout_ms, handler.sid, ctx) {
+    /// A client wants to resume its session at the learner of `link`. During a handover, it has to ask the next leader.
+    pub(super) fn resume_at(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        session: SessionId,
+        timeout_ms: i32,
+    ) -> RoleResult {
+        let owner = self.handlers.get(&link).map(|handler| handler.sid).filter(|_| !self.is_resigning());
+        let (Some(owner), Some(primary)) = (owner, &mut self.primary) else { return Ok(()) };
+        if !primary.revalidate(session, timeout_ms, owner, ctx) {
+            self.answer_when_confirmed(ctx, Answer::ExpiredAt(link, session));
+        } else if self.log_resumption(ctx, session)?.is_some() {
+            self.answer_when_confirmed(ctx, Answer::ResumedAt(link, session));
+        } else if let Some(handler) = self.handlers.get(&link) {
             let reply = encode_revalidate_reply(session, true);
             handler.send(with_data(PacketType::Revalidate, Zxid(-1), reply), ctx.out);
-        } else {
-            self.answer_when_confirmed(ctx, Answer::ExpiredAt(link, session));
         }
+        Ok(())
+    }
+
+    /// Proposes the record of a resumption, if members may hold connections. Returns its zxid.
+    fn log_resumption(&mut self, ctx: &mut Ctx<'_>, session: SessionId) -> Result<Option<Zxid>, RoleEnd> {
+        let logs = ctx.base.config.hold_connections && !mutant!("resumptions_not_logged");
+        let Some(primary) = self.primary.as_mut().filter(|_| logs) else { return Ok(None) };
+        let txn = primary.log_resumption(ctx, session)?;
+        self.propose(ctx, std::slice::from_ref(&txn));
+        Ok(Some(txn.header.zxid))
     }
 }

@@ -1,52 +1,13 @@
 //! How an established leader finds out that a quorum still follows it.
 
-use std::collections::VecDeque;
-
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
-use crate::time::Instant;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 use crate::zab::packets::bare;
-
-/// The rounds of PINGs. Their numbers begin with 1.
-#[derive(Debug, Default)]
-pub(super) struct Rounds {
-    /// The last round that a quorum has answered, and when it was sent.
-    confirmed: (usize, Instant),
-    /// When each later round was sent, by the awake clock and by the caller's. Bound: the heartbeats of `initLimit`,
-    /// after which a leader without a quorum has left.
-    open: VecDeque<(Instant, Instant)>,
-    /// True if the last round allowed the followers to replace a silent leader before syncLimit.
-    hurried: bool,
-    /// This member read its links all the time since then.
-    listening_since: Instant,
-    /// When the leader next checks that a quorum is connected.
-    next_check: Instant,
-}
-
-impl Rounds {
-    pub(super) const fn confirmed(&self) -> usize {
-        self.confirmed.0
-    }
-
-    /// Until when a quorum has reported its sessions.
-    pub(super) const fn heard_until(&self) -> Instant {
-        self.confirmed.1
-    }
-
-    pub(super) fn next(&self) -> usize {
-        self.confirmed.0 + self.open.len() + 1
-    }
-
-    /// True if no round was sent at or after `at`.
-    pub(super) fn lacks_since(&self, at: Instant) -> bool {
-        self.open.back().map_or(self.confirmed.1, |(sent, _)| *sent) < at
-    }
-}
 
 impl Leader {
     /// Begins a round. A single voter confirms it at once.

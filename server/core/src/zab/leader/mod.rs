@@ -13,6 +13,7 @@ mod handover;
 mod reconfig;
 mod reconfig_state;
 mod requests;
+mod rounds;
 mod tentative;
 #[cfg(test)]
 mod tests;
@@ -24,13 +25,12 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, Zxid};
 
-use self::barriers::Barrier;
-use self::contact::Rounds;
 use self::reconfig_state::ReconfigState;
+use self::rounds::{Barrier, Rounds};
 use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
-use super::packets::{admitting, bare, with_data};
+use super::packets::{admitting, announcing_resumptions, bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::Vote;
@@ -74,6 +74,8 @@ pub(crate) struct Leader {
     /// From the establishment on.
     pub primary: Option<Primary>,
     next_ping: Instant,
+    /// Until then, members may hold connections that a SNAP would close. So the transactions for a DIFF stay in memory.
+    holds_until: Instant,
     rounds: Rounds,
     /// Bound: part of the requests outstanding, and the handshakes.
     barriers: VecDeque<Barrier>,
@@ -112,6 +114,7 @@ impl Leader {
             claims: BTreeMap::new(),
             primary: None,
             next_ping: ctx.now.mono,
+            holds_until: ctx.base.clients.hold.as_ref().map_or(ctx.now.mono, |hold| hold.until),
             rounds: Rounds::default(),
             barriers: VecDeque::new(),
             reconfig: ReconfigState::begin(ctx),
@@ -191,7 +194,8 @@ impl Leader {
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.state = HandlerState::Informed;
             let version = bytes::Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
-            handler.send(with_data(PacketType::LeaderInfo, zxid, version), ctx.out);
+            let info = with_data(PacketType::LeaderInfo, zxid, version);
+            handler.send(announcing_resumptions(info, ctx.base.config.hold_connections), ctx.out);
         }
     }
 
@@ -273,7 +277,7 @@ impl Leader {
     /// Lets old transactions be dropped from memory again, unless a learner still needs them.
     pub(crate) fn release_window(&self, ctx: &mut Ctx<'_>) {
         let reading = self.handlers.values().any(|handler| handler.state == HandlerState::Reading);
-        ctx.base.journal.keep_window(reading);
+        ctx.base.journal.keep_window(reading || ctx.now.mono < self.holds_until);
     }
 
     /// With a quorum of NEWLEADER acknowledgements the initial history is committed and service begins. Only now may
@@ -403,6 +407,7 @@ impl Leader {
             ctx.require_disk()?;
             self.reconfig.require_disk(ctx)?;
             self.drop_overdue(ctx);
+            self.release_window(ctx);
             for link in self.links_in(HandlerState::Agreed) {
                 self.synchronize(ctx, link);
             }

@@ -5,7 +5,7 @@
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{OpCode, ServerId, Zxid};
 
-use super::barriers::Answer;
+use super::rounds::Answer;
 use super::{Leader, Phase};
 use crate::effect::{Effect, Observation};
 use crate::input::{LinkEvent, LinkId};
@@ -224,7 +224,10 @@ impl Leader {
         match kind {
             PacketType::Ack => self.acknowledged(ctx, link, packet.zxid),
             PacketType::Ping => Ok(self.touches(ctx, packet)),
-            PacketType::Revalidate => Ok(self.revalidate(ctx, link, packet)),
+            PacketType::Revalidate => match decode_revalidate(&packet.data.clone().unwrap_or_default()) {
+                Ok((session, timeout_ms)) => self.resume_at(ctx, link, session, timeout_ms).map(Ok),
+                Err(error) => Ok(Err(format!("REVALIDATE: {error}"))),
+            },
             PacketType::Request => self.request(ctx, link, packet),
             other => Ok(Err(format!("unexpected {other:?}"))),
         }
@@ -265,14 +268,6 @@ impl Leader {
         Ok(())
     }
 
-    fn revalidate(&mut self, ctx: &mut Ctx<'_>, link: LinkId, packet: &QuorumPacket) -> Result<(), Refusal> {
-        let data = packet.data.as_ref().ok_or("REVALIDATE without data")?;
-        let (session, timeout_ms) =
-            decode_revalidate(data).map_err(|error| format!("REVALIDATE: {error}"))?;
-        self.resume_at(ctx, link, session, timeout_ms);
-        Ok(())
-    }
-
     fn request(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -287,8 +282,7 @@ impl Leader {
         let resigning = self.is_resigning();
         self.prepare_reconfig(ctx, request.op, &request.body);
         let Some(primary) = self.primary.as_mut().filter(|_| !resigning) else {
-            // The request gets no answer: the learner's role ends with this leadership, and that closes the connections
-            // of its clients.
+            // The learner sends the request to the next leader, or closes its connection.
             return Ok(Ok(()));
         };
         if request.op == OpCode::Sync as i32 {

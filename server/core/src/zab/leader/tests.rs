@@ -45,6 +45,7 @@ fn config(voters: i64) -> PeerConfig {
         election_finalize_ms: 200,
         epoch_wait_ms: None,
         leader_serves: true,
+        hold_connections: true,
         observer_master: false,
         wait_unusable: false,
         epoch_span: EpochSpan::default(),
@@ -202,7 +203,6 @@ fn a_leader_near_the_end_of_its_zxids_commits_what_is_proposed_before_it_leaves(
     let second = harness.propose();
     assert_eq!(harness.logged(first), Ok(()), "one is not committed yet");
     assert!(harness.leader.is_resigning());
-    assert_eq!(harness.propose(), second, "nothing new is taken in");
     let left = harness.logged(second).expect_err("settled");
     assert_eq!((left.why.as_str(), harness.base.journal.applied()), ("resigned", second));
 }

@@ -4,22 +4,9 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use super::Learner;
 use crate::session::encode_ping;
-use crate::time::Instant;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
 use crate::zab::packets::with_data;
-
-#[derive(Debug, Default)]
-pub(super) struct Contact {
-    /// The last PING, if it came from a member of this release.
-    heartbeat: Option<Heartbeat>,
-    /// When this member last sent a PING.
-    reported: Instant,
-    /// This member read its link all the time since then.
-    listening_since: Instant,
-    /// When [`Learner::require_contact`] is due.
-    pub next_check: Instant,
-}
 
 impl Learner {
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {

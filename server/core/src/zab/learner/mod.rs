@@ -19,13 +19,13 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumP
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
-use self::contact::Contact;
 use super::base::{Ctx, RoleEnd, RoleResult};
+use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
 use super::observer_master::ObserverMaster;
 use super::own_history::OutlinedHistory;
-use super::packets::{admits_divergence, bare, with_data};
+use super::packets::{admits_divergence, announces_resumptions, bare, with_data};
 use crate::config::Membership;
 use crate::effect::{Effect, Observation, PersistOp, Port};
 use crate::election::Vote;
@@ -74,6 +74,19 @@ enum SyncOrigin {
     Observer(LinkId),
 }
 
+/// What a learner knows of the heartbeat.
+#[derive(Debug, Default)]
+struct Contact {
+    /// The last PING, if it came from a member of this release.
+    heartbeat: Option<Heartbeat>,
+    /// When this member last sent a PING.
+    reported: Instant,
+    /// This member read its link all the time since then.
+    listening_since: Instant,
+    /// When [`Learner::require_contact`] is due.
+    next_check: Instant,
+}
+
 /// The learning role.
 #[derive(Debug)]
 pub(crate) struct Learner {
@@ -89,6 +102,8 @@ pub(crate) struct Learner {
     deadline: Instant,
     last_heard: Instant,
     contact: Contact,
+    /// From LEADERINFO. An observer master never says so: the leader cannot tell the sessions of its observers apart.
+    pub leader_logs_resumptions: bool,
     /// True while this member follows, and takes no clients and no observers because its disk is slow.
     pub stands_aside: bool,
     /// End of what is known to be committed while synchronizing; becomes `journal.committed()` with UPTODATE.
@@ -135,6 +150,7 @@ impl Learner {
             deadline: ctx.now.mono.plus_ms(limit),
             last_heard: ctx.now.mono,
             contact: Contact::default(),
+            leader_logs_resumptions: false,
             stands_aside: false,
             sync_committed: Zxid::ZERO,
             acked_history: Zxid::ZERO,
@@ -242,6 +258,7 @@ impl Learner {
         if packet.kind != PacketType::LeaderInfo {
             return Err(RoleEnd::because(format!("{:?} where LEADERINFO was due", packet.kind)));
         }
+        self.leader_logs_resumptions = announces_resumptions(packet);
         let accepted = ctx.base.epochs().accepted;
         self.epoch = plausible::epoch(packet.zxid, accepted)
             .map_err(|why| self.stream_fault(ctx, format!("LEADERINFO: {why}")))?;

@@ -13,7 +13,6 @@ use crate::zab::base::{Ctx, RoleResult};
 use crate::zab::clients::{Clients, PendingSession};
 use crate::zab::observer_master::{Forward, RevalidatedFor};
 use crate::zab::packets::{ForwardedRequest, with_data};
-use crate::zab::primary::sync_path;
 
 impl Learner {
     /// A client connected to this member.
@@ -63,14 +62,14 @@ impl Learner {
             return;
         }
         let upgrade = ctx.upgrade_for(&request);
-        let ClientRequest { session, xid, op, body, auth } = request;
+        let ClientRequest { session, xid, op, body, auth } = request.clone();
         if op == OpCode::Sync as i32 {
             self.syncs.push_back(SyncOrigin::Client(session));
-            ctx.base.clients.syncing(session, conn, xid, sync_path(&body), None);
+            ctx.base.clients.syncing(conn, request, None);
         } else if upgrade == SessionUpgrade::Forbidden {
-            ctx.base.clients.waiting_for_refusal(session, conn, xid);
+            ctx.base.clients.waiting_for_refusal(conn, request);
         } else {
-            ctx.base.clients.waiting(session, conn, xid, body.len());
+            ctx.base.clients.waiting(conn, request);
         }
         if let SessionUpgrade::Needed(timeout_ms) = upgrade {
             self.sessions.touch(session, timeout_ms);
@@ -92,7 +91,11 @@ impl Learner {
         {
             return;
         }
-        ctx.base.clients.reattached(session, valid, ctx.out);
+        if valid && packet.zxid > ctx.base.journal.applied() {
+            ctx.base.clients.reattach_at(session, packet.zxid);
+        } else {
+            ctx.base.clients.reattached(session, valid, ctx.out);
+        }
     }
 
     /// The leader has answered the oldest sync. Every COMMIT before it has already come, but this member may not have

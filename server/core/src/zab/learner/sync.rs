@@ -37,6 +37,10 @@ impl Learner {
                 self.lacks_after =
                     packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.stage = Stage::AwaitingImage(packet.zxid);
+                // A snapshot brings no watch events and no answers.
+                if !mutant!("holds_across_snap") {
+                    ctx.abandon_hold();
+                }
                 // Memory may have no room for two trees. If the synchronization fails, the disk is read again anyway.
                 let nodes = ctx.base.applied_tree().node_count() as u64;
                 let own = OwnHistory::of(ctx.base);

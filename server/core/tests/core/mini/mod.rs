@@ -80,6 +80,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         election_finalize_ms: 200,
         epoch_wait_ms: None,
         leader_serves: true,
+        hold_connections: true,
         observer_master: true,
         wait_unusable: true,
         epoch_span: EpochSpan::default(),

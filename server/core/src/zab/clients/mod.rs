@@ -4,16 +4,23 @@
 //! the xid is the same. So a request of an earlier connection never gets the answer to a later one. A `sync` stands in
 //! the same queue: it is answered after every write before it and before any behind it.
 
+mod hold;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use zk_jute::request::{MultiResult, Response};
+use bytes::Bytes;
+use zk_jute::request::{MultiResult, Request, Response};
 use zk_jute::txn::{LoggedTxn, Txn};
-use zk_jute::{ErrorCode, OpCode, SessionId, Zxid};
+use zk_jute::{Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 
 use crate::effect::{ClientMessage, Effect, Sink};
-use crate::input::ConnId;
+use crate::input::{ClientCommand, ClientRequest, ConnId};
+use crate::time::Instant;
 use crate::tree::Applied;
+
+/// The xid of the transaction without effect that a leader logs when a client resumes its session.
+pub(crate) const RESUMED_CXID: i32 = i32::MIN + 1;
 
 /// What a request waits for.
 #[derive(Debug)]
@@ -31,10 +38,16 @@ enum Awaited {
 #[derive(Debug)]
 struct Waiting {
     conn: ConnId,
-    xid: i32,
+    /// A member sends it again if the next leader lacks it.
+    request: ClientRequest,
     awaited: Awaited,
+}
+
+impl Waiting {
     /// Of a write that will be logged; otherwise 0.
-    bytes: usize,
+    fn bytes(&self) -> usize {
+        if matches!(self.awaited, Awaited::Txn) { self.request.body.len() } else { 0 }
+    }
 }
 
 /// A session that waits for its creation or re-attachment.
@@ -42,6 +55,18 @@ struct Waiting {
 pub(crate) struct PendingSession {
     pub conn: ConnId,
     pub timeout_ms: i32,
+}
+
+/// The time between two leaders.
+#[derive(Debug)]
+pub(crate) struct Hold {
+    pub until: Instant,
+    /// Of the lost leader.
+    pub epoch: Epoch,
+    /// The data of `/zookeeper/config`, which can change without a watch event.
+    pub configuration: Option<Bytes>,
+    /// Sessions that were heard from meanwhile, with their timeouts. Bound: the connections.
+    pub touched: BTreeMap<SessionId, i32>,
 }
 
 /// Connections of this member and what they wait for. Bound: one entry per request that a connection lets be
@@ -54,7 +79,11 @@ pub(crate) struct Clients {
     /// Sessions that have a [`Awaited::Turn`] in their queue, and how many.
     in_turn: BTreeMap<SessionId, usize>,
     creating: BTreeMap<SessionId, PendingSession>,
-    reattaching: BTreeMap<SessionId, PendingSession>,
+    /// Each with the transaction that logs the resumption, once the leader has named it.
+    reattaching: BTreeMap<SessionId, (PendingSession, Option<Zxid>)>,
+    pub hold: Option<Hold>,
+    /// Commands that wait for a role that takes them, in their order. The limits of the connections bound them.
+    pub deferred: VecDeque<(ConnId, ClientCommand)>,
     outstanding: u64,
     outstanding_bytes: usize,
 }
@@ -67,18 +96,25 @@ impl Clients {
     /// The leader is asked whether a client may resume its session. An earlier connection that waits for the same
     /// session is closed.
     pub(crate) fn reattaching(&mut self, session: SessionId, pending: PendingSession, out: &mut dyn Sink) {
-        if let Some(older) = self.reattaching.insert(session, pending) {
+        if let Some((older, _)) = self.reattaching.insert(session, (pending, None)) {
             Self::tell(older.conn, ClientMessage::Close, out);
         }
     }
 
     /// The leader has answered whether the session is valid.
     pub(crate) fn reattached(&mut self, session: SessionId, valid: bool, out: &mut dyn Sink) {
-        let Some(pending) = self.reattaching.remove(&session) else { return };
+        let Some((pending, _)) = self.reattaching.remove(&session) else { return };
         if valid {
             self.attach(session, pending, out);
         } else {
             Self::tell(pending.conn, ClientMessage::SessionInvalid, out);
+        }
+    }
+
+    /// The session is valid, and its connection is established when `zxid` is applied here.
+    pub(crate) fn reattach_at(&mut self, session: SessionId, zxid: Zxid) {
+        if let Some((_, resumption)) = self.reattaching.get_mut(&session) {
+            *resumption = Some(zxid);
         }
     }
 
@@ -100,44 +136,40 @@ impl Clients {
     }
 
     /// Remembers that a connection waits for the transaction of this request.
-    pub(crate) fn waiting(&mut self, session: SessionId, conn: ConnId, xid: i32, bytes: usize) {
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Txn, bytes });
+    pub(crate) fn waiting(&mut self, conn: ConnId, request: ClientRequest) {
+        self.push(Waiting { conn, request, awaited: Awaited::Txn });
     }
 
     /// The same for a request that will fail: see [`Awaited::Refusal`].
-    pub(crate) fn waiting_for_refusal(&mut self, session: SessionId, conn: ConnId, xid: i32) {
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Refusal, bytes: 0 });
+    pub(crate) fn waiting_for_refusal(&mut self, conn: ConnId, request: ClientRequest) {
+        self.push(Waiting { conn, request, awaited: Awaited::Refusal });
     }
 
     /// Remembers that a connection waits for a sync, and for `after` to be applied, if that is known already.
-    pub(crate) fn syncing(
-        &mut self,
-        session: SessionId,
-        conn: ConnId,
-        xid: i32,
-        path: Arc<str>,
-        after: Option<Zxid>,
-    ) {
-        self.in_turn(session, conn, xid, Response::Path(path), after);
+    pub(crate) fn syncing(&mut self, conn: ConnId, request: ClientRequest, after: Option<Zxid>) {
+        let path = match Request::decode(OpCode::Sync, &mut Reader::new(request.body.clone())) {
+            Ok(Request::Sync { path }) => path,
+            _ => Arc::from(""),
+        };
+        self.in_turn(conn, request, Response::Path(path), after);
     }
 
     /// Remembers that a connection gets `response` once everything before it is answered and `after` is applied.
     pub(crate) fn in_turn(
         &mut self,
-        session: SessionId,
         conn: ConnId,
-        xid: i32,
+        request: ClientRequest,
         response: Response,
         after: Option<Zxid>,
     ) {
-        *self.in_turn.entry(session).or_default() += 1;
-        self.push(session, Waiting { conn, xid, awaited: Awaited::Turn { response, after }, bytes: 0 });
+        *self.in_turn.entry(request.session).or_default() += 1;
+        self.push(Waiting { conn, request, awaited: Awaited::Turn { response, after } });
     }
 
-    fn push(&mut self, session: SessionId, waiting: Waiting) {
+    fn push(&mut self, waiting: Waiting) {
         self.outstanding += 1;
-        self.outstanding_bytes += waiting.bytes;
-        self.waiting.entry(session).or_default().push_back(waiting);
+        self.outstanding_bytes += waiting.bytes();
+        self.waiting.entry(waiting.request.session).or_default().push_back(waiting);
     }
 
     /// The leader has answered the session's oldest open sync, which is complete once `reached` is applied here.
@@ -168,7 +200,7 @@ impl Clients {
             if *after > applied {
                 return;
             }
-            let Some(Waiting { conn, xid, awaited: Awaited::Turn { response, .. }, .. }) = queue.pop_front()
+            let Some(Waiting { conn, request, awaited: Awaited::Turn { response, .. } }) = queue.pop_front()
             else {
                 return;
             };
@@ -179,7 +211,7 @@ impl Clients {
                     self.in_turn.remove(&session);
                 }
             }
-            Self::tell(conn, ClientMessage::Reply { xid, zxid: applied, err: 0, response }, out);
+            Self::tell(conn, ClientMessage::Reply { xid: request.xid, zxid: applied, err: 0, response }, out);
         }
         if queue.is_empty() {
             self.waiting.remove(&session);
@@ -193,7 +225,15 @@ impl Clients {
             if let Some(pending) = self.creating.remove(&session) {
                 self.attach(session, pending, out);
             }
+        } else if txn.header.cxid == RESUMED_CXID && matches!(txn.txn, Txn::Error { err: 0 }) {
+            self.moved_away(session, out);
+            if self.reattaching.get(&session).is_some_and(|(_, at)| *at == Some(txn.header.zxid)) {
+                self.reattached(session, true, out);
+            }
         } else {
+            if self.hold.is_some() {
+                self.answer_syncs_before(session, txn, out);
+            }
             self.answer(session, txn, applied, out);
         }
         // After every transaction, of whichever session. A completed sync that stayed first in its queue would hide the
@@ -209,14 +249,14 @@ impl Clients {
     fn answer(&mut self, session: SessionId, txn: &LoggedTxn, applied: &Applied, out: &mut dyn Sink) {
         let Some(queue) = self.waiting.get_mut(&session) else { return };
         let awaits = |head: &Waiting| {
-            head.xid == txn.header.cxid && matches!(head.awaited, Awaited::Txn | Awaited::Refusal)
+            head.request.xid == txn.header.cxid && matches!(head.awaited, Awaited::Txn | Awaited::Refusal)
         };
         if !queue.front().is_some_and(awaits) {
             return;
         }
         let Some(head) = queue.pop_front() else { return };
         self.outstanding -= 1;
-        self.outstanding_bytes -= head.bytes;
+        self.outstanding_bytes -= head.bytes();
         if queue.is_empty() {
             self.waiting.remove(&session);
         }
@@ -236,7 +276,7 @@ impl Clients {
             Awaited::Txn | Awaited::Turn { .. } => (applied.err, response),
         };
         let zxid = txn.header.zxid;
-        Self::tell(head.conn, ClientMessage::Reply { xid: head.xid, zxid, err, response }, out);
+        Self::tell(head.conn, ClientMessage::Reply { xid: head.request.xid, zxid, err, response }, out);
     }
 
     /// The session has ended: its connection is closed, and its requests get no answer.
@@ -248,13 +288,13 @@ impl Clients {
         self.in_turn.remove(&session);
         if let Some(queue) = self.waiting.remove(&session) {
             self.outstanding -= queue.len() as u64;
-            self.outstanding_bytes -= queue.iter().map(|waiting| waiting.bytes).sum::<usize>();
+            self.outstanding_bytes -= queue.iter().map(Waiting::bytes).sum::<usize>();
         }
     }
 
     /// A `closeSession` with the xid 0 is proposed. That is an expiry, unless the client itself has sent it.
     pub(crate) fn expiring(&mut self, session: SessionId, out: &mut dyn Sink) {
-        if !self.waiting.get(&session).into_iter().flatten().any(|waiting| waiting.xid == 0) {
+        if !self.waiting.get(&session).into_iter().flatten().any(|waiting| waiting.request.xid == 0) {
             self.moved_away(session, out);
         }
     }
@@ -276,7 +316,7 @@ impl Clients {
             self.attached.remove(&session);
         }
         self.creating.retain(|_, pending| pending.conn != conn);
-        self.reattaching.retain(|_, pending| pending.conn != conn);
+        self.reattaching.retain(|_, (pending, _)| pending.conn != conn);
     }
 
     /// Requests not yet answered.
@@ -346,8 +386,10 @@ mod tests {
     #[test]
     fn a_sync_that_waits_for_the_creation_of_a_session_hides_no_request_behind_it() {
         let mut clients = Clients::default();
-        clients.syncing(SESSION, CONN, 1, Arc::from("/"), Some(Zxid(4)));
-        clients.waiting(SESSION, CONN, 2, 10);
+        let request =
+            |xid| ClientRequest { session: SESSION, xid, op: 0, body: "body".into(), auth: Vec::new() };
+        clients.syncing(CONN, request(1), Some(Zxid(4)));
+        clients.waiting(CONN, request(2));
         assert_eq!(done(&mut clients, SessionId(2), 0, 4, Txn::CreateSession { timeout_ms: 1 }), [1]);
         assert_eq!(done(&mut clients, SESSION, 2, 5, Txn::Error { err: 0 }), [2]);
         assert_eq!((clients.outstanding(), clients.outstanding_bytes()), (0, 0));
