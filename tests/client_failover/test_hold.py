@@ -2,6 +2,8 @@
 
 import contextlib
 import signal
+import socket
+import struct
 import subprocess
 import threading
 import time
@@ -112,3 +114,21 @@ def test_connections_are_held_when_a_java_member_takes_over(make_ensemble):
         resign(leader, "--successor=1")
         assert ensemble.leader() is ensemble[1]
     assert_no_digest_mismatch(ensemble.members)
+
+
+def test_a_handshake_whose_client_has_left_resumes_no_session(make_ensemble):
+    """Fault: after the hold, it took the session from the connection that the client had opened meanwhile."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    leader = ensemble.leader()
+    waiting, other = (member for member in ensemble.members if member is not leader)
+    with client(leader.address, timeout=TIMEOUT_S) as zk:
+        session, password = zk.client_id
+        other.kill()
+        leader.kill()
+        wait_until(lambda: not waiting.mode(), 30, "it has no leader")
+        request = struct.pack(">iqiqi", 0, 0, TIMEOUT_S * 1000, session, len(password)) + password
+        with socket.create_connection(("127.0.0.1", waiting.port), 30) as link:
+            link.sendall(struct.pack(">i", len(request)) + request)
+            link.shutdown(socket.SHUT_WR)
+            other.launch()
+            assert link.recv(64) == b""

@@ -185,6 +185,7 @@ impl Options {
         let more = choose_more(seed, &mut rules);
         let (acts, act_every) = choose_acts(seed, calm);
         let (volume, prealloc) = choose_space(seed);
+        let (sync_limit, timing) = choose_timing(seed);
         Self {
             seed,
             voters,
@@ -195,8 +196,8 @@ impl Options {
             wait_unusable: false,
             tick_ms: 100,
             init_limit: 10,
-            sync_limit: 5,
-            timing: choose_timing(seed),
+            sync_limit,
+            timing,
             hold_connections: Prng::new(seed, "holds").chance(850),
             snap_count: *prng.pick(&[6, 12, 30, 100]).unwrap_or(&30),
             commit_log_count: *prng.pick(&[1, 3, 10, 50, 500]).unwrap_or(&10) as usize,
@@ -301,9 +302,13 @@ fn choose_more(seed: u64, rules: &mut Rules) -> bool {
 }
 
 /// In half of the runs, members are as much quicker than syncLimit as the delays of network and disks allow.
-fn choose_timing(seed: u64) -> Timing {
-    let quick = Prng::new(seed, "timing").chance(500);
-    if quick { Timing { heartbeat_ms: 30, silence_ms: 180 } } else { Timing::of(100, 5) }
+/// In one of eight, they are more patient than the sessions, which only the leases protect then.
+fn choose_timing(seed: u64) -> (u64, Timing) {
+    match Prng::new(seed, "timing").below(8) {
+        0..4 => (5, Timing { heartbeat_ms: 30, silence_ms: 180 }),
+        4 => (12, Timing { heartbeat_ms: 30, silence_ms: 1_200 }),
+        _ => (5, Timing::of(100, 5)),
+    }
 }
 
 fn choose_freezes(seed: u64) -> Vec<(FaultKind, u64)> {

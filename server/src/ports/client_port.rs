@@ -371,6 +371,9 @@ impl Session<'_> {
             if self.admission.view.take_reset() {
                 self.conn.reset_stats();
             }
+            if self.conn.handshake_waits() && self.input.len() < READ_LITTLE {
+                self.receive();
+            }
             self.conn.set_overloaded(self.port.is_overloaded());
             self.conn.drive(now, &mut self.input);
             self.share.update(&mut self.conn);

@@ -383,6 +383,12 @@ impl ClientConn {
         }
     }
 
+    /// True while the connect request waits. If the client leaves meanwhile, the owner of the socket must notice that:
+    /// the resumption would take the session from the client's next connection.
+    pub const fn handshake_waits(&self) -> bool {
+        self.connect_request.is_some()
+    }
+
     /// This connection's number.
     pub const fn id(&self) -> ConnId {
         self.conn

@@ -8,13 +8,12 @@ use crate::zab::base::RoleEnd;
 impl Peer {
     pub(super) fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
         let waits = self.defers() || !self.base.clients.deferred.is_empty();
-        match (command, &mut self.base.clients.hold) {
-            (ClientCommand::Touch { session, timeout_ms }, Some(hold)) => {
-                hold.touched.insert(session, timeout_ms);
-            }
-            (touch @ ClientCommand::Touch { .. }, None) => self.take_command(parts, conn, touch),
-            (command, _) if waits => self.base.clients.deferred.push_back((conn, command)),
-            (command, _) => self.take_command(parts, conn, command),
+        match command {
+            // The end of the hold renews all sessions.
+            ClientCommand::Touch { .. } if self.base.clients.hold.is_some() => {}
+            ClientCommand::Touch { .. } => self.take_command(parts, conn, command),
+            _ if waits => self.base.clients.deferred.push_back((conn, command)),
+            _ => self.take_command(parts, conn, command),
         }
     }
 

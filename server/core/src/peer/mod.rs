@@ -226,7 +226,7 @@ impl Peer {
         (self.serves() == Some(true)).then_some(self.base.config.timing.heartbeat_ms)
     }
 
-    /// No local session expires in a hold, because its touches wait.
+    /// No local session expires in a hold, because a hold drops its touches.
     fn local_deadline(&self) -> Option<Instant> {
         self.base
             .local

@@ -1,6 +1,6 @@
 //! What a member does if a quorum of the others has logged a transaction long before its own disk.
 //!
-//! It applies only what its own disk has, so its clients would wait and read old data. A leader hands over. A learner
+//! It applies only what its own disk has, so its clients would wait and read old data. A leader hands over. A follower
 //! sends its clients away until the disk keeps up again. If all disks are slow, none is behind a quorum, and nothing happens.
 
 use super::{CtxParts, Peer, RoleState};
@@ -10,7 +10,9 @@ use crate::mutants::mutant;
 impl Peer {
     /// Runs after each input.
     pub(super) fn watch_disk(&mut self, parts: &mut CtxParts<'_>) {
-        if self.serves() != Some(true) || mutant!("slow_disk_serves") {
+        // An observer logs only after the commit, so it cannot tell whether the other disks are faster.
+        let observes = matches!(&self.role, RoleState::Learning(learner) if learner.observer);
+        if self.serves() != Some(true) || observes || mutant!("slow_disk_serves") {
             return self.base.disk_lag.suspend(parts.now.mono);
         }
         let (base, now) = (&mut self.base, parts.now.mono);

@@ -13,6 +13,8 @@ use crate::time::Instant;
 const ROUND: &str = "round";
 /// From a learner: its clock, in milliseconds.
 const CLOCK: &str = "clock";
+/// From a follower: 1 while its disk is slow.
+const SLOW: &str = "slow";
 /// To a learner: the start of its leases, in milliseconds of its clock.
 const CONFIRMED: &str = "confirmed";
 /// To a follower: after so many milliseconds of silence, it may look for another leader.
@@ -37,8 +39,9 @@ impl Heartbeat {
     }
 
     /// Adds the figures to the answer of a learner.
-    pub(super) fn answer(self, ping: QuorumPacket, real_now: Instant) -> QuorumPacket {
-        with_figures(ping, &[(ROUND, self.round), (CLOCK, real_now.ms_since(Instant(0)) as usize)])
+    pub(super) fn answer(self, ping: QuorumPacket, real_now: Instant, slow: bool) -> QuorumPacket {
+        let clock = real_now.ms_since(Instant(0)) as usize;
+        with_figures(ping, &[(ROUND, self.round), (CLOCK, clock), (SLOW, usize::from(slow))])
     }
 }
 
@@ -62,6 +65,8 @@ pub(super) struct Answers {
     clock: Option<(usize, Instant)>,
     /// The last start of its leases that it was sent.
     granted: usize,
+    /// It has said that its disk is slow.
+    pub slow: bool,
 }
 
 impl Answers {
@@ -88,6 +93,7 @@ impl Answers {
         let Some((first, last)) = self.sent else { return };
         let round = figure(ping, ROUND).unwrap_or_else(|| first.max(self.round + 1));
         self.round = self.round.max(round.min(last));
+        self.slow = figure(ping, SLOW) == Some(1);
         self.clock = figure(ping, CLOCK).map(|clock| (clock, real_now));
     }
 
@@ -136,7 +142,7 @@ mod tests {
         let mut send = |confirmed| {
             let heartbeat = Heartbeat::read(&answers.sending(of_round(PING, 1, None), Some(at(confirmed))));
             let heartbeat = heartbeat.expect("it has a round");
-            answers.heard(&heartbeat.answer(PING, at(50_000)), at(1_000));
+            answers.heard(&heartbeat.answer(PING, at(50_000), false), at(1_000));
             heartbeat.confirmed
         };
         assert_eq!([send(0), send(1_200), send(700)], [None, Some(at(50_000)), Some(at(49_700))]);

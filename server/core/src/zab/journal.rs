@@ -246,6 +246,12 @@ impl Journal {
         self.unlogged.front().map(|oldest| oldest.since)
     }
 
+    /// Since when the disk has had `zxid`, if it has not completed that append.
+    pub(crate) fn handed_over_at(&self, zxid: Zxid) -> Option<Instant> {
+        let at = self.unlogged.binary_search_by_key(&zxid, |unlogged| unlogged.zxid).ok()?;
+        Some(self.unlogged[at].since)
+    }
+
     /// Appends that the disk has not completed.
     pub(crate) fn unlogged_count(&self) -> usize {
         self.unlogged.len()

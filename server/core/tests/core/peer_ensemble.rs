@@ -222,7 +222,7 @@ fn an_observer_whose_disk_hangs_stops_serving_within_sync_limit() {
     world.run_ms(400);
     assert!(!world.facts(4).serving);
     world.release_disk(4);
-    world.run_ms(6_000);
+    world.run_ms(2_000);
     assert!(world.tree_has(4, "/a") && world.facts(4).serving);
 }
 

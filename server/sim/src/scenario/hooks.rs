@@ -10,22 +10,6 @@ use crate::wire;
 use crate::world::World;
 
 impl World {
-    /// Breaks every link that stands between two members.
-    pub(super) fn break_links(&mut self, one: i64, other: i64) -> usize {
-        let now = self.agenda.now();
-        let links: Vec<u64> = self
-            .net
-            .standing()
-            .into_iter()
-            .filter(|(_, a, b)| (*a, *b) == (one, other) || (*a, *b) == (other, one))
-            .map(|(link, ..)| link)
-            .collect();
-        for link in &links {
-            self.net.break_link(now, *link);
-        }
-        links.len()
-    }
-
     /// Delivers one held message from `from` to `to`, and returns its kind.
     pub(super) fn let_one_through(&mut self, from: i64, to: i64) -> Option<String> {
         let now = self.agenda.now();

@@ -157,9 +157,15 @@ impl World {
 
     fn isolate_leader(&mut self) {
         let Some(leader) = self.options.machines().find(|id| self.leads(*id)) else { return };
+        // If only the followers see their links reset, the leader goes on beside its successor.
+        let deposed = self.fault_prng.chance(400);
         for other in self.options.machines().filter(|other| *other != leader) {
-            self.net.block(leader, other);
             self.net.block(other, leader);
+            if deposed {
+                self.break_links(leader, other);
+            } else {
+                self.net.block(leader, other);
+            }
         }
         let delay = self.fault_prng.between(30, 1_500) * MS;
         self.agenda.after(delay, Event::Repair(Repair::Network));
@@ -270,6 +276,22 @@ impl World {
     fn heal_later(&mut self) {
         let delay = self.fault_prng.between(50, 3_000) * MS;
         self.agenda.after(delay, Event::Repair(Repair::Network));
+    }
+
+    /// Breaks every link that stands between two members.
+    pub(crate) fn break_links(&mut self, one: i64, other: i64) -> usize {
+        let now = self.agenda.now();
+        let links: Vec<u64> = self
+            .net
+            .standing()
+            .into_iter()
+            .filter(|(_, a, b)| (*a, *b) == (one, other) || (*a, *b) == (other, one))
+            .map(|(link, ..)| link)
+            .collect();
+        for link in &links {
+            self.net.break_link(now, *link);
+        }
+        links.len()
     }
 
     fn break_some_link(&mut self) {

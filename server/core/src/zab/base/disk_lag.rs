@@ -6,10 +6,18 @@ use crate::config::Timing;
 use crate::time::Instant;
 use crate::zab::journal::Journal;
 
+/// A transaction that is committed and not logged here.
+#[derive(Clone, Copy, Debug)]
+struct Behind {
+    zxid: Zxid,
+    since: Instant,
+    /// How long the other members took for it.
+    commit_ms: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct DiskLag {
-    /// A transaction that is committed and not logged here, and since when that is so.
-    behind: Option<(Zxid, Instant)>,
+    behind: Option<Behind>,
     /// Set while the disk counts as slow: the last sign of that.
     slow_at: Option<Instant>,
 }
@@ -30,8 +38,14 @@ impl DiskLag {
         let (committed, durable) = (journal.committed(), journal.durable());
         let lags = committed > durable && !held;
         let Self { behind, slow_at } = self;
-        *behind = lags.then(|| behind.filter(|(zxid, _)| *zxid > durable).unwrap_or((committed, now)));
-        let lag_ms = behind.map_or(0, |(_, since)| now.ms_since(since));
+        let newest = || {
+            let commit_ms = journal.handed_over_at(committed).map_or(0, |at| now.ms_since(at));
+            Behind { zxid: committed, since: now, commit_ms }
+        };
+        *behind = lags.then(|| behind.filter(|behind| behind.zxid > durable).unwrap_or_else(newest));
+        // A transaction that misses one fsync waits for the next. So equal disks differ by up to the time of a commit.
+        let lag_ms =
+            behind.map_or(0, |behind| now.ms_since(behind.since).saturating_sub(2 * behind.commit_ms));
         // A disk near the limit must not send its clients away again and again.
         let limit_ms = if slow_at.is_some() { timing.silence_ms / 2 } else { timing.silence_ms };
         if behind.is_some() && lag_ms >= limit_ms {

@@ -3,14 +3,11 @@
 //! That is safe only if the lost leader logged each resumed session. Otherwise a connection could belong to a session that
 //! has moved, and its writes would land behind newer ones.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use zk_jute::Epoch;
 
 use super::{Base, Ctx};
 use crate::effect::Effect;
-use crate::input::{ClientCommand, ConnId};
 use crate::mutants::mutant;
 use crate::shared::Service;
 use crate::tree::CONFIG_NODE;
@@ -45,7 +42,6 @@ impl Ctx<'_> {
             until: self.now.mono.plus_ms(self.base.config.timing.hold_ms()),
             epoch: self.base.epochs.current,
             configuration: self.base.published_configuration(),
-            touched: BTreeMap::new(),
         });
     }
 
@@ -75,10 +71,6 @@ impl Ctx<'_> {
         };
         for (session, xid) in clients.repeat_unanswered(may_repeat, self.out) {
             trail.iter_mut().for_each(|trail| trail.forget(session, xid));
-        }
-        for (session, timeout_ms) in hold.touched {
-            // No role answers a touch, so it needs no connection.
-            clients.deferred.push_front((ConnId(0), ClientCommand::Touch { session, timeout_ms }));
         }
     }
 }

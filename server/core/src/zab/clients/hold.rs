@@ -62,6 +62,10 @@ impl Clients {
             commands.splice(..0, self.attached.iter().map(again));
         }
         commands.into_iter().rev().for_each(|command| self.deferred.push_front(command));
+        // The leader may not have got the last touches, and a hold drops them.
+        for (conn, &(session, timeout_ms)) in &self.sessions {
+            self.deferred.push_front((*conn, ClientCommand::Touch { session, timeout_ms }));
+        }
         repeated
     }
 }

@@ -65,8 +65,6 @@ pub(crate) struct Hold {
     pub epoch: Epoch,
     /// The data of `/zookeeper/config`, which can change without a watch event.
     pub configuration: Option<Bytes>,
-    /// Sessions that were heard from meanwhile, with their timeouts. Bound: the connections.
-    pub touched: BTreeMap<SessionId, i32>,
 }
 
 /// Connections of this member and what they wait for. Bound: one entry per request that a connection lets be
@@ -74,7 +72,8 @@ pub(crate) struct Hold {
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     attached: BTreeMap<SessionId, ConnId>,
-    sessions: BTreeMap<ConnId, SessionId>,
+    /// Each with its timeout.
+    sessions: BTreeMap<ConnId, (SessionId, i32)>,
     waiting: BTreeMap<SessionId, VecDeque<Waiting>>,
     /// Sessions that have a [`Awaited::Turn`] in their queue, and how many.
     in_turn: BTreeMap<SessionId, usize>,
@@ -126,7 +125,7 @@ impl Clients {
             self.sessions.remove(&older);
             Self::tell(older, ClientMessage::Close, out);
         }
-        self.sessions.insert(pending.conn, session);
+        self.sessions.insert(pending.conn, (session, pending.timeout_ms));
         Self::tell(pending.conn, ClientMessage::Established { session, timeout_ms: pending.timeout_ms }, out);
     }
 
@@ -310,7 +309,7 @@ impl Clients {
     /// The connection is closed. Its requests stay in the queue, so that the order of the session's queue holds. The
     /// adapter drops the answers, because it does not know the connection any more.
     pub(crate) fn disconnected(&mut self, conn: ConnId) {
-        if let Some(session) = self.sessions.remove(&conn)
+        if let Some((session, _)) = self.sessions.remove(&conn)
             && self.attached.get(&session) == Some(&conn)
         {
             self.attached.remove(&session);

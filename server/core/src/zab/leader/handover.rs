@@ -16,8 +16,8 @@ use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 
 impl Leader {
-    /// The successor: `wanted`, or else the synced follower with the longest log. Of equals, the one with the highest
-    /// id.
+    /// The successor: `wanted`, or else the synced follower with the longest log among those that keep up. Of equals,
+    /// the one with the highest id.
     ///
     /// # Errors
     /// `wanted` is no synced voter or is behind, or there is no synced voter.
@@ -28,7 +28,8 @@ impl Leader {
                 && ctx.base.quorum().weight(handler.sid) > 0
         };
         let mut candidates: Vec<&LearnerHandler> = self.handlers.values().filter(able).collect();
-        candidates.sort_by_key(|handler| std::cmp::Reverse((handler.acked, handler.sid)));
+        let keeps_up = |handler: &LearnerHandler| !handler.answers.slow && !is_late(ctx, handler);
+        candidates.sort_by_key(|handler| std::cmp::Reverse((keeps_up(handler), handler.acked, handler.sid)));
         let Some(wanted) = wanted else {
             let best = candidates.first().map(|handler| handler.sid);
             return best.ok_or_else(|| "no other voter is synced".to_owned());
@@ -72,7 +73,8 @@ impl Leader {
         if journal.next_uncommitted().is_some() || journal.backlog() > 0 && !ctx.base.disk_lag.is_slow() {
             return Ok(());
         }
-        let standing = handover.successor.filter(|sid| self.link_of(*sid).is_some());
+        let handler = handover.successor.and_then(|sid| self.handlers.get(&self.link_of(sid)?));
+        let standing = handler.filter(|handler| !is_late(ctx, handler)).map(|handler| handler.sid);
         let Some(sid) = standing.or_else(|| self.successor(ctx, None).ok()) else { return resigned };
         let link = self.link_of(sid).and_then(|link| self.handlers.get(&link));
         let acked = link.map_or(Zxid::ZERO, |handler| handler.acked);
@@ -96,7 +98,8 @@ impl Leader {
         };
         handover.extra = Some(Arc::clone(&txn));
         (handover.successor, handover.extra_sent_to) = (Some(sid), Some(sid));
-        if let Some(handler) = self.link_of(sid).and_then(|link| self.handlers.get_mut(&link)) {
+        let handler = self.link_of(sid).and_then(|link| self.handlers.get_mut(&link));
+        if let Some(handler) = handler.filter(|handler| handler.last_queued < txn.header.zxid) {
             handler.queue_txn(PacketType::Proposal, &txn, ctx.out);
             handler.expect_ack(txn.header.zxid, ctx.now.mono);
         }
@@ -119,4 +122,9 @@ impl Leader {
     pub(crate) const fn is_resigning(&self) -> bool {
         self.handover.is_some() || self.reconfig.is_over()
     }
+}
+
+/// All writes wait for the successor, so one that takes this long is replaced.
+fn is_late(ctx: &Ctx<'_>, follower: &LearnerHandler) -> bool {
+    follower.ack_delay_ms(ctx.now.mono) >= ctx.base.config.timing.silence_ms
 }

@@ -91,7 +91,7 @@ pub(crate) struct Leader {
 pub(crate) struct Handover {
     /// When the leadership ends, even if the successor has not caught up.
     until: Instant,
-    /// The chosen follower. If it disconnects, another one is chosen.
+    /// The chosen follower. If it disconnects or is late, another one is chosen.
     successor: Option<ServerId>,
     /// The transaction that only the successor gets. If the successor changes, the next one gets the same.
     extra: Option<Arc<LoggedTxn>>,

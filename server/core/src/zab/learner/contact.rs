@@ -29,7 +29,7 @@ impl Learner {
         ctx.base.count_memory();
         let mut ping = ctx.base.memory.reporting(ping);
         if let Some(heartbeat) = self.contact.heartbeat {
-            ping = heartbeat.answer(ping, ctx.base.clock.real_now());
+            ping = heartbeat.answer(ping, ctx.base.clock.real_now(), self.stands_aside);
         }
         self.contact.reported = ctx.now.mono;
         self.send(ctx, ping);

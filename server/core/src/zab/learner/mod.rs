@@ -111,6 +111,8 @@ pub(crate) struct Learner {
     /// End of the history that NEWLEADER's ACK covers; later proposals are acknowledged one by one.
     acked_history: Zxid,
     sessions: LearnerSessions,
+    /// How many REVALIDATEs of each session are unanswered. Only the last answer is for the connection that waits.
+    revalidating: BTreeMap<SessionId, usize>,
     /// Syncs forwarded to the leader, answered in order. Bound: part of the requests outstanding.
     syncs: VecDeque<SyncOrigin>,
     /// Syncs of observers that the leader has answered, and that wait until this member has applied as much.
@@ -155,6 +157,7 @@ impl Learner {
             sync_committed: Zxid::ZERO,
             acked_history: Zxid::ZERO,
             sessions: LearnerSessions::new(ctx.base.my_id(), ctx.now.wall_ms),
+            revalidating: BTreeMap::new(),
             syncs: VecDeque::new(),
             settled_syncs: VecDeque::new(),
             master: None,
@@ -443,7 +446,11 @@ impl Learner {
 
     /// Begins to serve. With a slow disk it takes no clients yet.
     fn start_serving(&mut self, ctx: &mut Ctx<'_>) {
-        self.stands_aside = ctx.base.disk_lag.is_slow();
+        // The leader takes the sessions of an observer master and of its observers for those of one member.
+        if self.target.1 == Port::ObserverMaster {
+            ctx.abandon_hold();
+        }
+        self.stands_aside = !self.observer && ctx.base.disk_lag.is_slow();
         ctx.start_serving(self.epoch, !self.stands_aside);
     }
 

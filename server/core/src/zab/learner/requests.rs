@@ -30,6 +30,7 @@ impl Learner {
                 if let Some(master) = &mut self.master {
                     master.revalidating_here(session);
                 }
+                *self.revalidating.entry(session).or_default() += 1;
                 let data = encode_revalidate(session, timeout_ms);
                 self.send(ctx, with_data(PacketType::Revalidate, Zxid(-1), data));
             }
@@ -91,7 +92,9 @@ impl Learner {
         {
             return;
         }
-        if valid && packet.zxid > ctx.base.journal.applied() {
+        if let Some(open @ 2..) = self.revalidating.remove(&session) {
+            self.revalidating.insert(session, open - 1);
+        } else if valid && packet.zxid > ctx.base.journal.applied() {
             ctx.base.clients.reattach_at(session, packet.zxid);
         } else {
             ctx.base.clients.reattached(session, valid, ctx.out);
