@@ -96,6 +96,12 @@ impl Player {
         if found == expected { Ok(()) } else { Err(format!("{id} has {}", found.join(" "))) }
     }
 
+    /// `expect-connections N COUNT`: those of clients, with or without a session.
+    pub(super) fn expect_connections(&self, id: i64, expected: u64) -> Step {
+        let found = self.world.node(id).proc.as_ref().map_or(0, |process| process.conns.len() as u64);
+        if found == expected { Ok(()) } else { Err(format!("{id} has {found}")) }
+    }
+
     /// `expect-never LINE`: so far nothing was said that begins so.
     pub(super) fn expect_never(&self, text: &str) -> Step {
         let lines = self.world.transcript.as_deref().unwrap_or_default();

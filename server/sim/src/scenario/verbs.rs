@@ -13,7 +13,7 @@
 //! - assertions: `expect-leader N`, `expect-no-leader`, `expect-role N ROLE [serving]`, `expect-halt N REASON`,
 //!   `expect-tree N has|lacks PATH`, `expect-equal N..`, `expect-epochs N accepted=A current=C`, `expect-logged N E/C`,
 //!   `expect-sync N DIFF|TRUNC|SNAP`, `expect-outcome S ok|open|lost|failed`, `expect-members N ID..`,
-//!   `expect-never LINE` (nothing that begins so was said)
+//!   `expect-connections N COUNT`, `expect-never LINE` (nothing that begins so was said)
 //! - transcript: `state`, `trace on|off` (packets and commits too)
 
 use std::sync::Arc;
@@ -150,6 +150,7 @@ impl Player {
     fn expectation(&self, what: &str, rest: &[&str]) -> Step {
         match (what, rest) {
             ("leader", [leader]) => self.expect_leader(id(leader)?),
+            ("connections", [member, count]) => self.expect_connections(id(member)?, number(Some(count))?),
             ("no-leader", []) => self.expect_no_leader(),
             ("role", [member, role @ ..]) => self.expect_role(id(member)?, &role.join(" ")),
             ("halt", [member, reason]) => self.expect_halt(id(member)?, reason),

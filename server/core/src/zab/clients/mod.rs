@@ -16,6 +16,7 @@ use zk_jute::{Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 
 use crate::effect::{ClientMessage, Effect, Sink};
 use crate::input::{ClientCommand, ClientRequest, ConnId};
+use crate::mutants::mutant;
 use crate::time::Instant;
 use crate::tree::Applied;
 
@@ -92,9 +93,12 @@ impl Clients {
         self.creating.insert(session, pending);
     }
 
-    /// The leader is asked whether a client may resume its session. An earlier connection that waits for the same
-    /// session is closed.
+    /// The leader is asked whether a client may resume its session. Earlier connections of the session are closed now,
+    /// because the leader could not tell their writes from those of the new one.
     pub(crate) fn reattaching(&mut self, session: SessionId, pending: PendingSession, out: &mut dyn Sink) {
+        if !(mutant!("held_sessions_revalidated") && self.owns(pending.conn, session)) {
+            self.moved_away(session, out);
+        }
         if let Some((older, _)) = self.reattaching.insert(session, (pending, None)) {
             Self::tell(older.conn, ClientMessage::Close, out);
         }
