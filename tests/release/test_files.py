@@ -8,7 +8,7 @@ import tarfile
 import pytest
 import yaml
 from making import WITH_A_BUILD, call, make, one, tag_of
-from project import REGISTRY, REPO, VERSION, Architecture
+from project import REGISTRY, REPO, TARGET, VERSION, Architecture
 
 pytestmark = WITH_A_BUILD
 IMAGES = [(name, architecture) for name in ("zk-server", "zk-operator") for architecture in Architecture]
