@@ -309,7 +309,7 @@ def test_a_mounted_configuration_counts_and_must_have_the_protection_of_the_vari
 def test_variables_of_kubernetes_services_change_nothing(engine):
     links = {"ZOOKEEPER_CLIENT_PORT": "tcp://10.99.0.9:2181", "ZOOKEEPER_SSL_SERVICE_HOST": "10.99.0.9", "ZOOKEEPER_SSL_PORT_2281_TCP_PROTO": "tcp"}
     one = Container(engine, **links)
-    assert "dataDir=/data/" in one.until("echo conf | nc localhost 2181") and "entrypoint:" not in one.log.read_text()
+    assert "dataDir=/data/" in one.until("echo conf | nc localhost 2181 | grep dataDir") and "entrypoint:" not in one.log.read_text()
 
 
 # The last variable is the one that the message must name.
