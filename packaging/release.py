@@ -4,6 +4,7 @@
 import argparse
 import contextlib
 import os
+import shlex
 from pathlib import Path
 
 from archives import write
@@ -45,7 +46,7 @@ def publish_release() -> None:
         publish(dist, registry, options)
     chart = f"oci://{registry.name('charts/zk-operator')} --version {dist.tag}{' --plain-http' * registry.plain_http}"
     print(f"helm install zk-operator {chart} --namespace zk-operator --create-namespace")
-    print(f"kubectl apply --server-side -f {dist.folder / 'install.yaml'}")
+    print(f"kubectl apply --server-side -f {shlex.quote(str(dist.folder / 'install.yaml'))}")
 
 
 def deploy_checkout() -> None:

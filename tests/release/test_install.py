@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 from pathlib import Path
 
@@ -48,7 +49,7 @@ def images():
 @pytest.mark.parametrize("program", ["helm", "kubectl"])
 def test_the_command_that_publish_prints_leads_to_a_ready_ensemble(registry, key, tmp_path, program):
     printed = make("publish", f"REGISTRY={registry}", "PLAIN_HTTP=1", COSIGN_KEY=str(key), COSIGN_PASSWORD="")
-    call(*re.search(f"^{program} .*", printed, re.M)[0].split())
+    call(*shlex.split(re.search(f"^{program} .*", printed, re.M)[0]))
     kubectl("wait", "--for=condition=Available", "--timeout=3m", "--namespace=zk-operator", "deployment/zk-operator", timeout_s=200)
     kubectl("apply", "-f", REPO / "examples/minimal.yaml")
     kubectl("wait", "--for=condition=Ready", "--timeout=5m", "zke/zoo", timeout_s=320)
