@@ -1,9 +1,11 @@
 //! The command line and the exit codes. Imports only `config` and `lifecycle`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use zk_core::config::server_line::{HostPort, parse_host_port};
 use zk_jute::Zxid;
 
 use crate::lifecycle::LINGER_MAX;
@@ -99,6 +101,8 @@ pub enum Command {
         #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LINGER_MAX.as_secs()))]
         linger: u64,
     },
+    /// Run beside an application, and keep its connections open while members restart.
+    Proxy(ProxyArgs),
     /// Print the mode of the server of this configuration, as `zkServer.sh status` does. Exits with 1 unless it serves.
     Status {
         #[command(flatten)]
@@ -249,6 +253,42 @@ fn parse_zxid(text: &str) -> Result<Zxid, String> {
         None => text.parse(),
     };
     number.map(Zxid).map_err(|error| error.to_string())
+}
+
+/// Where the proxy listens, and how it reaches the members.
+#[derive(Debug, Args)]
+pub struct ProxyArgs {
+    /// The client ports of the members. A name may have several addresses, as that of a headless Service has.
+    #[arg(long, value_name = "HOST:PORT,...", required = true, value_delimiter = ',', value_parser = parse_member)]
+    pub members: Vec<HostPort>,
+    /// The address for the application. This port has no TLS, and its clients act with the proxy's address and
+    /// certificate.
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:2181")]
+    pub listen: SocketAddr,
+    /// Connections of the application at a time.
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
+    pub max_connections: u16,
+    /// The properties of a Java client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.* and
+    /// zookeeper.ssl.keyStore.*.
+    #[arg(long, value_name = "FILE")]
+    pub client_configuration: Option<PathBuf>,
+    /// One such property. The file wins over it.
+    #[arg(short = 'D', value_name = "KEY=VALUE")]
+    pub defines: Vec<String>,
+}
+
+/// As in a connect string, the port is 2181 by default.
+fn parse_member(text: &str) -> Result<HostPort, String> {
+    let text = text.trim();
+    if text.contains('/') {
+        return Err(
+            "expected HOST:PORT. A chroot belongs in the connect string of the application".to_owned()
+        );
+    }
+    let port = if text.ends_with(']') || !text.contains(':') { ":2181" } else { "" };
+    parse_host_port(&format!("{text}{port}")).map_err(|_| {
+        "expected HOST:PORT with a port from 1 to 65535, and an IPv6 address in brackets".to_owned()
+    })
 }
 
 /// Which server to ask, and how long to wait.

@@ -25,6 +25,7 @@ pub mod metrics;
 pub mod net;
 pub mod offline;
 pub mod ports;
+pub mod proxy;
 pub mod server;
 pub mod status;
 pub mod tls;

@@ -12,7 +12,7 @@ use zk_jute::ServerId;
 use zk_server::acts::{Act, TextOrList, Version, client};
 use zk_server::cli::{AskArgs, Cli, Command, ConfigArgs, Exit, ToolArgs};
 use zk_server::config::{self, Diagnostic, knows_old_ttls};
-use zk_server::{admin, lifecycle, log, offline, server, status};
+use zk_server::{admin, lifecycle, log, offline, proxy, server, status};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -34,6 +34,12 @@ fn main() -> ExitCode {
         }
         Command::Drain { config, timeout, linger } => {
             drain(config, Duration::from_secs(timeout), Duration::from_secs(linger))
+        }
+        Command::Proxy(args) => {
+            match config::client::load(args.client_configuration.clone(), args.defines.clone()) {
+                Ok(security) => proxy::run(args, security.tls),
+                Err(faults) => Ok(refuse(&faults)),
+            }
         }
         Command::Status { config } => match config::load_for_client_port(&config.sources()) {
             Ok(config) => status::print(&config, &mut std::io::stdout()).map(|()| Exit::Clean),

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Our server against the Java server, in the same run, on the same disk, with fsync on.
 
-    bench.py [--secs S] [--passes N] [--only standalone,ensemble,start,failover] [--full]
+    bench.py [--secs S] [--passes N] [--only standalone,ensemble,start,failover,proxy] [--full]
 
 Why pairs: a figure of its own says more of the machine than of the server. Passes alternate (Java, ours, Java, ours), each on
 fresh data, and a row is the medians of both and their ratio. A ratio above 1 is in our favour on every row: throughput is
@@ -25,6 +25,7 @@ sys.path.insert(0, str(HERE))
 from zkharness import java  # noqa: E402
 from zkharness.load import Load  # noqa: E402
 from zkharness.places import VERSIONS  # noqa: E402
+from zkharness.proxy import Proxy  # noqa: E402
 from zkharness.servers import JAVA, OURS, Ensemble, Member, end_all  # noqa: E402
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
@@ -42,8 +43,9 @@ QUICK = [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 1
 FULL = [(op, 100, s, d) for op in ("get", "set", "mixed") for s, d in ((1, 1), (16, 1), (128, 1), (1, 32), (16, 32), (128, 32))] + [
     (op, size, s, d) for op, size in (("set", 1024), ("create", 100)) for s, d in ((1, 1), (16, 1), (16, 32))
 ]
+THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
 IMPLS = (JAVA, OURS)
-PARTS = ("standalone", "ensemble", "start", "failover")
+PARTS = ("standalone", "ensemble", "start", "failover", "proxy")
 
 
 class Figures:
@@ -90,6 +92,7 @@ class Bench:
         self.figures = Figures()
         self.points = FULL if arguments.full else QUICK
         self.other_cores = []
+        self.proxy_rows = {}
 
     def fresh(self, impl, members):
         directory = self.root / f"{impl}-{members}"
@@ -139,10 +142,10 @@ class Bench:
         self.figures.add(f"{row}: server CPU s per 1,000 ops", impl, report["server_cpu_secs_per_kop"], "lower")
         print(f"  {impl:4} {row}: {report['ops_per_sec']:,.0f}/s p50 {report['p50_ms']:.2f} p99 {report['p99_ms']:.2f} ms, CPU {report['server_cpu_secs_per_kop']:.4f}", flush=True)
 
-    def rss_mib(self, members):
+    def rss_mib(self, members, field="VmRSS:"):
         def one(member):
             with open(f"/proc/{member.pid}/status") as status:
-                return next(int(line.split()[1]) for line in status if line.startswith("VmRSS:")) / 1024
+                return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
 
         return statistics.mean(one(member) for member in members)
 
@@ -178,6 +181,25 @@ class Bench:
             leader.start()
         self.stop(members)
 
+    def proxy(self):
+        """The same server without and with the proxy. The rows have no counterpart with Java."""
+        (member,) = self.fresh(OURS, 1)
+        with Proxy(self.root, member.start().address) as proxy:
+            for op, size, sessions, depth in THROUGH_PROXY:
+                direct, through = (self.load.run([one], self.arguments.secs, op, sessions, depth, size) for one in (member, proxy))
+                row = f"{op} {size:,} B, {sessions} x {depth}"
+                if through["errors"] or through["lost_sessions"]:
+                    raise RuntimeError(f"proxy {row}: {through['errors']} errors, {through['lost_sessions']} lost sessions")
+                figures = [report[key] for key in ("ops_per_sec", "p50_ms", "p99_ms") for report in (direct, through)]
+                self.proxy_rows.setdefault(row, []).append([*figures, self.rss_mib([proxy], "VmHWM:")])
+        member.stop()
+
+    def proxy_table(self):
+        lines = ["| | ops/s: direct | proxy | p50 ms: direct | proxy | p99 ms: direct | proxy | most memory of the proxy, MiB |", "|---" * 8 + "|"]
+        for row, passes in self.proxy_rows.items():
+            lines.append(f"| {row} | {' | '.join(shown(statistics.median(column)) for column in zip(*passes, strict=True))} |")
+        return "\n" + "\n".join(lines) + "\n" if self.proxy_rows else ""
+
     def stop(self, members):
         for member in members:
             member.stop()
@@ -188,10 +210,11 @@ class Bench:
             "ensemble": lambda impl: self.throughput(impl, 3, "3 members"),
             "start": self.restarts,
             "failover": self.failover,
+            "proxy": lambda _: self.proxy(),
         }
         for number in range(self.arguments.passes):
             for part in self.arguments.only.split(","):
-                for impl in IMPLS:
+                for impl in (OURS,) if part == "proxy" else IMPLS:
                     print(f"pass {number + 1}: {part}, {impl}", flush=True)
                     parts[part](impl)
 
@@ -204,7 +227,7 @@ def write_report(bench, arguments):
         f"{arguments.secs} s a row, {arguments.passes} passes, medians, fsync on, heap of the Java server {HEAP_GIB} GiB. "
         "Rows are operation, bytes, sessions x requests in flight. A ratio above 1 is in favour of ours.\n"
     )
-    text = f"{head}\n{bench.figures.table()}\n"
+    text = f"{head}\n{bench.figures.table()}\n{bench.proxy_table()}"
     path = OUT / f"bench-{time.strftime('%Y%m%d-%H%M%S')}.md"
     path.write_text(text)
     (OUT / "latest.md").write_text(text)

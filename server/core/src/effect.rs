@@ -179,6 +179,8 @@ pub enum ClientMessage {
     Event { zxid: Zxid, event: WatcherEvent },
     /// As [`Self::Event`], for the many events of one transaction.
     Burst { zxid: Zxid, events: Box<Burst> },
+    /// [`Self::Close`] follows. No request without an answer has left this member, and the tree is at `zxid`.
+    Farewell { zxid: Zxid },
     /// Close without an answer (session moved, expired or closed; or the server stops serving).
     Close,
 }

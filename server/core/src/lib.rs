@@ -21,6 +21,7 @@ pub mod mutants;
 pub mod peer;
 pub mod pipeline;
 mod plausible;
+pub mod proxy;
 pub mod replay;
 mod role;
 pub mod sasl;

@@ -101,6 +101,13 @@ pub const ALL: &[(&str, &str)] = &[
     ("holds_across_snap", "a connection outlives a snapshot, which brings no answers and no watch events"),
     ("answers_in_hold", "a member without a leader answers pings and reads"),
     ("drain_drops_answers", "a member stops before it has answered the writes that it forwarded"),
+    ("farewell_with_open_writes", "a proxy repeats a write that its member has already forwarded"),
+    ("proxy_moves_without_farewell", "a proxy moves a session whose connection only broke"),
+    ("moves_without_events", "a session that moves misses the events between its two members"),
+    (
+        "recent_changes_with_gap",
+        "a member takes the watches of a session although it lacks some of their events",
+    ),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use zk_core::proxy::Relay;
 use zk_jute::request::{ConnectRequest, ReplyHeader, Request, RequestHeader};
 use zk_jute::{SessionId, Writer, Zxid};
 
@@ -27,6 +28,18 @@ pub struct Pending {
     /// End of the committed history when it was made.
     pub floor: Zxid,
     pub since: Nanos,
+}
+
+/// The proxy beside a client, for one connection of that client.
+#[derive(Debug)]
+pub struct Proxy {
+    pub relay: Relay,
+    /// The attempt of the relay that [`SimClient::connection`] stands for.
+    pub attempt: Option<u64>,
+    /// No byte of that attempt has reached a member.
+    pub dials: bool,
+    pub moves: u64,
+    pub tick_at: Option<Nanos>,
 }
 
 /// One client.
@@ -60,6 +73,9 @@ pub struct SimClient {
     pub stalled_until: Nanos,
     /// A scenario decides what it does.
     pub scripted: bool,
+    /// Each of its connections gets a `proxy`. `node` and `connection` are those of the proxy then.
+    pub proxied: bool,
+    pub proxy: Option<Proxy>,
 }
 
 impl SimClient {
@@ -87,6 +103,8 @@ impl SimClient {
             neglected: 0,
             stalled_until: 0,
             scripted: false,
+            proxied: false,
+            proxy: None,
         }
     }
 

@@ -35,6 +35,8 @@ pub enum Event {
     Repair(Repair),
     /// A client does its next thing.
     Client { client: usize },
+    /// A deadline of the proxy of this client may have come.
+    Proxy { client: usize },
     /// Bytes of a client reach its server; `None` is the end of the connection.
     ToServer { client: usize, connection: u64, bytes: Option<Bytes> },
     /// Bytes of a server reach a client; `None` is the end of the connection.

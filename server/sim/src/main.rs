@@ -48,6 +48,9 @@ enum Command {
         /// Plays only seeds in which an operator both changes the members and asks for acts.
         #[arg(long)]
         operated: bool,
+        /// Plays only seeds in which clients use proxies.
+        #[arg(long)]
+        proxied: bool,
         /// Goes on after a failure and lists all failing seeds at the end.
         #[arg(long)]
         keep_going: bool,
@@ -74,7 +77,7 @@ fn main() -> Result<()> {
             activate(mutant.as_deref())?;
             run_one(seed, trace.as_deref(), mutant.as_deref())
         }
-        Command::Sweep { seconds, from, count, threads, operated, keep_going, mutant } => {
+        Command::Sweep { seconds, from, count, threads, operated, proxied, keep_going, mutant } => {
             activate(mutant.as_deref())?;
             let all = Sweep::of(count.unwrap_or(u64::MAX));
             let threads = threads.unwrap_or(all.threads);
@@ -82,6 +85,7 @@ fn main() -> Result<()> {
                 from,
                 limit: Duration::from_secs(seconds),
                 operated,
+                proxied,
                 keep_going,
                 mutant,
                 threads,

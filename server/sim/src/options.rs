@@ -166,6 +166,8 @@ pub struct Options {
     pub replay_bytes: usize,
     /// The data soon fills the memory, and the buffers are tiny.
     pub little_memory: bool,
+    /// Clients reach the members through a proxy.
+    pub proxied: bool,
     pub rules: Rules,
 }
 
@@ -186,7 +188,8 @@ impl Options {
         let (acts, act_every) = choose_acts(seed, calm);
         let (volume, prealloc) = choose_space(seed);
         let (sync_limit, timing) = choose_timing(seed);
-        Self {
+        let proxied = seed % 8 == 7 || seed % 64 == 49;
+        let mut options = Self {
             seed,
             voters,
             observers,
@@ -229,8 +232,13 @@ impl Options {
             intake: choose_intake(seed),
             replay_bytes: choose_replay_bytes(seed),
             little_memory: seed % 16 == 1,
+            proxied,
             rules,
+        };
+        if proxied && !calm {
+            options.faults.push((FaultKind::Drain, 5));
         }
+        options
     }
 
     /// Ids of all machines: voters first, then observers, then those that are no members yet.
@@ -240,11 +248,14 @@ impl Options {
 
     /// The budget of `node`. With little memory, members have room for five to nine znodes beside their sessions.
     pub fn memory(&self, node: i64) -> MemoryBudget {
+        // Every second member remembers so few changes that it has to refuse some moves.
+        let recent_changes = if self.proxied && node % 2 == 0 { 200 } else { 1 << 20 };
+        let budget = MemoryBudget { recent_changes, ..MemoryBudget::default() };
         if !self.little_memory {
-            return MemoryBudget::default();
+            return budget;
         }
         let data = 8_000 + 1_200 * ((self.seed / 16 + node as u64) % 3) as usize;
-        MemoryBudget { data, window: 3_000, image: 2_000, ..MemoryBudget::default() }
+        MemoryBudget { data, window: 3_000, image: 2_000, ..budget }
     }
 
     /// True if each write of an older connection of a session comes before the answer to a newer connection's handshake.

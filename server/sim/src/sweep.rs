@@ -18,6 +18,8 @@ pub struct Sweep {
     pub limit: Duration,
     /// Plays only seeds in which an operator both changes the members and asks for acts: a quarter of them.
     pub operated: bool,
+    /// Plays only seeds in which clients use proxies: a seventh of them.
+    pub proxied: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,
     /// A named wrong behaviour of the core, switched on for every run (needs the cargo feature `mutants`).
@@ -50,6 +52,7 @@ impl Sweep {
             count,
             limit: Duration::MAX,
             operated: false,
+            proxied: false,
             keep_going: false,
             mutant: None,
             threads,
@@ -81,7 +84,8 @@ impl Sweep {
                 return;
             }
             let options = Options::swarm(seed);
-            if self.operated && (options.acts.is_empty() || !options.rules.reconfig_enabled) {
+            let is_operated = !options.acts.is_empty() && options.rules.reconfig_enabled;
+            if self.operated && !is_operated || self.proxied && !options.proxied {
                 continue;
             }
             let report = run(options, false);

@@ -11,6 +11,7 @@ mod drive;
 mod effects;
 mod faults;
 mod operator;
+mod proxies;
 mod space;
 mod storage;
 
@@ -91,6 +92,8 @@ pub struct Counters {
     pub reconfigs: u64,
     /// Acts of the operator that were done.
     pub acts: u64,
+    /// Sessions that a proxy has moved.
+    pub moves: u64,
 }
 
 impl std::ops::AddAssign for Counters {
@@ -109,6 +112,7 @@ impl std::ops::AddAssign for Counters {
             expired,
             reconfigs,
             acts,
+            moves,
         } = other;
         self.boots += boots;
         self.power_cuts += power_cuts;
@@ -123,6 +127,7 @@ impl std::ops::AddAssign for Counters {
         self.expired += expired;
         self.reconfigs += reconfigs;
         self.acts += acts;
+        self.moves += moves;
     }
 }
 
@@ -246,6 +251,7 @@ impl World {
             Event::Ambush { node } => self.ambushed(node),
             Event::Repair(repair) => self.repair(repair),
             Event::Client { client } => self.client_acts(client),
+            Event::Proxy { client } => self.proxy_ticks(client),
             Event::ToServer { client, connection, bytes } => self.reaches_server(client, connection, bytes),
             Event::ToClient { client, connection, bytes } => self.reaches_client(client, connection, bytes),
         }

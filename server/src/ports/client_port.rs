@@ -263,7 +263,10 @@ impl ClientPort {
     fn ended(&self, remote: SocketAddr, reason: &CloseReason) {
         self.metrics.connection_ended(reason);
         match reason {
-            CloseReason::PeerClosed(_) | CloseReason::SessionClosed | CloseReason::ByServer => {
+            CloseReason::PeerClosed(_)
+            | CloseReason::SessionClosed
+            | CloseReason::ByServer
+            | CloseReason::Farewell => {
                 debug!(%remote, %reason, "client connection closed");
             }
             CloseReason::BadLength { .. } => warn!(%remote, %reason, "client connection closed"),
@@ -553,6 +556,11 @@ impl Session<'_> {
                 Err(error) => return Err(error),
             }
         }
-        self.stream.shutdown().await
+        self.stream.shutdown().await?;
+        if self.conn.closing() == Some(&CloseReason::Farewell) {
+            // If the socket closed with unread requests, the system would reset the connection and drop the farewell.
+            timeout(CLOSE_PATIENCE, tokio::io::copy(&mut self.stream, &mut tokio::io::sink())).await??;
+        }
+        Ok(())
     }
 }

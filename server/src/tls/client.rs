@@ -1,19 +1,21 @@
-//! TLS for `zk-cli`, which uses threads of its own and no async runtime.
+//! TLS for `zk-cli`, which uses threads of its own and no async runtime, and for the proxy.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 
 use tokio::runtime::Builder;
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection};
+use tokio_rustls::{TlsConnector, TlsStream};
 use webpki::KeyUsage;
 
 use super::names;
 use super::provider::provider;
 use super::revocation::{ANSWER_LIMIT, Revocation};
-use super::stores::{read_identity, read_trusted};
+use super::stores::{read_files, read_identity, read_trusted};
 use super::trust::Trust;
 use crate::config::client::ClientTlsConfig;
 
@@ -55,10 +57,38 @@ impl TlsClient {
     /// The handshake failed, or the server's certificate is neither for `host` nor for its address, or has been revoked.
     pub fn connect(&self, socket: &mut TcpStream, host: &str) -> io::Result<ClientConnection> {
         let address = socket.peer_addr()?.ip().to_canonical();
-        let name = ServerName::try_from(host.to_owned()).unwrap_or_else(|_| ServerName::from(address));
-        let mut connection = ClientConnection::new(self.config.clone(), name).map_err(io::Error::other)?;
+        let mut connection = ClientConnection::new(self.config.clone(), server_name(host, address))
+            .map_err(io::Error::other)?;
         connection.complete_io(socket)?;
-        let shown = connection.peer_certificates().and_then(<[_]>::first);
+        let checked = self.check(connection.peer_certificates().unwrap_or_default(), host, address);
+        Builder::new_current_thread().enable_all().build()?.block_on(checked)?;
+        Ok(connection)
+    }
+
+    /// As [`Self::connect`], without a time limit.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn connect_async(
+        &self,
+        socket: tokio::net::TcpStream,
+        host: &str,
+    ) -> io::Result<TlsStream<tokio::net::TcpStream>> {
+        let address = socket.peer_addr()?.ip().to_canonical();
+        let stream =
+            TlsConnector::from(self.config.clone()).connect(server_name(host, address), socket).await?;
+        self.check(stream.get_ref().1.peer_certificates().unwrap_or_default(), host, address).await?;
+        Ok(stream.into())
+    }
+
+    /// A value that changes when one of the files does.
+    pub fn fingerprint(config: &ClientTlsConfig, hasher: &RandomState) -> u64 {
+        let stores = config.key_store.iter().chain([&config.trust_store]);
+        hasher.hash_one(stores.map(|store| read_files(store).ok()).collect::<Vec<_>>())
+    }
+
+    async fn check(&self, chain: &[CertificateDer<'_>], host: &str, address: IpAddr) -> io::Result<()> {
+        let shown = chain.first();
         let right = |shown| names::is_for(shown, host) || names::is_for(shown, &address.to_string());
         if self.verify_servers && !shown.is_some_and(right) {
             let subject = shown.and_then(|shown| names::subject(shown).ok()).unwrap_or_default();
@@ -67,11 +97,15 @@ impl TlsClient {
             );
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
         }
-        if let Some(revocation) = &self.revocation {
-            let shown = connection.peer_certificates().unwrap_or_default();
-            let asked = revocation.check(&self.trust, shown, KeyUsage::server_auth(), "zookeeper.ssl.");
-            Builder::new_current_thread().enable_all().build()?.block_on(asked)?;
+        match &self.revocation {
+            Some(revocation) => {
+                revocation.check(&self.trust, chain, KeyUsage::server_auth(), "zookeeper.ssl.").await
+            }
+            None => Ok(()),
         }
-        Ok(connection)
     }
+}
+
+fn server_name(host: &str, address: IpAddr) -> ServerName<'static> {
+    ServerName::try_from(host.to_owned()).unwrap_or_else(|_| ServerName::from(address))
 }

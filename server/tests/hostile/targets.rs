@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use zk_core::config::Membership;
+use zk_core::proxy::{Budget, Relay};
 use zk_core::tree::TreeBuilder;
 use zk_jute::election::{InitialMessage, Notification, try_unframe};
+use zk_jute::proxy::{Farewell, MARK, Watch};
 use zk_jute::quorum::{LearnerInfo, QuorumPacket};
 use zk_jute::request::{ConnectRequest, Request, RequestHeader};
 use zk_jute::txn::LoggedTxn;
-use zk_jute::{OpCode, Reader};
+use zk_jute::{OpCode, Reader, Writer, Zxid};
 use zk_server::admin::words::classify;
 use zk_server::config::{self, Sources};
 use zk_store::check::check_dir;
@@ -82,6 +84,35 @@ fn requests() {
         }
         for op in (-11..=107).filter_map(OpCode::from_i32) {
             let _ = Request::decode(op, &mut reader());
+        }
+    });
+}
+
+/// The first half of the input comes from the client, the second from the members.
+#[test]
+fn proxied() {
+    let framed = |body: &[u8]| [&(body.len() as u32).to_be_bytes(), body].concat();
+    let hello = framed(&[&[0; 12][..], &6_000_i32.to_be_bytes(), &[0; 8], &framed(&[0; 16])].concat());
+    let granted =
+        framed(&[&[0; 4][..], &6_000_i32.to_be_bytes(), &[1; 8], &framed(&[0; 16]), &[0], &MARK].concat());
+    let watches = Watch::encode_list(&["/a", "/ab"].map(|path| Watch { path: path.into(), kinds: 5 }), 99)
+        .expect("short");
+    let farewell = framed(&Writer::build(|w| {
+        Farewell { zxid: Zxid(1), lease_ms: 900, watches: watches.clone() }.encode(w)
+    }));
+    let (login, answer) = (framed(&[0, 0, 0, 0, 0, 0, 0, 100, 7]), framed(&[0; 16]));
+    let members = [&granted[..], &answer, &farewell, &granted, &answer, &answer, &answer].concat();
+    let mut client = [hello, login.repeat(20)].concat();
+    client.resize(members.len(), 0);
+    let seeds = vec![[client, members].concat(), watches.to_vec()];
+    fuzz("proxied", seeds, number("ZK_FUZZ_ROUNDS", ROUNDS), |input| {
+        let _ = Watch::decode_list(&mut Reader::new(Bytes::copy_from_slice(input)));
+        let ((client, members), now) = (input.split_at(input.len() / 2), zk_core::time::Instant(0));
+        let mut relay = Relay::new(&Budget::default(), now);
+        client.chunks(7).for_each(|chunk| relay.client_sent(now, chunk));
+        for byte in members.chunks(1) {
+            relay.sent_to_member(now, relay.for_member().len());
+            relay.member_sent(now, byte);
         }
     });
 }

@@ -18,6 +18,7 @@ class Proxy:
         command = [server_binary(), "proxy", "--listen", self.address, "--members", members, *map(str, arguments)]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.pid = self.process.pid
 
     def __enter__(self):
         try:

@@ -46,6 +46,8 @@ pub enum CloseReason {
         "no quorum has confirmed the leader of this server for {0} ms, so the client must try another server"
     )]
     NoLease(u64),
+    #[error("this server stops serving, and the proxy moves the session")]
+    Farewell,
     #[error("closed by the server")]
     ByServer,
     #[error("no session within {0} ms")]

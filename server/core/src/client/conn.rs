@@ -53,6 +53,16 @@ pub(super) struct Wait {
     pub look_at: Instant,
 }
 
+/// Whether the session can move to another member; see [`super::moving`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mobility {
+    Fixed,
+    /// The client is a proxy.
+    Movable,
+    /// The member has stopped serving, and the inbox may have a farewell.
+    Leaving,
+}
+
 /// Requests of one connection that are not answered, and their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Outstanding {
@@ -99,6 +109,7 @@ pub struct ClientConn {
     closing: Option<CloseReason>,
     /// The server had no leader when the session began, and serves only reads.
     pub(super) read_only: bool,
+    pub(super) mobility: Mobility,
     /// The core was told of this connection and must be told of its end.
     pub(super) core_knows: bool,
     /// Highest zxid in a reply so far. A reply never shows less: a client that reconnects asks for what came after the last
@@ -142,6 +153,7 @@ impl ClientConn {
             input_ended: false,
             closing: None,
             read_only: false,
+            mobility: Mobility::Fixed,
             core_knows: false,
             last_zxid: 0,
             last_touch: now.mono,
@@ -182,6 +194,9 @@ impl ClientConn {
                 }
                 Err(reason) => self.close(reason),
             }
+        }
+        if self.mobility == Mobility::Leaving && !self.output_full() {
+            self.close(CloseReason::NotServing);
         }
         self.output.end_round();
         self.release_limits(now);

@@ -43,6 +43,7 @@ pub(super) struct Read {
 pub(super) enum Step {
     Read(Read),
     Ping,
+    ResumeWatches { xid: i32, body: Bytes },
     Ready(Ready),
 }
 

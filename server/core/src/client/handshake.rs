@@ -2,10 +2,11 @@
 //! `finishSessionInit`).
 
 use bytes::Bytes;
+use zk_jute::proxy::MARK;
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
-use super::conn::Phase;
+use super::conn::{Mobility, Phase};
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::shared::Service;
@@ -13,8 +14,13 @@ use crate::time::Now;
 
 impl ClientConn {
     pub(super) fn on_connect_request(&mut self, now: Now, frame: Bytes) {
-        match ConnectRequest::decode(&mut Reader::new(frame)) {
+        let mut reader = Reader::new(frame);
+        match ConnectRequest::decode(&mut reader) {
             Ok(request) => {
+                if reader.rest() == MARK[..] {
+                    self.mobility = Mobility::Movable;
+                    self.inbox.take_farewells();
+                }
                 self.timeout_ms = self.config.negotiate(request.timeout_ms);
                 self.connect_request = Some(Box::new(request));
                 self.check_lease(now);
@@ -127,7 +133,13 @@ impl ClientConn {
             // A client that did not send the byte does not expect it either (ZOOKEEPER-4814).
             read_only: read_only.map(|_| self.read_only),
         };
-        self.output.put_frame(0, |w| response.encode(w));
+        if self.read_only {
+            self.mobility = Mobility::Fixed;
+        }
+        self.output.put_frame(0, |w| {
+            response.encode(w);
+            w.raw(if self.mobility == Mobility::Fixed { &[] } else { &MARK });
+        });
         self.stats.sent();
     }
 }

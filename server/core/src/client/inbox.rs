@@ -35,6 +35,8 @@ struct State {
     messages: VecDeque<ClientMessage>,
     /// No more messages are accepted.
     closed: bool,
+    /// Only a proxy has a use for [`ClientMessage::Farewell`].
+    takes_farewell: bool,
     /// Bytes of the waiting events: those that `charge` counts, and those of bursts, which count for themselves.
     own: usize,
     shared: usize,
@@ -60,7 +62,7 @@ impl Inbox {
     /// tree's write lock is released.
     pub fn push(&self, message: ClientMessage) -> bool {
         let mut state = self.state.lock();
-        if state.closed {
+        if state.closed || matches!(message, ClientMessage::Farewell { .. }) && !state.takes_farewell {
             return false;
         }
         let (own, shared) = bytes_of(&message);
@@ -78,6 +80,10 @@ impl Inbox {
         state.messages.push_back(message);
         self.len.store(state.messages.len(), Ordering::Release);
         state.messages.len() == 1
+    }
+
+    pub(super) fn take_farewells(&self) {
+        self.state.lock().takes_farewell = true;
     }
 
     /// True if nothing waits.
@@ -101,7 +107,7 @@ impl Inbox {
         if self.is_empty() {
             return None;
         }
-        self.take_if(|message| zxid_of(message) <= zxid)
+        self.take_if(|message| comes_before(message, zxid))
     }
 
     /// Drops all messages, also those that come later.
@@ -136,14 +142,14 @@ fn bytes_of(message: &ClientMessage) -> (usize, usize) {
     (2 * size_of::<ClientMessage>() + own, shared)
 }
 
-/// Messages that belong to no transaction are never held back.
-const fn zxid_of(message: &ClientMessage) -> Zxid {
+/// True if `message` must be taken before the reply to a read that saw `seen`.
+fn comes_before(message: &ClientMessage, seen: Zxid) -> bool {
     match message {
         ClientMessage::Reply { zxid, .. }
         | ClientMessage::Event { zxid, .. }
-        | ClientMessage::Burst { zxid, .. } => *zxid,
-        ClientMessage::Established { .. } | ClientMessage::SessionInvalid | ClientMessage::Close => {
-            Zxid::ZERO
-        }
+        | ClientMessage::Burst { zxid, .. } => *zxid <= seen,
+        // The read may have set a watch, which must not move without its reply.
+        ClientMessage::Farewell { zxid } => *zxid != seen,
+        ClientMessage::Established { .. } | ClientMessage::SessionInvalid | ClientMessage::Close => true,
     }
 }

@@ -4,7 +4,7 @@
 //! wait briefly for a renewal. Then the connection closes, and the client has time to resume its session elsewhere.
 //! While the member holds its connections between two leaders, requests wait too.
 
-use super::conn::{Phase, Wait};
+use super::conn::{Mobility, Phase, Wait};
 use super::{ClientConn, CloseReason};
 use crate::mutants::mutant;
 use crate::shared::Service;
@@ -13,11 +13,11 @@ use crate::time::{Instant, Now};
 impl ClientConn {
     /// Begins or ends the wait, or closes the connection.
     pub(super) fn check_lease(&mut self, now: Now) {
-        let Some(timing) = self.config.timing else { return };
+        let Some(timing) = self.config.timing.filter(|_| self.mobility != Mobility::Leaving) else { return };
         let (service, before) = (self.shared.service(), self.wait.take());
         let has_ended = self.lease_end().is_some_and(|end| end <= now.mono);
         if service == Service::Nothing && before.is_some() {
-            return self.close(CloseReason::NotServing);
+            return self.end_service(now);
         }
         if !has_ended
             && (service != Service::Holding || mutant!("answers_in_hold") && self.session().is_some())
@@ -35,7 +35,7 @@ impl ClientConn {
 
     /// When [`Self::check_lease`] is wanted.
     pub(super) fn lease_deadline(&self) -> Option<Instant> {
-        let renewal_ms = self.config.timing?.renewal_ms();
+        let renewal_ms = self.config.timing.filter(|_| self.mobility != Mobility::Leaving)?.renewal_ms();
         let limit = self
             .wait
             .and_then(|wait| wait.ended)
@@ -46,7 +46,7 @@ impl ClientConn {
     }
 
     /// `None` if the connection needs no lease. In a hold, a handshake needs none: its client relies on nothing yet.
-    fn lease_end(&self) -> Option<Instant> {
+    pub(super) fn lease_end(&self) -> Option<Instant> {
         let timeout_ms = u64::try_from(self.timeout_ms).ok().filter(|ms| *ms > 0)?;
         let needed = match self.shared.service() {
             Service::ReadOnly => false,

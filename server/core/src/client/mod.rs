@@ -23,6 +23,7 @@ mod inbox;
 mod lease;
 mod limits;
 mod login;
+mod moving;
 mod output;
 mod replies;
 mod requests;

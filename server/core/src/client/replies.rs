@@ -4,6 +4,7 @@
 use zk_jute::request::{MultiResult, ReplyHeader, Request, Response, WatcherEvent, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
+use super::conn::Mobility;
 use super::fifo::{Gate, Read, Step};
 use super::frame::decode;
 use super::requests::NO_ZXID;
@@ -41,6 +42,7 @@ impl ClientConn {
             match step {
                 Step::Read(read) => self.read(now, since, read),
                 Step::Ping => self.ping(now, since),
+                Step::ResumeWatches { xid, body } => self.resume_watches(now, since, xid, body),
                 Step::Ready(ready) => {
                     let body = ready.body;
                     self.reply(now, since, (ready.xid, ready.op), ready.zxid, (ready.err, 0), |w| {
@@ -92,8 +94,11 @@ impl ClientConn {
 
     fn read(&mut self, now: Now, since: Instant, read: Read) {
         let Read { xid, op, body, ids } = read;
+        let rules = &self.config.rules;
+        // With the addresses, Curator would leave its proxy.
+        let sees_client_addresses = rules.announce_client_addresses && self.mobility == Mobility::Fixed;
         let context =
-            ReadContext { conn: self.conn, session: self.session, ids: &ids, rules: &self.config.rules };
+            ReadContext { conn: self.conn, session: self.session, ids: &ids, rules, sees_client_addresses };
         let request = body.and_then(|body| decode(op, body));
         let (zxid, result, missed) = match &request {
             Ok(request) => {
@@ -159,7 +164,7 @@ impl ClientConn {
 
     /// Writes the events up to the zxid of `reply`, and then the reply, as far as the output has room. Later events
     /// wait, because the client watches only once it has this reply.
-    fn write_reply(&mut self, now: Now, mut reply: Reply) {
+    pub(super) fn write_reply(&mut self, now: Now, mut reply: Reply) {
         loop {
             if self.output_full() {
                 self.unwritten.count_later(now.mono);
@@ -255,6 +260,7 @@ impl ClientConn {
                 self.unwritten.burst = Some((zxid, events));
                 self.write_burst();
             }
+            ClientMessage::Farewell { zxid } => self.say_farewell(now, zxid),
             ClientMessage::Close => self.close(CloseReason::ByServer),
         }
     }

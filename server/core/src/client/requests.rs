@@ -1,10 +1,12 @@
 //! Handles each request of an established session (upstream `ZooKeeperServer.processPacket`, `submitRequestNow`).
 
 use bytes::Bytes;
+use zk_jute::proxy::RESUME_WATCHES;
 use zk_jute::records::Id;
 use zk_jute::request::{Request, RequestHeader};
 use zk_jute::{ErrorCode, OpCode, Reader};
 
+use super::conn::Mobility;
 use super::fifo::{Read, Ready, Received, Step};
 use super::frame::decode;
 use super::{ClientConn, CloseReason, eager};
@@ -39,6 +41,7 @@ enum Kind {
     Ping,
     Auth,
     Sasl,
+    ResumeWatches,
     /// Unknown, or not for clients.
     Unimplemented,
     /// The server's own way to remove a container that is empty. A client that could send it would need no permission (upstream
@@ -49,6 +52,9 @@ enum Kind {
 impl Kind {
     /// Upstream lets clients send `createSession` too, although no client does. It would change the owner of sessions.
     const fn of(op: i32) -> Self {
+        if op == RESUME_WATCHES {
+            return Self::ResumeWatches;
+        }
         let Some(op) = OpCode::from_i32(op) else { return Self::Unimplemented };
         match op {
             OpCode::Create
@@ -90,7 +96,7 @@ impl Kind {
 impl ClientConn {
     pub(super) fn on_request(&mut self, now: Now, frame: Bytes) {
         if self.shared.service() == Service::Nothing {
-            return self.close(CloseReason::NotServing);
+            return self.end_service(now);
         }
         let mut reader = Reader::new(frame.clone());
         let RequestHeader { xid, op } = match RequestHeader::decode(&mut reader) {
@@ -121,9 +127,12 @@ impl ClientConn {
             Kind::Ping => self.fifo.push_local(received, Step::Ping),
             Kind::Auth => self.on_auth(received, xid, body),
             Kind::Sasl => self.on_sasl(received, xid, body),
+            Kind::ResumeWatches if self.mobility == Mobility::Movable => {
+                self.fifo.push_local(received, Step::ResumeWatches { xid, body });
+            }
             // As upstream, close the connection without an answer.
             Kind::Internal => self.close(CloseReason::Unimplemented(op)),
-            Kind::Unimplemented => {
+            Kind::ResumeWatches | Kind::Unimplemented => {
                 self.input_ended = true;
                 let then_close = Some(CloseReason::Unimplemented(op));
                 self.answer(

@@ -16,6 +16,8 @@ pub struct MemoryBudget {
     pub watches: usize,
     /// Applied transactions that stay in memory for a DIFF.
     pub window: usize,
+    /// The last changes, for the watches of sessions that move to this member.
+    pub recent_changes: usize,
     /// Committed transactions that wait for a learner. All learners share their bytes.
     pub lag: usize,
     /// Packets of the leader that the core has not taken.
@@ -50,6 +52,7 @@ impl MemoryBudget {
             backlog: share(32, 256),
             watches: share(32, 1024),
             window: share(64, 64),
+            recent_changes: share(128, 4),
             lag: share(32, 64),
             received: share(64, 32),
             image: share(64, 1024),

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use zk_jute::ErrorCode;
 use zk_jute::records::{Acl, Stat, StatPersisted};
+use zk_jute::{ErrorCode, Zxid};
 
 use super::acl_table::AclId;
 use super::ephemeral::EphemeralType;
 use super::footprint::COPIED;
 use super::node::Node;
 use super::{DataTree, ROOT, key};
-use crate::watch::{Events, WatchManager};
+use crate::watch::{Change, EventKind, Events, WatchManager};
 use crate::znode::path;
 
 /// What a change needs from its transaction, and where the watches it fires go.
@@ -44,7 +44,9 @@ impl DataTree {
             Arc::make_mut(&mut self.acls).release(old);
             return Err(ErrorCode::NodeExists);
         }
+        let mut parent_acl = None;
         self.change(parent, |parent| {
+            parent_acl = Some(parent.acl);
             parent.lift_cversion(parent_cversion, outcome.zxid);
             parent.add_child(path);
         });
@@ -61,10 +63,7 @@ impl DataTree {
         let stat = node.client_stat();
         self.insert(path.clone(), node);
         self.quota_after_create(path, parent, data.map_or(0, <[u8]>::len));
-        if !outcome.watches.is_empty() {
-            let parent_acl = self.node(parent).map(|parent| self.acls.get(parent.acl));
-            outcome.watches.created(path, acl, parent, parent_acl.map_or(&[], |acl| acl), outcome.events);
-        }
+        self.report(EventKind::Created, path, (acl_id, parent_acl), outcome);
         Ok(stat)
     }
 
@@ -89,7 +88,9 @@ impl DataTree {
 
     fn delete_childless(&mut self, path: &Arc<str>, outcome: &mut Outcome<'_>) -> Result<(), ErrorCode> {
         let parent = path::parent(path).ok_or(ErrorCode::NoNode)?;
+        let mut parent_acl = None;
         let parent_found = self.change(parent, |parent| {
+            parent_acl = Some(parent.acl);
             parent.remove_child(path);
             parent.lift_pzxid(outcome.zxid);
         });
@@ -103,11 +104,7 @@ impl DataTree {
         self.outdated_bytes = self.outdated_bytes.wrapping_add(held_by_clone(&node, path));
         self.forget_owner(path, node.ephemeral_type());
         self.quota_after_delete(path, parent, node.data_len());
-        if !outcome.watches.is_empty() {
-            let parent_acl = self.node(parent).map(|parent| self.acls.get(parent.acl));
-            let acl = self.acls.get(node.acl);
-            outcome.watches.deleted(path, acl, parent, parent_acl.map_or(&[], |acl| acl), outcome.events);
-        }
+        self.report(EventKind::Deleted, path, (node.acl, parent_acl), outcome);
         Arc::make_mut(&mut self.acls).release(node.acl);
         Ok(())
     }
@@ -130,10 +127,21 @@ impl DataTree {
             return Err(ErrorCode::NoNode);
         }
         self.quota_after_set(path, data.map_or(0, <[u8]>::len) as i64 - before as i64);
-        if !outcome.watches.is_empty() {
-            outcome.watches.data_changed(path, self.acls.get(acl), outcome.events);
-        }
+        self.report(EventKind::DataChanged, path, (acl, None), outcome);
         Ok(stat)
+    }
+
+    fn report(
+        &self,
+        kind: EventKind,
+        path: &Arc<str>,
+        (acl, parent_acl): (AclId, Option<AclId>),
+        outcome: &mut Outcome<'_>,
+    ) {
+        let (zxid, list) = (Zxid(outcome.zxid), |acl| self.acls.get(acl).clone());
+        let change =
+            || Change { zxid, kind, path: path.clone(), acl: list(acl), parent_acl: parent_acl.map(list) };
+        outcome.watches.changed(change, outcome.events);
     }
 
     /// Replaces the ACL of `path`; `version` is the new ACL version.

@@ -32,6 +32,8 @@ pub struct ReadContext<'a> {
     /// events; tell [`crate::watch::WatchManager::set_auth`] when they change later.
     pub ids: &'a [Id],
     pub rules: &'a Rules,
+    /// False for a client that has to keep its connect string.
+    pub sees_client_addresses: bool,
 }
 
 /// The answer to a read.
@@ -182,7 +184,7 @@ impl Reader<'_> {
     fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Found, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
         self.watch_if(watch, WatchSet::Data, path)?;
-        Ok(if !self.context.rules.announce_client_addresses && &**path == CONFIG_NODE {
+        Ok(if !self.context.sees_client_addresses && &**path == CONFIG_NODE {
             Found::Answer(Answer::Whole(without_client_addresses(node)))
         } else if node.data_len() > SMALL_DATA {
             Found::Entry(Entry::Data { path: path.clone(), node: node.clone() })

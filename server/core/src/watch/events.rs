@@ -16,6 +16,25 @@ const SINGLE_MAX: usize = 4;
 /// Bytes of an event in a burst, beside the text of its path.
 const EVENT_BYTES: usize = size_of::<WatcherEvent>() + 24;
 
+/// What happened to a node (upstream `EventType`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EventKind {
+    Created = 1,
+    Deleted = 2,
+    DataChanged = 3,
+    ChildrenChanged = 4,
+}
+
+/// `KeeperState.SyncConnected`.
+const SYNC_CONNECTED: i32 = 3;
+
+impl EventKind {
+    /// The record that clients get.
+    pub fn event(self, path: &Arc<str>) -> WatcherEvent {
+        WatcherEvent { kind: self as i32, state: SYNC_CONNECTED, path: path.clone() }
+    }
+}
+
 /// The events of one transaction, in the order to send.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Events {

@@ -11,26 +11,31 @@
 //! It imports neither the protocol nor the client connections.
 
 mod events;
+mod moving;
+mod recent;
 mod report;
 mod table;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub use events::{Burst, Delivery, Events};
+pub use events::{Burst, Delivery, EventKind, Events};
 use foldhash::fast::FixedState;
+pub(crate) use moving::Arriving;
 use parking_lot::{Mutex, MutexGuard};
+pub(crate) use recent::Change;
+use recent::RecentChanges;
 pub use report::{WatchesSummary, by_path, by_session};
 pub use table::WatchMode;
 use table::{Modes, WatchTable};
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
-use zk_jute::request::WatcherEvent;
 use zk_jute::{ErrorCode, SessionId};
 
 use crate::config::Rules;
 use crate::input::ConnId;
 use crate::znode::check_acl;
+use crate::znode::path::parent;
 
 /// One of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,25 +68,6 @@ impl WatcherType {
     }
 }
 
-/// What happened to a node (upstream `EventType`).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum EventKind {
-    Created = 1,
-    Deleted = 2,
-    DataChanged = 3,
-    ChildrenChanged = 4,
-}
-
-/// `KeeperState.SyncConnected`.
-const SYNC_CONNECTED: i32 = 3;
-
-impl EventKind {
-    /// The record that clients get.
-    pub fn event(self, path: &Arc<str>) -> WatcherEvent {
-        WatcherEvent { kind: self as i32, state: SYNC_CONNECTED, path: path.clone() }
-    }
-}
-
 /// The session and the identities of a connection.
 #[derive(Clone, Debug)]
 struct Reader {
@@ -111,6 +97,7 @@ pub struct WatchManager {
     /// Counted bytes at which connections get no more watches.
     limit: Option<usize>,
     refused: u64,
+    pub(crate) recent: RecentChanges,
 }
 
 impl WatchManager {
@@ -213,50 +200,34 @@ impl WatchManager {
         self.data.remove_some(conn, REMOVED_AT_ONCE) && self.child.remove_some(conn, REMOVED_AT_ONCE)
     }
 
-    /// Forgets everything: the role ended and every connection is being closed.
-    pub fn clear(&mut self) {
-        (self.data, self.child, self.readers) = Default::default();
-    }
-
     /// True if nothing is watched.
     pub fn is_empty(&self) -> bool {
         self.data.is_empty() && self.child.is_empty()
     }
 
-    /// `path` was created under `parent`.
-    pub fn created(
-        &mut self,
-        path: &Arc<str>,
-        acl: &[Acl],
-        parent: &str,
-        parent_acl: &[Acl],
-        events: &mut Events,
-    ) {
-        let heard = self.data.trigger(path);
-        self.deliver(EventKind::Created, path, acl, &heard, &[], events);
-        self.children_changed(parent, parent_acl, events);
+    /// Fires the watches that `change` concerns, and remembers it for sessions that move here.
+    pub(crate) fn changed(&mut self, change: impl FnOnce() -> Change, events: &mut Events) {
+        if self.is_empty() && !self.recent.keeps_any() {
+            return;
+        }
+        let change = change();
+        if !self.is_empty() {
+            self.fire(&change, events);
+        }
+        self.recent.push(change);
     }
 
-    /// `path` was deleted from under `parent`. A connection that watched its data and its children hears it once.
-    pub fn deleted(
-        &mut self,
-        path: &Arc<str>,
-        acl: &[Acl],
-        parent: &str,
-        parent_acl: &[Acl],
-        events: &mut Events,
-    ) {
+    fn fire(&mut self, Change { kind, path, acl, parent_acl, .. }: &Change, events: &mut Events) {
         let heard = self.data.trigger(path);
-        self.deliver(EventKind::Deleted, path, acl, &heard, &[], events);
-        let children = self.child.trigger(path);
-        self.deliver(EventKind::Deleted, path, acl, &children, &heard, events);
-        self.children_changed(parent, parent_acl, events);
-    }
-
-    /// The data of `path` was set.
-    pub fn data_changed(&mut self, path: &Arc<str>, acl: &[Acl], events: &mut Events) {
-        let heard = self.data.trigger(path);
-        self.deliver(EventKind::DataChanged, path, acl, &heard, &[], events);
+        self.deliver(*kind, path, acl, &heard, &[], events);
+        if *kind == EventKind::Deleted {
+            // A connection that watched the data and the children hears it once.
+            let children = self.child.trigger(path);
+            self.deliver(*kind, path, acl, &children, &heard, events);
+        }
+        if let Some(parent_acl) = parent_acl {
+            self.children_changed(parent(path).unwrap_or("/"), parent_acl, events);
+        }
     }
 
     fn children_changed(&mut self, parent: &str, acl: &[Acl], events: &mut Events) {

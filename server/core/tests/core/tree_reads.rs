@@ -71,7 +71,13 @@ impl Server {
     }
 
     fn read_as(&self, conn: ConnId, ids: &[Id], request: &Request) -> ReadReply {
-        let context = ReadContext { conn, session: SessionId(7), ids, rules: &self.rules };
+        let context = ReadContext {
+            conn,
+            session: SessionId(7),
+            ids,
+            rules: &self.rules,
+            sees_client_addresses: self.rules.announce_client_addresses,
+        };
         let reply = process_read(&self.shared, context, request);
         let result = reply.result.map(|answer| match answer {
             Answer::Whole(response) => response,

@@ -27,11 +27,18 @@ pub(super) struct Named {
 }
 
 impl Player {
-    /// `session S at N [timeout MS]`
-    pub(super) fn open_session(&mut self, name: &str, home: i64, timeout_ms: Option<i32>) -> Step {
+    /// `session S at N [timeout MS | proxy]`
+    pub(super) fn open_session(
+        &mut self,
+        name: &str,
+        home: i64,
+        timeout_ms: Option<i32>,
+        proxied: bool,
+    ) -> Step {
         self.wait("service", |world| world.facts(home).is_some_and(|facts| facts.serving))?;
         let client = self.world.add_client();
         self.world.clients[client].scripted = true;
+        self.world.clients[client].proxied = proxied;
         if let Some(timeout_ms) = timeout_ms {
             self.world.clients[client].timeout_ms = timeout_ms;
         }

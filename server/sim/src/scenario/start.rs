@@ -118,6 +118,7 @@ fn plain(voters: u64) -> Options {
         intake: IntakeLimits::default(),
         replay_bytes: usize::MAX,
         little_memory: false,
+        proxied: false,
         ..Options::swarm(0)
     }
 }

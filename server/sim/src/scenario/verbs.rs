@@ -2,7 +2,8 @@
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
 //!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
-//! - clients: `session S at N [timeout MS]`, `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
+//! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
+//!   `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
 //!   `set S PATH`, `delete S PATH`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
 //!   if it does not vote)
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
@@ -127,9 +128,12 @@ impl Player {
         let version = -1;
         let path = |path: &&str| Arc::from(*path);
         let (name, request) = match (verb, rest) {
-            ("session", [name, "at", home]) => return self.open_session(name, id(home)?, None),
+            ("session", [name, "at", home]) => return self.open_session(name, id(home)?, None, false),
+            ("session", [name, "at", home, "proxy"]) => {
+                return self.open_session(name, id(home)?, None, true);
+            }
             ("session", [name, "at", home, "timeout", ms]) => {
-                return self.open_session(name, id(home)?, Some(number(Some(ms))? as i32));
+                return self.open_session(name, id(home)?, Some(number(Some(ms))? as i32), false);
             }
             ("move", [name, "to", home]) => return self.move_session(name, id(home)?, later),
             ("stall", [name]) => return self.abandon_session(name, false),
@@ -139,6 +143,8 @@ impl Player {
             ("set", [name, at]) => (name, Request::SetData { path: path(at), data: None, version }),
             ("delete", [name, at]) => (name, Request::Delete { path: path(at), version }),
             ("read", [name, at]) => (name, Request::GetData { path: path(at), watch: false }),
+            ("watch", [name, at]) => (name, Request::GetData { path: path(at), watch: true }),
+            ("watch", [name, at, "persistent"]) => (name, Request::AddWatch { path: path(at), mode: 0 }),
             ("sync", [name]) => (name, Request::Sync { path: "/".into() }),
             ("close", [name]) => (name, Request::CloseSession),
             ("reconfig", [name, how, members @ ..]) => (name, change_members(how, members)?),

@@ -1,6 +1,7 @@
 //! The clients of the world: their connections and requests, and the checks of their answers.
 
 use bytes::Bytes;
+use zk_core::time::Instant;
 use zk_jute::request::{ConnectResponse, ReplyHeader, Request, Response, WatcherEvent, xid};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
@@ -17,7 +18,10 @@ impl World {
     /// Adds a client; it acts once [`Event::Client`] comes.
     pub(crate) fn add_client(&mut self) -> usize {
         let id = self.clients.len();
-        self.clients.push(SimClient::new(id, self.options.session_timeout_ms));
+        self.clients.push(SimClient {
+            proxied: self.options.proxied,
+            ..SimClient::new(id, self.options.session_timeout_ms)
+        });
         id
     }
 
@@ -92,6 +96,7 @@ impl World {
         let node = node.unwrap_or_else(|| self.client_prng.between(1, members) as i64);
         self.clients[id].known = self.oracles.model.had(self.clients[id].session);
         let bytes = self.clients[id].connect(node);
+        self.start_proxy(id);
         self.client_sends(id, bytes);
     }
 
@@ -114,10 +119,10 @@ impl World {
         self.client_down(id);
     }
 
-    fn client_down(&mut self, id: usize) {
+    pub(super) fn client_down(&mut self, id: usize) {
         let now = self.agenda.now();
         let client = &mut self.clients[id];
-        client.link = Link::Down;
+        (client.link, client.proxy) = (Link::Down, None);
         client.connection += 1;
         for pending in std::mem::take(&mut client.pending) {
             if let Some(number) = pending.number {
@@ -128,27 +133,45 @@ impl World {
 
     pub(crate) fn client_sends(&mut self, id: usize, bytes: Bytes) {
         let now = self.agenda.now();
-        let delay = self.client_prng.between(self.options.delays.least, self.options.delays.most);
         let client = &mut self.clients[id];
         if client.link == Link::Up && now - client.last_sent > client.timeout_ms as u64 * MS / 2 {
             client.neglected = client.connection;
         }
         client.last_sent = now;
-        client.to_server = client.to_server.max(now + delay);
-        let (at, connection) = (client.to_server, client.connection);
-        self.agenda.at(at, Event::ToServer { client: id, connection, bytes: Some(bytes) });
+        match &mut client.proxy {
+            Some(proxy) => {
+                proxy.relay.client_sent(Instant(now), &bytes);
+                self.proxy_sends(id);
+            }
+            None => self.send_to_server(id, Some(bytes)),
+        }
+    }
+
+    /// `None` closes the connection.
+    pub(super) fn send_to_server(&mut self, id: usize, bytes: Option<Bytes>) {
+        let delay = self.client_prng.between(self.options.delays.least, self.options.delays.most);
+        let client = &mut self.clients[id];
+        client.to_server = client.to_server.max(self.agenda.now() + delay);
+        self.agenda
+            .at(client.to_server, Event::ToServer { client: id, connection: client.connection, bytes });
     }
 
     pub(super) fn reaches_client(&mut self, id: usize, connection: u64, bytes: Option<Bytes>) {
-        let client = &mut self.clients[id];
+        let client = &self.clients[id];
         if client.connection != connection || client.link == Link::Down {
             return;
         }
-        let Some(bytes) = bytes else {
+        match bytes {
+            _ if client.proxy.is_some() => self.reaches_proxy(id, bytes),
+            Some(bytes) => self.client_receives(id, &bytes),
             // A closed session's connection ends without a word; the session is over either way.
-            return self.client_down(id);
-        };
-        client.input.extend_from_slice(&bytes);
+            None => self.client_down(id),
+        }
+    }
+
+    pub(super) fn client_receives(&mut self, id: usize, bytes: &[u8]) {
+        let client = &mut self.clients[id];
+        client.input.extend_from_slice(bytes);
         while self.clients[id].link != Link::Down {
             let Some(frame) = self.clients[id].next_frame() else { return };
             let result = match self.clients[id].link {

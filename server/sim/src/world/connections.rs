@@ -7,7 +7,7 @@ use zk_core::shared::Service;
 use zk_jute::SessionId;
 
 use super::World;
-use crate::client::Link;
+use crate::client::{Link, Proxy, SimClient};
 use crate::clock::{MS, Nanos};
 use crate::event::Event;
 use crate::oracle::Violation;
@@ -52,8 +52,9 @@ impl World {
                 return Some((Some(node.id), conn));
             }
         }
-        let node = self.clients[id].node;
-        if !create || self.clients[id].link != Link::Connecting {
+        let SimClient { node, link, ref mut proxy, .. } = self.clients[id];
+        let dials = |proxy: &mut Proxy| std::mem::take(&mut proxy.dials);
+        if !create || !proxy.as_mut().map_or(link == Link::Connecting, dials) {
             return None;
         }
         let node = self.node_mut(node);

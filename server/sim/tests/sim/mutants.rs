@@ -56,6 +56,10 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("holds_across_snap", Some(291)),
     ("answers_in_hold", Some(2)),
     ("drain_drops_answers", None),
+    ("farewell_with_open_writes", Some(49)),
+    ("proxy_moves_without_farewell", Some(15)),
+    ("moves_without_events", Some(47)),
+    ("recent_changes_with_gap", Some(49)),
     ("expiry_lost", Some(1)),
 ];
 

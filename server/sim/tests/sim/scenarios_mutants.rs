@@ -73,6 +73,9 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("holds_across_snap", "hold_ends_at_a_snapshot", "OnceOnly"),
     ("answers_in_hold", "handover_closes_no_connection", "SilentInHold"),
     ("drain_drops_answers", "drain_answers_forwarded_writes", "expect-outcome a open"),
+    ("farewell_with_open_writes", "proxy_closes_when_a_write_is_in_doubt", "OnceOnly"),
+    ("proxy_moves_without_farewell", "proxy_closes_when_a_write_is_in_doubt", "OnceOnly"),
+    ("moves_without_events", "proxy_moves_a_session_with_its_watches", "WatchesFirst"),
     ("expiry_lost", "zk4837_expiry_in_a_partition", "TreeEquality"),
     ("expiry_lost", "zk5010_stale_ephemeral_after_diff", "TreeEquality"),
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),
@@ -80,7 +83,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
 
 /// Mutants that need short epochs, small limits or every kind of node. Scenarios have none of these, so a sweep catches
 /// them.
-const SWEEP_ONLY: [&str; 6] = [
+const SWEEP_ONLY: [&str; 7] = [
+    "recent_changes_with_gap",
     "epoch_not_entered",
     "backlog_ends_role",
     "persistent_watch_once",

@@ -38,6 +38,7 @@ fn the_core_passes_the_sweep() {
         ("SNAPs", counters.snaps),
         ("long logs", counters.long_logs),
         ("snapshots", counters.snapshots),
+        ("moved sessions", counters.moves),
         ("expired sessions", counters.expired),
     ] {
         assert!(count * 50 >= seeds, "only {count} {what} in {seeds} seeds");

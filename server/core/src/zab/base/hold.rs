@@ -22,6 +22,9 @@ impl Base {
 impl Ctx<'_> {
     /// Closes all connections, and refuses new ones.
     pub(crate) fn close_clients(&mut self) {
+        // A connection that sees the end of the service must find this in its inbox.
+        let zxid = self.base.shared.tree.read().last_processed();
+        self.base.clients.say_farewell(zxid, self.out);
         self.base.shared.set_serving(false);
         self.forget_clients();
     }

@@ -263,6 +263,7 @@ impl Base {
 
     /// Makes `tree` the database.
     pub(crate) fn adopt_tree(&mut self, tree: DataTree, now: Now) {
+        self.shared.watches.lock().recent.begin(tree.last_processed(), self.config.memory.recent_changes);
         // Readers of the new tree do not wait while the old one is freed.
         let old = std::mem::replace(&mut *self.shared.tree.write(), tree);
         drop(old);

@@ -332,6 +332,15 @@ impl Clients {
         self.outstanding_bytes
     }
 
+    /// Tells each connection that waits for no transaction that its session can move. Call [`Self::clear`] next.
+    pub(crate) fn say_farewell(&self, zxid: Zxid, out: &mut dyn Sink) {
+        for (session, conn) in &self.attached {
+            if !self.waiting.contains_key(session) || mutant!("farewell_with_open_writes") {
+                Self::tell(*conn, ClientMessage::Farewell { zxid }, out);
+            }
+        }
+    }
+
     /// The role ended, and all clients are disconnected.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();

@@ -1,0 +1,83 @@
+//! The packets with which the proxy opens or resumes a session at a member.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use zk_jute::proxy::{Farewell, MARK, RESUME_WATCHES};
+use zk_jute::request::{ConnectRequest, ConnectResponse, RequestHeader, xid};
+use zk_jute::{Reader, Writer};
+
+/// Appends a packet with its length.
+pub(super) fn put_frame(out: &mut BytesMut, encode: impl FnOnce(&mut Writer<'_>)) {
+    let body = Writer::build(encode);
+    out.put_u32(u32::try_from(body.len()).unwrap_or(u32::MAX));
+    out.put(body);
+}
+
+/// The session of a connection, as the client has asked for it or as a member has granted it.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub request: ConnectRequest,
+    /// Present while the session moves.
+    pub farewell: Option<Farewell>,
+}
+
+/// What the response of a member means.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    /// The client gets this. `movable` is false if the member will send no farewell.
+    Opened {
+        response: ConnectResponse,
+        movable: bool,
+    },
+    Resumed,
+    TryAnother(&'static str),
+    GiveUp(&'static str),
+}
+
+impl Session {
+    pub(super) fn put_request(&self, out: &mut BytesMut) {
+        // The mark follows the byte that old clients omit.
+        let read_only = Some(self.farewell.is_none() && self.request.read_only == Some(true));
+        let last_zxid_seen = self.farewell.as_ref().map_or(self.request.last_zxid_seen, |last| last.zxid.0);
+        put_frame(out, |w| {
+            ConnectRequest { read_only, last_zxid_seen, ..self.request.clone() }.encode(w);
+            w.raw(&MARK);
+        });
+    }
+
+    pub(super) fn judge(&mut self, frame: Bytes) -> Verdict {
+        let mut reader = Reader::new(frame);
+        let Ok(mut response) = ConnectResponse::decode(&mut reader) else {
+            return Verdict::TryAnother("its answer is no connect response");
+        };
+        let movable = reader.rest() == MARK[..];
+        if self.farewell.is_none() {
+            let request = &mut self.request;
+            (request.session_id, request.timeout_ms) = (response.session_id, response.timeout_ms);
+            request.password = Bytes::copy_from_slice(&response.password);
+            response.read_only = request.read_only.map(|_| response.read_only == Some(true));
+            Verdict::Opened { response, movable }
+        } else if response.session_id != self.request.session_id {
+            Verdict::GiveUp("it has expired, or it was a local session")
+        } else if !movable {
+            Verdict::TryAnother("it is a Java server or an earlier release")
+        } else if response.timeout_ms < self.request.timeout_ms {
+            Verdict::TryAnother("it grants a shorter session timeout")
+        } else {
+            Verdict::Resumed
+        }
+    }
+
+    /// Appends what gives a resumed session its identities and watches. Returns the number of requests.
+    pub(super) fn put_restoration(&self, logins: &[Bytes], out: &mut BytesMut) -> usize {
+        logins.iter().for_each(|login| out.extend_from_slice(login));
+        let Some(farewell) = self.farewell.as_ref().filter(|last| !last.watches.is_empty()) else {
+            return logins.len();
+        };
+        put_frame(out, |w| {
+            RequestHeader { xid: xid::SET_WATCHES, op: RESUME_WATCHES }.encode(w);
+            w.i64(farewell.zxid.0);
+            w.raw(&farewell.watches);
+        });
+        logins.len() + 1
+    }
+}

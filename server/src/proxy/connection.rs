@@ -1,0 +1,255 @@
+//! One task for each client, which moves bytes between two sockets and a [`Relay`].
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional, sink};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info, warn};
+use zk_core::client::is_four_letter_word;
+use zk_core::proxy::{Budget, End, Relay};
+
+use super::members::Members;
+use crate::clock::Clock;
+use crate::net::log_limit::LogLimit;
+use crate::net::stream::{Stream, is_tls};
+
+/// Bytes of one read.
+const CHUNK: usize = 16 << 10;
+/// The time for the first bytes of a client, and for a four-letter word.
+const WORD_LIMIT: Duration = Duration::from_secs(10);
+/// Members that a four-letter word tries.
+const WORD_TURNS: u64 = 7;
+/// The time for the last bytes of a connection.
+const CLOSE_LIMIT: Duration = Duration::from_secs(2);
+
+type Dial<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
+
+pub(super) async fn serve(mut client: TcpStream, remote: SocketAddr, members: &Members, budget: &Budget) {
+    let mut first = [0; 4];
+    if client.set_nodelay(true).is_err()
+        || !matches!(timeout(WORD_LIMIT, client.read_exact(&mut first)).await, Ok(Ok(_)))
+    {
+        return debug!(%remote, "connection closed before its first packet");
+    }
+    if is_tls(&first) {
+        return report(remote, "the client uses TLS, and the proxy uses TLS only towards the members");
+    }
+    if is_four_letter_word(&first).is_some() {
+        return match timeout(WORD_LIMIT, pass_word(client, first, members)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => report(remote, &format!("a four-letter word failed: {error}")),
+            Err(_) => report(remote, "a four-letter word got no answer in time"),
+        };
+    }
+    let clock = Clock::start();
+    let mut relay = Relay::new(budget, clock.now().mono);
+    relay.client_sent(clock.now().mono, &first);
+    let mut connection = Connection {
+        relay,
+        clock,
+        client,
+        members,
+        turn: Members::first_turn(),
+        attempt: None,
+        dial: None,
+        member: None,
+        write_failed: false,
+        failures: BTreeMap::new(),
+        moves: 0,
+    };
+    let client_left = connection.run().await.is_err();
+    connection.log_end(remote);
+    drop(timeout(CLOSE_LIMIT, connection.finish(client_left)).await);
+}
+
+async fn pass_word(mut client: TcpStream, word: [u8; 4], members: &Members) -> io::Result<()> {
+    let first = Members::first_turn();
+    let mut dialled = members.dial(first).await;
+    for turn in first + 1..first + WORD_TURNS {
+        if dialled.is_err() {
+            dialled = members.dial(turn).await;
+        }
+    }
+    let mut member = dialled?;
+    member.write_all(&word).await?;
+    member.flush().await?;
+    copy_bidirectional(&mut client, &mut member).await.map(drop)
+}
+
+/// A client that is refused tries again at once, so the lines have a limit.
+fn report(remote: SocketAddr, reason: &str) {
+    static LINES: LogLimit = LogLimit::for_refusals();
+    if let Some(since_last_line) = LINES.admit(remote.ip(), reason) {
+        warn!(%remote, reason, since_last_line, "client connection closed");
+    }
+}
+
+struct Connection<'a> {
+    relay: Relay,
+    clock: Clock,
+    client: TcpStream,
+    members: &'a Members,
+    turn: u64,
+    /// The [`Relay::attempt`] that `dial` and `member` belong to.
+    attempt: Option<u64>,
+    dial: Option<Dial<'a>>,
+    member: Option<Stream>,
+    /// A read reports the error, after the bytes that came before it. They may end with a farewell.
+    write_failed: bool,
+    /// The last failure at each name since the session had a member.
+    failures: BTreeMap<String, String>,
+    moves: u64,
+}
+
+impl Connection<'_> {
+    /// Returns when the relay has ended, or with an error when the client has left.
+    async fn run(&mut self) -> io::Result<()> {
+        let mut timer = pin!(sleep(Duration::ZERO));
+        let mut armed = None;
+        loop {
+            self.follow_relay();
+            self.send()?;
+            if self.relay.end().is_some() {
+                return Ok(());
+            }
+            // A deadline that moved later is set only when the old one has passed, because it moves with every request.
+            let wanted = self.relay.next_deadline();
+            if armed.is_none_or(|armed| wanted < armed) {
+                armed = Some(wanted);
+                timer.as_mut().reset(Instant::now() + wanted.until(self.clock.now().mono));
+            }
+            let (relay, member) = (&self.relay, self.member.as_ref());
+            let writes = member.filter(|member| !relay.for_member().is_empty() || member.wants_flush());
+            tokio::select! {
+                ready = self.client.readable(), if relay.reads_client() => ready.and_then(|()| self.read_client())?,
+                ready = self.client.writable(), if !relay.for_client().is_empty() => ready?,
+                _ = if_any(member.filter(|_| relay.reads_member()).map(Stream::readable)) => self.read_member(),
+                _ = if_any(writes.filter(|_| !self.write_failed).map(Stream::writable)) => {}
+                dialled = if_any(self.dial.as_mut()) => {
+                    self.dial = None;
+                    match dialled {
+                        Ok(member) => self.member = Some(member),
+                        Err(error) => self.relay.member_lost(self.clock.now().mono, &error.to_string()),
+                    }
+                }
+                () = timer.as_mut() => {
+                    armed = None;
+                    self.relay.on_tick(self.clock.now().mono);
+                }
+            }
+            // Waiting for readiness does not yield, so a busy connection would keep the only thread.
+            tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    /// Changes the connection to a member as the relay wants it.
+    fn follow_relay(&mut self) {
+        if let Some(failure) = self.relay.take_failure() {
+            self.failures.insert(self.members.name(self.turn).to_string(), failure);
+        }
+        if self.relay.moves() > self.moves {
+            self.moves = self.relay.moves();
+            self.failures.clear();
+            let address = self.member.as_ref().and_then(|member| member.socket().peer_addr().ok());
+            info!(session = %self.relay.session(), member = address.map(tracing::field::display), "session moved");
+        }
+        if self.relay.attempt() != self.attempt {
+            (self.attempt, self.dial, self.member, self.write_failed) =
+                (self.relay.attempt(), None, None, false);
+            if self.attempt.is_some() {
+                self.turn += 1;
+                self.dial = Some(Box::pin(self.members.dial(self.turn)));
+            }
+        }
+    }
+
+    fn send(&mut self) -> io::Result<()> {
+        if !self.relay.for_client().is_empty() {
+            match self.client.try_write(self.relay.for_client()) {
+                Ok(sent) => self.relay.sent_to_client(self.clock.now().mono, sent),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let Some(member) = self.member.as_mut().filter(|_| !self.write_failed) else { return Ok(()) };
+        let mut written = Ok(());
+        if !self.relay.for_member().is_empty() {
+            let sent = member.try_write(self.relay.for_member());
+            written = sent.map(|sent| self.relay.sent_to_member(self.clock.now().mono, sent));
+        }
+        self.write_failed =
+            written.and(member.try_flush()).is_err_and(|error| error.kind() != io::ErrorKind::WouldBlock);
+        Ok(())
+    }
+
+    fn read_client(&mut self) -> io::Result<()> {
+        let mut buffer = BytesMut::with_capacity(CHUNK);
+        match self.client.try_read_buf(&mut buffer) {
+            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(_) => self.relay.client_sent(self.clock.now().mono, &buffer),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn read_member(&mut self) {
+        let Some(member) = &mut self.member else { return };
+        let mut buffer = BytesMut::with_capacity(CHUNK);
+        let now = self.clock.now().mono;
+        match member.try_read_buf(&mut buffer) {
+            Ok(0) => self.relay.member_lost(now, "the member closed it"),
+            Ok(_) => self.relay.member_sent(now, &buffer),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => self.relay.member_lost(now, &error.to_string()),
+        }
+    }
+
+    fn log_end(&self, remote: SocketAddr) {
+        let session = self.relay.session();
+        match self.relay.end() {
+            None | Some(End::SessionClosed) => debug!(%remote, %session, "the client has left"),
+            Some(end @ End::NoMember) => {
+                let failures: Vec<_> =
+                    self.failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
+                report(remote, &format!("{end} (session {session}; {})", failures.join("; ")));
+            }
+            Some(end @ End::NoHandshake) => report(remote, &end.to_string()),
+            Some(reason) => {
+                let member = self.members.name(self.turn);
+                warn!(%remote, %session, %member, %reason, "client connection closed");
+            }
+        }
+    }
+
+    /// Sends the last bytes to the side that remains. Unread bytes would make the system reset its connection, and drop
+    /// what it has not sent.
+    async fn finish(&mut self, client_left: bool) -> io::Result<()> {
+        if !client_left {
+            self.client.write_all(self.relay.for_client()).await?;
+            self.client.shutdown().await?;
+            copy(&mut self.client, &mut sink()).await?;
+        } else if let Some(member) = &mut self.member {
+            // The last request may be `closeSession`.
+            member.write_all(self.relay.for_member()).await?;
+            member.shutdown().await?;
+            copy(member, &mut sink()).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Waits for ever if there is nothing to wait for.
+async fn if_any<F: Future>(future: Option<F>) -> F::Output {
+    match future {
+        Some(future) => future.await,
+        None => pending().await,
+    }
+}
