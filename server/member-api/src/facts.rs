@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::reload::ReloadFacts;
 use crate::states::{DiskState, ResyncPhase, Role};
 use crate::zxid::Zxid;
 
@@ -89,6 +90,8 @@ pub struct MemberFacts<Id = i64> {
     pub self_check: Option<SelfCheck>,
     /// Text of the configuration that it has: the lines `server.N=...`.
     pub config: Option<String>,
+    /// The settings that it has reloaded. None for a server that reloads none.
+    pub reload: Option<ReloadFacts>,
     /// The zxid of the last clean stop, if nothing was written since.
     pub clean_marker: Option<String>,
     /// Milliseconds since the process started.

@@ -9,6 +9,7 @@ mod chroot;
 mod facts;
 mod health;
 mod reconfig;
+mod reload;
 mod source;
 mod states;
 #[cfg(test)]
@@ -22,6 +23,7 @@ pub use chroot::{
 pub use facts::{Digest, MemberFacts, MemoryFacts, ResyncFacts, SelfCheck};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};
+pub use reload::{RELOADED_KEYS, ReloadFacts};
 pub use source::{Source, SourceServer, SourceSummary};
 pub use states::{DiskState, ResyncPhase, Role};
 pub use zxid::Zxid;

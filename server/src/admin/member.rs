@@ -90,6 +90,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
+        reload: Some(admin.config.live.get().facts.clone()),
         clean_marker: disk.clean_marker,
         uptime_ms: admin.clock.uptime_ms(),
         client_port: admin.members.client_address().map_or(0, |address| address.port),

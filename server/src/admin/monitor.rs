@@ -108,7 +108,7 @@ fn server_gauges(admin: &Admin, facts: &Facts, found: &mut Vec<(&'static str, Nu
     let metrics = &admin.metrics;
     let (last, min, max) = metrics.client_response.get();
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    let throttle = admin.limits.connections.as_ref();
+    let throttle = admin.limits.connections.read().clone();
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
     found.extend([
         ("avg_latency", Number::Fraction(metrics.latency.avg())),
@@ -123,7 +123,7 @@ fn server_gauges(admin: &Admin, facts: &Facts, found: &mut Vec<(&'static str, Nu
         ("local_sessions", Number::of(facts.local_sessions)),
         (
             "connection_drop_probability",
-            Number::Fraction(throttle.map_or(0.0, ConnectionThrottle::drop_probability)),
+            Number::Fraction(throttle.as_deref().map_or(0.0, ConnectionThrottle::drop_probability)),
         ),
         ("open_file_descriptor_count", Number::of(open)),
         ("max_file_descriptor_count", Number::of(limit.unwrap_or(u64::MAX))),

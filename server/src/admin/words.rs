@@ -74,7 +74,7 @@ pub async fn turn(word: &str) -> Option<SemaphorePermit<'static>> {
 
 /// The answer to `word`. `mask` is what followed `stmk`.
 pub async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> String {
-    if !admin.config.words.allows(word) {
+    if !admin.config.live.get().words.allows(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
     match word {
@@ -164,7 +164,7 @@ fn envi() -> String {
 }
 
 fn conf(admin: &Admin, out: &mut String) -> std::fmt::Result {
-    let (config, disk) = (&admin.config, admin.disk.last());
+    let (config, live, disk) = (&admin.config, admin.config.live.get(), admin.disk.last());
     writeln!(
         out,
         "clientPort={}",
@@ -180,9 +180,9 @@ fn conf(admin: &Admin, out: &mut String) -> std::fmt::Result {
         writeln!(out, "# {}", disk_view::STALE)?;
     }
     writeln!(out, "tickTime={}", config.peer.tick_ms)?;
-    writeln!(out, "maxClientCnxns={}", config.client.max_per_ip)?;
-    writeln!(out, "minSessionTimeout={}", config.client.min_session_timeout)?;
-    writeln!(out, "maxSessionTimeout={}", config.client.max_session_timeout)?;
+    writeln!(out, "maxClientCnxns={}", live.max_per_ip)?;
+    writeln!(out, "minSessionTimeout={}", live.min_session_timeout)?;
+    writeln!(out, "maxSessionTimeout={}", live.max_session_timeout)?;
     writeln!(out, "clientPortListenBacklog={}", config.client.backlog.map_or(-1, i64::from))?;
     let Some(members) = admin.members.committed() else { return writeln!(out, "serverId=0") };
     writeln!(out, "serverId={}", config.my_id)?;

@@ -19,10 +19,10 @@ use super::memory::read_memory;
 use super::metrics::read_metrics;
 use super::pauses::read_pauses;
 use super::properties::{self, Origin, Property};
+use super::reloadable::{Live, read_reloadable};
 use super::rules::{check_id, read_node_types, read_rules};
 use super::sasl::read_sasl;
-use super::session_secret::read_session_passwords;
-use super::settings::{AdminConfig, ClientPortConfig, Config, NetConfig, StorageConfig, WordList};
+use super::settings::{AdminConfig, ClientPortConfig, Config, NetConfig, StorageConfig};
 use super::source::{ANY_NEGATIVE, Diagnostic, Settings, read_text};
 use super::throttle::read_throttle;
 use super::tls::{admin_lacks_store, read_protection};
@@ -65,11 +65,16 @@ pub struct Loaded {
 
 /// Reads and checks the whole configuration. Returns all errors at once, each with its place.
 pub fn load(sources: &Sources) -> Result<Loaded, Vec<Diagnostic>> {
-    let (mut all, initial_text) = read_properties(sources)?;
+    load_text(sources, &text_of(sources)?)
+}
+
+/// As [`load`], with `text` as the file.
+pub(super) fn load_text(sources: &Sources, text: &str) -> Result<Loaded, Vec<Diagnostic>> {
+    let mut all = properties_with(sources, text);
     let overlay = follow::split_off(&mut all);
     let checked = |all: Vec<Property>| {
         let mut settings = settings_of(sources, all);
-        match build(&mut settings, sources, initial_text.clone()) {
+        match build(&mut settings, sources, text.to_owned()) {
             Some(config) if settings.errors.is_empty() => Ok(Loaded { config, warnings: settings.warnings }),
             _ => Err(settings.errors),
         }
@@ -92,7 +97,7 @@ pub fn load_for_client_port(sources: &Sources) -> Result<Config, Vec<Diagnostic>
     let Some(mut config) = build(&mut settings, sources, initial_text) else { return Err(settings.errors) };
     if config.ensemble.is_some() && config.storage.my_id.is_none() {
         // Without the id, the address of a server line may be that of another member.
-        config.client = read_client(&mut settings, config.peer.tick_ms, None, false);
+        config.client = read_client(&mut settings, None, false);
     }
     let has_port = config.client.address.is_some() || config.protection.secure_client_port.is_some();
     if has_port || settings.errors.is_empty() { Ok(config) } else { Err(settings.errors) }
@@ -108,7 +113,8 @@ pub fn written_value(sources: &Sources, key: &str) -> Result<Option<String>, Vec
 
 /// The settings without `follow.*`, and the text of the file.
 fn collect(sources: &Sources) -> Result<(Settings, String), Vec<Diagnostic>> {
-    let (mut all, initial_text) = read_properties(sources)?;
+    let initial_text = text_of(sources)?;
+    let mut all = properties_with(sources, &initial_text);
     follow::split_off(&mut all);
     Ok((settings_of(sources, all), initial_text))
 }
@@ -117,19 +123,20 @@ fn file_name(sources: &Sources) -> String {
     sources.file.as_ref().map_or_else(|| "configuration".to_owned(), |file| file.display().to_string())
 }
 
-/// The properties of all sources, and the text of the file.
-fn read_properties(sources: &Sources) -> Result<(Vec<Property>, String), Vec<Diagnostic>> {
-    let mut all = sources.properties_outside_the_file();
-    all.retain(|property| !is_for_clients(&property.key));
-    let initial_text = match &sources.file {
-        Some(file) => read_text(file)?,
-        None => String::new(),
-    };
-    all.extend(properties::parse(&file_name(sources), &initial_text));
-    Ok((all, initial_text))
+/// The text of the file.
+pub(super) fn text_of(sources: &Sources) -> Result<String, Vec<Diagnostic>> {
+    sources.file.as_deref().map_or(Ok(String::new()), read_text)
 }
 
-fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
+/// The properties of all sources, with `text` as the file.
+pub(super) fn properties_with(sources: &Sources, text: &str) -> Vec<Property> {
+    let mut all = sources.properties_outside_the_file();
+    all.retain(|property| !is_for_clients(&property.key));
+    all.extend(properties::parse(&file_name(sources), text));
+    all
+}
+
+pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
     let mut settings = Settings::new(Origin::whole(&file_name(sources)), all);
     settings.java_properties = sources.java_properties();
     sources.warn_of_unused(&mut settings);
@@ -165,7 +172,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     }
     let own_line = own_line.or(initial_line);
     let moved = written.as_ref() != committed;
-    let client = read_client(settings, tick_ms, own_line.as_ref(), moved);
+    let client = read_client(settings, own_line.as_ref(), moved);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
@@ -191,20 +198,9 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         admin: read_admin(settings),
         metrics: read_metrics(settings),
         pauses: read_pauses(settings),
-        words: read_words(settings),
-        properties: settings.all(),
+        live: Live::new(read_reloadable(settings, tick_ms, &initial_text)),
         initial_text,
     })
-}
-
-/// The allowed four-letter words. Read-only mode allows `isro`, because clients use it to find a member that accepts
-/// writes (upstream `FourLetterCommands`).
-fn read_words(settings: &mut Settings) -> WordList {
-    let mut list = settings.text("4lw.commands.whitelist").unwrap_or_default();
-    if settings.flag("readonlymode.enabled", false) {
-        list.push_str(",isro");
-    }
-    WordList::parse(&list)
 }
 
 fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
@@ -212,8 +208,6 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         settings.missing("dataDir", "a directory for snapshots and myid");
         return None;
     };
-    let snap_retain_count = settings.at_least("autopurge.snapRetainCount", 3, 3..=i64::from(i32::MAX));
-    let purge_hours = settings.number_or_off("autopurge.purgeInterval", 0, i64::from(i32::MAX)).min(100_000);
     let log_limit_kib = settings.number_or_off("txnLogSizeLimitInKb", -1, 1 << 40);
     let force_sync = !settings.disables_protection("forceSync", "no", "yes");
     if !force_sync {
@@ -237,8 +231,6 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         fsync_warning: Duration::from_millis(
             settings.number("fsync.warningthresholdms", 1000, 0..=i64::from(i32::MAX)).unsigned_abs(),
         ),
-        snap_retain_count: size_of(snap_retain_count),
-        purge_interval: (purge_hours > 0).then(|| Duration::from_secs(purge_hours * 3600)),
         max_record: max_buffer.saturating_add(size_of(extra)),
         digest_enabled: settings.flag("digest.enabled", true),
         compression: read_compression(settings),
@@ -293,12 +285,7 @@ fn read_max_buffer(settings: &mut Settings) -> usize {
     size_of(asked.min(BUFFER_MAX))
 }
 
-fn read_client(
-    settings: &mut Settings,
-    tick_ms: u64,
-    own_line: Option<&ServerLine>,
-    moved: bool,
-) -> ClientPortConfig {
+fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bool) -> ClientPortConfig {
     // As upstream, port 0 means that the port is not set.
     let given = settings.number_if_set("clientPort", 0..=65_535);
     let port = given.filter(|port| *port > 0);
@@ -323,22 +310,10 @@ fn read_client(
         }
     }
     let address = line.or(file);
-    let tick = i64::try_from(tick_ms).unwrap_or(i64::MAX);
-    let timeouts = -1..=i64::from(i32::MAX);
-    let min = default_if_unset(settings.number("minSessionTimeout", -1, timeouts.clone()), tick * 2);
-    let max = default_if_unset(settings.number("maxSessionTimeout", -1, timeouts), tick * 20);
-    if min > max {
-        let text = format!("minSessionTimeout {min} is larger than maxSessionTimeout {max}");
-        settings.error(settings.place("minSessionTimeout"), text);
-    }
     let backlog = settings.number("clientPortListenBacklog", -1, ANY_NEGATIVE..=i64::from(i32::MAX));
     ClientPortConfig {
         address,
         backlog: u32::try_from(backlog).ok(),
-        max_per_ip: read_limit(settings, "maxClientCnxns", 60),
-        max_total: read_limit(settings, "maxCnxns", 0),
-        min_session_timeout: i32::try_from(min).unwrap_or(i32::MAX),
-        max_session_timeout: i32::try_from(max).unwrap_or(i32::MAX),
         max_buffer: read_max_buffer(settings),
         outstanding_limit: size_of(settings.at_least(
             "globalOutstandingLimit",
@@ -349,8 +324,6 @@ fn read_client(
             .number("nio.sessionlessCnxnTimeout", 10_000, 1..=i64::from(i32::MAX))
             .unsigned_abs(),
         throttle: read_throttle(settings),
-        handshakes_max: read_limit(settings, "netty.server.outstandingHandshake.limit", 0),
-        session_passwords: read_session_passwords(settings),
         keep_alive: settings.flag("clientTcpKeepAlive", false),
     }
 }
@@ -381,10 +354,6 @@ fn check_client_ports(settings: &mut Settings, plain: Option<&HostPort>, secure:
     }
 }
 
-fn default_if_unset(value: i64, default: i64) -> i64 {
-    if value == -1 { default } else { value }
-}
-
 fn read_limits(settings: &mut Settings, distributed: bool) -> (u64, u64) {
     if !distributed {
         let init = settings.number("initLimit", 10, 0..=1_000_000);
@@ -409,11 +378,6 @@ fn read_net(settings: &mut Settings, tick_ms: u64, init_limit: u64) -> NetConfig
         multi_address: settings.flag("multiAddress.enabled", false),
         keep_alive: settings.flag("tcpKeepAlive", false),
     }
-}
-
-/// A limit of connections; 0 means no limit.
-fn read_limit(settings: &mut Settings, key: &str, default: i64) -> usize {
-    usize::try_from(settings.number_or_off(key, default, i64::from(i32::MAX))).unwrap_or(usize::MAX)
 }
 
 fn read_observer_master_port(settings: &mut Settings) -> Option<u16> {

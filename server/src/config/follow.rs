@@ -55,7 +55,7 @@ pub(super) fn apply(
     Ok(Some(Following { source, member_files }))
 }
 
-fn describes_members(key: &str) -> bool {
+pub(super) fn describes_members(key: &str) -> bool {
     matches!(key, "dynamicConfigFile" | "peerType" | "reconfigEnabled" | "version")
         || ["server.", "group.", "weight."].iter().any(|family| key.starts_with(family))
 }

@@ -1,16 +1,15 @@
 //! The validated configuration: plain values with units, no strings left to parse.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_core::config::{HostPort, Membership, PeerConfig, ServerLine};
-use zk_core::session::SessionPasswords;
 use zk_jute::ServerId;
 use zk_store::{Compression, FileDisk, MemberFiles};
 
 use super::metrics::MetricsConfig;
 use super::pauses::PauseConfig;
+use super::reloadable::Live;
 use super::sasl::SaslConfig;
 use super::throttle::ThrottleConfig;
 use super::tls::Protection;
@@ -38,11 +37,9 @@ pub struct Config {
     pub admin: AdminConfig,
     pub metrics: Option<MetricsConfig>,
     pub pauses: Option<PauseConfig>,
-    /// `4lw.commands.whitelist`.
-    pub words: WordList,
-    /// All properties as given, for `/commands/system_properties`.
-    pub properties: BTreeMap<String, String>,
-    /// The file's text as read, for `/commands/initial_configuration`.
+    /// The settings that change without a restart.
+    pub live: Live,
+    /// The file's text as read at the start, for `/commands/initial_configuration`.
     pub initial_text: String,
 }
 
@@ -76,10 +73,6 @@ pub struct StorageConfig {
     pub force_sync: bool,
     /// `fsync.warningthresholdms`.
     pub fsync_warning: Duration,
-    /// `autopurge.snapRetainCount`, at least 3.
-    pub snap_retain_count: usize,
-    /// `autopurge.purgeInterval`; `None`: never.
-    pub purge_interval: Option<Duration>,
     /// Limit for one transaction or snapshot record read from disk or from another member, in bytes:
     /// `jute.maxbuffer` + `jute.maxbuffer.extrasize`.
     pub max_record: usize,
@@ -112,14 +105,6 @@ pub struct ClientPortConfig {
     pub address: Option<HostPort>,
     /// `clientPortListenBacklog`; `None`: the system's default.
     pub backlog: Option<u32>,
-    /// `maxClientCnxns`: connections from one address; 0: no limit.
-    pub max_per_ip: usize,
-    /// `maxCnxns`: connections in all; 0: no limit.
-    pub max_total: usize,
-    /// Milliseconds.
-    pub min_session_timeout: i32,
-    /// Milliseconds.
-    pub max_session_timeout: i32,
     /// `jute.maxbuffer`, bytes.
     pub max_buffer: usize,
     /// `globalOutstandingLimit`: requests in flight at which connections stop reading.
@@ -128,10 +113,6 @@ pub struct ClientPortConfig {
     /// closed.
     pub sessionless_timeout: u64,
     pub throttle: ThrottleConfig,
-    /// `netty.server.outstandingHandshake.limit`; 0: no limit.
-    pub handshakes_max: usize,
-    /// `sessionSecretFile`.
-    pub session_passwords: SessionPasswords,
     /// `clientTcpKeepAlive`, on accepted sockets.
     pub keep_alive: bool,
 }
@@ -176,28 +157,4 @@ pub struct AdminConfig {
     /// `admin.rateLimiterIntervalInMS`, 5 minutes by default: how long after one of these commands the server refuses
     /// the same command.
     pub transfer_interval: Duration,
-}
-
-/// Which four-letter words are answered.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum WordList {
-    All,
-    Only(BTreeSet<String>),
-}
-
-impl WordList {
-    /// True if `word` may be executed. `srvr` always may: upstream's own start script depends on it.
-    pub fn allows(&self, word: &str) -> bool {
-        match self {
-            Self::All => true,
-            Self::Only(words) => word == "srvr" || words.contains(word),
-        }
-    }
-
-    /// Reads the comma-separated value; `*` means all.
-    pub fn parse(text: &str) -> Self {
-        let words: BTreeSet<String> =
-            text.split(',').map(|word| word.trim().to_owned()).filter(|word| !word.is_empty()).collect();
-        if words.contains("*") { Self::All } else { Self::Only(words) }
-    }
 }

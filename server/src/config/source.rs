@@ -1,7 +1,7 @@
 //! The properties of all sources under their canonical names. Typed reading collects every bad value, so that one run
 //! reports all errors of a file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -59,6 +59,8 @@ pub struct Settings {
     main: Origin,
     /// Further system properties of a JVM, which the JAAS file may refer to.
     pub(super) java_properties: BTreeMap<String, String>,
+    /// Keys whose bad value is an error, also where a start tolerates it.
+    pub(super) strict: BTreeSet<String>,
     pub errors: Vec<Diagnostic>,
     pub warnings: Vec<Diagnostic>,
 }
@@ -97,6 +99,7 @@ impl Settings {
             values: BTreeMap::new(),
             main,
             java_properties: BTreeMap::new(),
+            strict: BTreeSet::new(),
             errors: Vec::new(),
             warnings: Vec::new(),
         };
@@ -198,7 +201,7 @@ impl Settings {
         let Property { key, value, origin } = property;
         let hint = if value.contains(" #") { " (a comment needs a line of its own)" } else { "" };
         let text = format!("{key}: {value:?} is not allowed: {allowed}{hint}");
-        match instead {
+        match instead.filter(|_| !self.strict.contains(&key)) {
             Some(instead) => self.warn(origin, format!("{text}; {instead} is used")),
             None => self.error(origin, text),
         }
@@ -402,7 +405,7 @@ const SENSITIVE_KEYS: [&str; 7] = [
 ];
 
 /// The name of a key in the file. Keys of `-D` have the prefix that upstream adds to keys of the file.
-fn canonical(key: &str) -> String {
+pub(super) fn canonical(key: &str) -> String {
     key.strip_prefix("zookeeper.").unwrap_or(key).to_owned()
 }
 

@@ -79,8 +79,11 @@ fn properties_follow_java_in_comments_separators_escapes_and_continuations() {
 fn a_minimal_file_gets_the_defaults_of_upstream() {
     let config = Files::new().config("tickTime=2000\nclientPort=2181");
     assert!(config.ensemble.is_none() && config.peer.membership.is_none());
-    assert_eq!((config.client.min_session_timeout, config.client.max_session_timeout), (4000, 40_000));
-    assert_eq!((config.client.max_per_ip, config.client.outstanding_limit), (60, 1000));
+    assert_eq!(
+        (config.live.get().min_session_timeout, config.live.get().max_session_timeout),
+        (4000, 40_000)
+    );
+    assert_eq!((config.live.get().max_per_ip, config.client.outstanding_limit), (60, 1000));
     assert_eq!((config.peer.snap_count, config.peer.commit_log_count), (100_000, 500));
     assert_eq!(config.peer.snap_size_limit, 4 << 30);
     assert_eq!(config.storage.prealloc_bytes, 64 << 20);
@@ -89,7 +92,7 @@ fn a_minimal_file_gets_the_defaults_of_upstream() {
     assert!(config.storage.force_sync && config.storage.db_autocreate && config.admin.enabled);
     assert_eq!(config.admin.address.to_string(), "0.0.0.0:8080");
     assert!(config.metrics.is_none());
-    assert!(config.words.allows("srvr") && !config.words.allows("ruok"));
+    assert!(config.live.get().words.allows("srvr") && !config.live.get().words.allows("ruok"));
 }
 
 #[test]
@@ -302,7 +305,7 @@ fn defines_and_environment_are_read_and_the_file_wins() {
     };
     let loaded = load(&sources).expect("valid");
     assert_eq!((loaded.config.peer.snap_count, loaded.config.client.max_buffer), (7, 4096));
-    assert_eq!(loaded.config.words, WordList::All);
+    assert_eq!(loaded.config.live.get().words, WordList::All);
     assert!(loaded.config.peer.rules.skip_acl, "only in the file it has another name");
     assert_eq!((loaded.config.peer.commit_log_count, loaded.config.admin.address.port), (900, 9090));
     assert!(loaded.warnings.iter().any(|w| w.message.contains("snapCount is also set at -D (to \"9\")")));
@@ -340,7 +343,10 @@ fn a_dynamic_file_gives_the_members_and_its_name_the_version() {
 fn an_unset_tick_time_is_upstreams_default() {
     let config = Files::new().config("clientPort=2181");
     assert_eq!(config.peer.tick_ms, 3000);
-    assert_eq!((config.client.min_session_timeout, config.client.max_session_timeout), (6000, 60_000));
+    assert_eq!(
+        (config.live.get().min_session_timeout, config.live.get().max_session_timeout),
+        (6000, 60_000)
+    );
 }
 
 /// Fault: negative values were refused, which upstream reads as "off", "unlimited" or the default. Client port 0 was
@@ -358,8 +364,8 @@ fn negative_values_mean_what_they_mean_upstream() {
         ))
         .expect("valid");
     let config = loaded.config;
-    assert_eq!((config.storage.purge_interval, config.storage.snap_retain_count), (None, 3));
-    assert_eq!((config.client.max_per_ip, config.client.max_total), (0, 0));
+    assert_eq!((config.live.get().purge_interval, config.live.get().snap_retain_count), (None, 3));
+    assert_eq!((config.live.get().max_per_ip, config.live.get().max_total), (0, 0));
     assert_eq!((config.client.address, config.client.backlog), (None, None));
     assert_eq!((config.net.observer_master_port, config.net.bind_retries), (None, Some(3)));
     assert!(!config.peer.observer_master);

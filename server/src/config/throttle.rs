@@ -7,7 +7,6 @@ use super::source::{ANY_NEGATIVE, Settings};
 /// The limits; `None`: no limit.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct ThrottleConfig {
-    pub connections: Option<ConnectionRules>,
     pub requests: Option<RequestRules>,
     /// The size in bytes above which a request is large, and the bytes that all large requests may have in flight.
     pub large_requests: Option<(usize, usize)>,
@@ -16,14 +15,10 @@ pub struct ThrottleConfig {
 const INT_MAX: i64 = i32::MAX as i64;
 
 pub(super) fn read_throttle(settings: &mut Settings) -> ThrottleConfig {
-    ThrottleConfig {
-        connections: read_connections(settings),
-        requests: read_requests(settings),
-        large_requests: read_large_requests(settings),
-    }
+    ThrottleConfig { requests: read_requests(settings), large_requests: read_large_requests(settings) }
 }
 
-fn read_connections(settings: &mut Settings) -> Option<ConnectionRules> {
+pub(super) fn read_connections(settings: &mut Settings) -> Option<ConnectionRules> {
     let mut number = |name: &str, default, least| {
         settings.number(&format!("connection_throttle_{name}"), default, least..=INT_MAX)
     };

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tracing::{error, info, warn};
 use zk_core::Input;
@@ -74,11 +74,18 @@ impl Storage {
     }
 
     pub(super) fn start_purge_timer(&self) {
-        let Some(interval) = self.config.purge_interval else { return };
-        let own = self.own.clone();
+        let (own, live, mut last) = (self.own.clone(), self.live.clone(), None::<Instant>);
         let tick = move || loop {
-            own.send(Message::Purge(None));
-            thread::sleep(interval);
+            if live
+                .get()
+                .purge_interval
+                .is_some_and(|interval| last.is_none_or(|at| at.elapsed() >= interval))
+            {
+                last = Some(Instant::now());
+                own.send(Message::Purge(None));
+            }
+            // A reload may change the interval.
+            thread::sleep(Duration::from_secs(2));
         };
         if let Err(failure) = thread::Builder::new().name("purge".to_owned()).spawn(tick) {
             error!(error = %failure, "no thread for autopurge");
@@ -97,7 +104,7 @@ impl Storage {
         if self.purging {
             return;
         }
-        let check = match self.store.begin_purge(self.config.snap_retain_count) {
+        let check = match self.store.begin_purge(self.live.get().snap_retain_count) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),

@@ -39,7 +39,7 @@ use self::monitor::DiskMonitor;
 use self::status::StorageStatus;
 use self::store_config::store_config;
 use crate::clock::{millis, wall_ms};
-use crate::config::StorageConfig;
+use crate::config::{Live, StorageConfig};
 use crate::handle::Handle;
 use crate::metrics::{Metrics, RecentSummaries};
 
@@ -63,6 +63,7 @@ struct Group {
 pub struct Storage {
     store: Store<FileDisk>,
     config: StorageConfig,
+    live: Live,
     memory: MemoryBudget,
     receiver: Receiver<Message>,
     own: StorageHandle,
@@ -90,6 +91,7 @@ impl Storage {
     /// The thread's state, and a handle to it.
     pub fn new(
         config: StorageConfig,
+        live: Live,
         memory: MemoryBudget,
         driver: Handle,
         metrics: Arc<Metrics>,
@@ -99,9 +101,16 @@ impl Storage {
         let store = Store::open(FileDisk, store_config(&config));
         let group = Group::default();
         let storage = Self {
-            monitor: DiskMonitor::new(config.clone(), own.clone(), driver.clone(), status.clone()),
+            monitor: DiskMonitor::new(
+                config.clone(),
+                live.clone(),
+                own.clone(),
+                driver.clone(),
+                status.clone(),
+            ),
             store,
             config,
+            live,
             memory,
             receiver,
             own: own.clone(),

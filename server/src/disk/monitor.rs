@@ -17,7 +17,7 @@ use zk_store::{Claims, Disk, FileDisk, footprint};
 use super::handle::{Message, StorageHandle};
 use super::status::{SelfCheck, StorageStatus};
 use super::store_config::store_config;
-use crate::config::StorageConfig;
+use crate::config::{Live, StorageConfig};
 use crate::handle::Handle;
 
 /// Pause between two checks of the free space, unless the log is extended. While space is short, the pause is shorter,
@@ -36,6 +36,7 @@ const LOOKS: usize = 3;
 /// The thread's state. The storage thread shares it.
 pub(super) struct DiskMonitor {
     config: StorageConfig,
+    live: Live,
     storage: StorageHandle,
     driver: Handle,
     status: Arc<StorageStatus>,
@@ -50,12 +51,13 @@ pub(super) struct DiskMonitor {
 impl DiskMonitor {
     pub(super) fn new(
         config: StorageConfig,
+        live: Live,
         storage: StorageHandle,
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
         let (thread, reporting, tight, repaired) = Default::default();
-        Arc::new(Self { config, storage, driver, status, thread, reporting, tight, repaired })
+        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired })
     }
 
     /// Starts the thread, which ends with the process.
@@ -99,7 +101,7 @@ impl DiskMonitor {
             snapshot_count: files.snapshot_count,
             low: self.config.disk_low,
             critical: self.config.disk_critical,
-            retain: self.config.snap_retain_count as u64,
+            retain: self.live.get().snap_retain_count as u64,
         }
     }
 

@@ -60,8 +60,6 @@ impl ConnView {
 #[derive(Debug)]
 pub struct Connections {
     state: Mutex<State>,
-    max_per_ip: usize,
-    max_total: usize,
     /// Requests of all connections that are in flight.
     requests: AtomicUsize,
     refusals: LogLimit,
@@ -69,6 +67,8 @@ pub struct Connections {
 
 #[derive(Debug, Default)]
 struct State {
+    max_per_ip: usize,
+    max_total: usize,
     next: u64,
     open: BTreeMap<ConnId, Arc<ConnView>>,
     per_ip: HashMap<IpAddr, usize>,
@@ -114,28 +114,33 @@ impl Connections {
     /// A limit of 0 means no limit.
     pub fn new(max_per_ip: usize, max_total: usize) -> Arc<Self> {
         Arc::new(Self {
-            state: Mutex::default(),
-            max_per_ip,
-            max_total,
+            state: Mutex::new(State { max_per_ip, max_total, ..State::default() }),
             requests: AtomicUsize::new(0),
             refusals: LogLimit::for_refusals(),
         })
     }
 
+    /// Changes the limits. Connections beyond them stay open.
+    pub fn set_limits(&self, max_per_ip: usize, max_total: usize) {
+        let mut state = self.state.lock();
+        (state.max_per_ip, state.max_total) = (max_per_ip, max_total);
+    }
+
     /// Admits a connection. The error names the limit that is reached.
     pub fn admit(self: &Arc<Self>, remote: SocketAddr, secure: bool) -> Result<Admission, String> {
         let mut state = self.state.lock();
-        if self.max_total > 0 && state.open.len() >= self.max_total {
+        let State { max_per_ip, max_total, .. } = *state;
+        if max_total > 0 && state.open.len() >= max_total {
             return Err(format!(
                 "too many connections, the limit is maxCnxns={}: raise it, and the limit of open files (ulimit -n)",
-                self.max_total
+                max_total
             ));
         }
         let count = state.per_ip.entry(remote.ip()).or_default();
-        if self.max_per_ip > 0 && *count >= self.max_per_ip {
+        if max_per_ip > 0 && *count >= max_per_ip {
             return Err(format!(
                 "too many connections from this address, the limit is maxClientCnxns={}",
-                self.max_per_ip
+                max_per_ip
             ));
         }
         *count += 1;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use parking_lot::RwLock;
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -64,7 +65,8 @@ const TOO_MANY_HANDSHAKES: &str =
 /// The client port. One for the process.
 #[derive(Debug)]
 pub struct ClientPort {
-    pub config: Arc<ClientConfig>,
+    /// The settings for new connections. A reload replaces them.
+    pub config: RwLock<Arc<ClientConfig>>,
     pub shared: Arc<Shared>,
     pub driver: Handle,
     pub connections: Arc<Connections>,
@@ -72,8 +74,6 @@ pub struct ClientPort {
     pub admin: Arc<Admin>,
     /// How clients log in with SASL; `None`: they cannot.
     pub login: Option<Login>,
-    /// TLS handshakes at a time (`netty.server.outstandingHandshake.limit`); 0: no limit.
-    pub handshakes_max: usize,
     /// The thread that answers four-letter words.
     pub admin_thread: AdminThread,
     pub clock: Clock,
@@ -110,7 +110,7 @@ impl ClientPort {
     async fn connection(self: Arc<Self>, socket: TcpStream, acceptor: Acceptor, admission: Admission) {
         let remote = admission.view.remote;
         let mut input = BytesMut::with_capacity(READ_LITTLE);
-        let limit_ms = self.config.sessionless_timeout_ms;
+        let limit_ms = self.admin.config.client.sessionless_timeout;
         let begin = async {
             let mut stream = self.open(&acceptor, socket).await?;
             first_bytes(&mut stream, &mut input).await.map(|first| (stream, first))
@@ -166,7 +166,7 @@ impl ClientPort {
     ) -> io::Result<()> {
         let mut mask = 0;
         // A client that may not set the mask gets its answer before the mask arrives, as upstream.
-        if word == "stmk" && self.admin.config.words.allows(word) {
+        if word == "stmk" && self.admin.config.live.get().words.allows(word) {
             while input.len() < 12 {
                 if stream.read_buf(&mut input).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -187,7 +187,8 @@ impl ClientPort {
         }
         let now = self.clock.now();
         let ip = admission.view.remote.ip();
-        let mut conn = ClientConn::new(admission.conn, ip, self.config.clone(), self.shared.clone(), now);
+        let config = self.config.read().clone();
+        let mut conn = ClientConn::new(admission.conn, ip, config, self.shared.clone(), now);
         if let Err(error) = self.introduce(&mut conn, &stream) {
             return warn!(remote = %admission.view.remote, error = format!("{error:#}"), "client refused");
         }
@@ -217,7 +218,7 @@ impl ClientPort {
         let handshake = match acceptor {
             Acceptor::Plain => None,
             Acceptor::Tls(_) | Acceptor::PlainOrTls(_) => {
-                match self.metrics.handshakes.begin(self.handshakes_max) {
+                match self.metrics.handshakes.begin(self.admin.config.live.get().handshakes_max) {
                     None => return Err(io::Error::new(io::ErrorKind::PermissionDenied, TOO_MANY_HANDSHAKES)),
                     handshake => handshake,
                 }
@@ -237,7 +238,7 @@ impl ClientPort {
     /// Gives the connection the identity in the certificate of the client, and a SASL login if there is one.
     fn introduce(&self, conn: &mut ClientConn, stream: &Stream) -> anyhow::Result<()> {
         if let Some(certificate) = stream.peer_certificates().first() {
-            let ids = certificate_ids(&subject(certificate)?, &self.config.rules);
+            let ids = certificate_ids(&subject(certificate)?, &self.admin.config.peer.rules);
             conn.introduce(ids).map_err(|_| anyhow::anyhow!("the subject of its certificate is too long"))?;
         }
         if let Some(login) = &self.login {
@@ -248,7 +249,7 @@ impl ClientPort {
 
     /// Wakes a connection that waits for a request slot if one is free.
     fn wake_waiting_connection(&self) {
-        if self.config.limits.requests.as_ref().is_some_and(RequestThrottle::has_place_for_another) {
+        if self.admin.limits.requests.as_ref().is_some_and(RequestThrottle::has_place_for_another) {
             self.request_slot_freed.notify_one();
         }
     }

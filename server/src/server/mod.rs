@@ -10,6 +10,7 @@ mod pauses;
 mod port_kind;
 mod port_security;
 mod ports;
+mod reload;
 mod stop;
 #[cfg(test)]
 mod tests;
@@ -23,9 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
-use zk_core::client::{
-    ClientConfig, ConnectionThrottle, LargeRequests, Limits, OUTSTANDING_BYTES_MAX, RequestThrottle,
-};
+use zk_core::client::{ClientConfig, LargeRequests, Limits, OUTSTANDING_BYTES_MAX, RequestThrottle};
 use zk_core::effect::HaltReason;
 use zk_core::time::Instant;
 use zk_core::tree::understand_old_ttls;
@@ -130,7 +129,7 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
     // Before anything that can take long: a server that is still starting must stop at once when it is asked to.
     let mut stop = Stop::install(parent)?;
     let (config, security, ports) = tokio::select! {
-        prepared = prepare(sources) => prepared?,
+        prepared = prepare(sources.clone()) => prepared?,
         cause = stop.asked() => {
             info!(%cause, "startup cancelled");
             return Ok(Exit::Clean);
@@ -141,6 +140,7 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
     let server = Server::build(config, security, &lifecycle, announce)?;
     let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
     let _socket_file = socket::start(&server.admin.config.storage.data_dir, server.admin.acts.clone());
+    reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
     server.serve(ports).context("admin and metrics ports")?;
     if audited {
         audit::server("serverStart", Outcome::Success);
@@ -289,7 +289,8 @@ impl Server {
         let (distributed, runtime) = (config.ensemble.is_some(), member_threads(&config)?);
         let (driver, receiver) = Handle::new();
         let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
-        let (storage, storage_handle) = Storage::new(disk, memory, driver.clone(), metrics.clone(), status);
+        let (storage, storage_handle) =
+            Storage::new(disk, config.live.clone(), memory, driver.clone(), metrics.clone(), status);
         let members = Members::new(&config);
         let transport = || security.members.clone();
         let quorum = distributed.then(|| {
@@ -328,7 +329,7 @@ impl Server {
         });
         let admin_thread = AdminThread::start().context("admin thread")?;
         let client = Arc::new(ClientPort {
-            config: Arc::new(client_config(&config, limits)),
+            config: Arc::new(client_config(&config, limits)).into(),
             request_slot_freed: tokio::sync::Notify::new(),
             request_budget: RequestBudget::new(config.peer.memory.requests, config.peer.rules.max_buffer),
             shared,
@@ -337,7 +338,6 @@ impl Server {
             metrics,
             admin: admin.clone(),
             login: security.login.clone(),
-            handshakes_max: config.client.handshakes_max,
             admin_thread: admin_thread.clone(),
             clock,
             outstanding_limit: outstanding_limit(&config),
@@ -393,25 +393,27 @@ fn member_threads(config: &Config) -> io::Result<tokio::runtime::Handle> {
 }
 
 fn connections(config: &Config) -> Arc<Connections> {
-    Connections::new(config.client.max_per_ip, descriptors::client_limit(config.client.max_total))
+    let live = config.live.get();
+    Connections::new(live.max_per_ip, descriptors::client_limit(live.max_total))
 }
 
 fn client_limits(config: &Config, now: Instant) -> Limits {
     let throttle = config.client.throttle;
     Limits {
-        connections: throttle.connections.map(|rules| ConnectionThrottle::new(rules, config.peer.seed, now)),
+        connections: reload::throttle(config, &config.live.get(), now).into(),
         requests: throttle.requests.map(RequestThrottle::new),
         large: throttle.large_requests.map(|(threshold, max)| LargeRequests::new(threshold, max)),
     }
 }
 
 fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
+    let live = config.live.get();
     ClientConfig {
-        min_session_timeout_ms: config.client.min_session_timeout,
-        max_session_timeout_ms: config.client.max_session_timeout,
+        min_session_timeout_ms: live.min_session_timeout,
+        max_session_timeout_ms: live.max_session_timeout,
         sessionless_timeout_ms: config.client.sessionless_timeout,
         limits,
-        passwords: config.client.session_passwords.clone(),
+        passwords: live.session_passwords.clone(),
         outstanding_max: config.client.outstanding_limit,
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
         request_allowance: request_budget::ALLOWANCE,

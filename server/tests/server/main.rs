@@ -28,6 +28,7 @@ mod offline_tools;
 mod reconfig;
 mod refusals;
 mod released;
+mod reload;
 mod standalone;
 mod tls;
 mod unusable_data;

@@ -80,7 +80,7 @@ impl ClientConn {
 
     /// Limits how fast sessions are opened and resumed (`connection_throttle_*`).
     fn take_tokens(&mut self, now: Now, resumes: bool) -> Result<(), CloseReason> {
-        let Some(throttle) = &self.config.limits.connections else { return Ok(()) };
+        let Some(throttle) = self.config.limits.connections.read().clone() else { return Ok(()) };
         let weights = throttle.weights();
         let cost = match (resumes, self.config.rules.local_sessions) {
             (true, _) => weights.renew,

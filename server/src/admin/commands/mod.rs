@@ -94,7 +94,9 @@ const COMMANDS: &[Command] = &[
         merge(stats::server_stats(admin, facts), clients::connections(admin, None))
     })
     .with_disk(),
-    always(&["system_properties", "sysp"], |admin, _, _, _| json!(without_secrets(&admin.config.properties))),
+    always(&["system_properties", "sysp"], |admin, _, _, _| {
+        json!(without_secrets(&admin.config.live.get().properties))
+    }),
     needs_server(&["voting_view"], |admin, _, _, _| quorum::voting_view(admin)),
     needs_server(&["watch_summary", "wchs"], |admin, _, _, _| clients::watch_summary(admin)),
     needs_server(&["watches", "wchc"], |admin, _, _, viewer| clients::watches(admin, viewer)),

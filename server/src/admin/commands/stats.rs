@@ -10,15 +10,15 @@ use crate::metrics::BufferStats;
 
 /// `configuration` (upstream `ZooKeeperServerConf`).
 pub(super) fn configuration(admin: &Admin) -> Value {
-    let config = &admin.config;
+    let (config, live) = (&admin.config, admin.config.live.get());
     json!({
         "client_port": admin.members.client_address().map_or(-1, |address| i32::from(address.port)),
         "data_dir": admin.snap_dir(),
         "data_log_dir": admin.log_dir(),
         "tick_time": config.peer.tick_ms,
-        "max_client_cnxns": config.client.max_per_ip,
-        "min_session_timeout": config.client.min_session_timeout,
-        "max_session_timeout": config.client.max_session_timeout,
+        "max_client_cnxns": live.max_per_ip,
+        "min_session_timeout": live.min_session_timeout,
+        "max_session_timeout": live.max_session_timeout,
         "server_id": if config.ensemble.is_some() { config.my_id.0 } else { 0 },
         "client_port_listen_backlog": config.client.backlog.map_or(-1, i64::from),
     })

@@ -37,7 +37,13 @@ fn each_file_of_a_server_is_read_like_the_clean_one() {
     let read = || {
         let loaded = load(&Sources { file: Some(paths[0].clone()), ..Sources::default() }).expect("valid");
         let config = loaded.config;
-        (loaded.warnings, config.properties, config.my_id, config.ensemble, config.sasl.clients.is_some())
+        (
+            loaded.warnings,
+            config.live.get().properties.clone(),
+            config.my_id,
+            config.ensemble,
+            config.sasl.clients.is_some(),
+        )
     };
     let clean = read();
     assert!(clean.4);
@@ -109,7 +115,12 @@ fn a_key_with_the_prefix_of_system_properties_gives_a_warning() {
     );
     let password = "SASLAuthenticationProvider.superPassword";
     assert!(
-        !files.config(&format!("clientPort=1\nzookeeper.{password}=x")).properties.contains_key(password)
+        !files
+            .config(&format!("clientPort=1\nzookeeper.{password}=x"))
+            .live
+            .get()
+            .properties
+            .contains_key(password)
     );
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::keys::{NO_EFFECT, intended, treatment, with_effect};
+use crate::config::{Reading, Reloadable};
 
 const MANUAL: &str = include_str!("../../../../docs/settings.md");
 
@@ -72,7 +73,12 @@ fn a_client_address_may_be_written_as_a_name_and_as_a_number() {
 
 #[test]
 fn system_properties_have_upstreams_names_too() {
-    let properties = Files::new().config("clientPort=2181\nsnapCount=7\njute.maxbuffer=4096").properties;
+    let properties = Files::new()
+        .config("clientPort=2181\nsnapCount=7\njute.maxbuffer=4096")
+        .live
+        .get()
+        .properties
+        .clone();
     assert!(properties.keys().eq([
         "clientPort",
         "dataDir",
@@ -90,4 +96,44 @@ fn an_environment_file_that_no_script_has_read_gives_a_warning() {
         files.warnings("clientPort=2181"),
         ["java.env: has no effect unless you start the server with zkServer.sh"]
     );
+}
+
+#[test]
+fn the_manual_lists_the_keys_that_reload() {
+    let section = MANUAL
+        .split("\n## ")
+        .find(|section| section.starts_with("Changes without a restart"))
+        .expect("the section");
+    let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
+    let mut listed: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+    listed.sort_unstable();
+    assert_eq!(listed, zk_member_api::RELOADED_KEYS);
+}
+
+/// Fault: a key of the table that no reload reads would be reported as in force.
+#[test]
+fn each_key_of_the_table_is_read_again_and_no_other() {
+    let files = Files::new();
+    let started = "clientPort=2181\nconnection_throttle_tokens=9\nconnection_throttle_weight_enabled=true\n";
+    let config = files.config(started);
+    let sources = Sources { file: config.file.clone(), ..Sources::default() };
+    let effect = |mut settings: Reloadable| {
+        (settings.properties, settings.facts) = Default::default();
+        format!("{settings:?}")
+    };
+    let before = effect(Reloadable::clone(&config.live.get()));
+    let secret = files.write("secret", "sixteen-letters-or-more");
+    for key in with_effect() {
+        let value = match key.as_str() {
+            "sessionSecretFile" => secret.to_str().expect("a path"),
+            "readonlymode.enabled" => "true",
+            _ if key.ends_with("_enabled") => "false",
+            _ if key.ends_with("crease") || key.ends_with("_ratio") => "0.5",
+            _ => "7000",
+        };
+        files.write("zoo.cfg", &format!("{}\n{key}={value}", config.initial_text));
+        let read = Reading::of(&sources, &config).settings(&sources, &config);
+        let reloads = read.is_ok_and(|(settings, _)| effect(settings) != before);
+        assert_eq!(reloads, zk_member_api::RELOADED_KEYS.contains(&key.as_str()), "{key}");
+    }
 }

@@ -116,13 +116,16 @@ fn the_first_secret_gives_passwords_of_sessions_and_the_others_are_accepted() {
     };
     let secret = |text: &str| Derivation::Secret(text.as_bytes().to_vec());
     for text in ["0123456789abcdef\nupstream\n", "\u{feff}0123456789abcdef\r\n\r\nupstream\r\n"] {
-        let passwords = read(text).expect("valid").config.client.session_passwords;
+        let passwords = read(text).expect("valid").config.live.get().session_passwords.clone();
         assert_eq!(
             (passwords.given, passwords.also_accepted),
             (secret("0123456789abcdef"), vec![Derivation::Upstream])
         );
     }
-    assert_eq!(files.config("clientPort=2181").client.session_passwords, SessionPasswords::default());
+    assert_eq!(
+        files.config("clientPort=2181").live.get().session_passwords.clone(),
+        SessionPasswords::default()
+    );
     for (text, why) in
         [("\n", "holds no secret"), ("upstream\nshort", "has a secret of less than 16 characters in line 2")]
     {

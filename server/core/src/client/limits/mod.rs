@@ -12,13 +12,14 @@ use std::sync::Arc;
 
 pub use connections::{ConnectionRules, ConnectionThrottle, Weights};
 pub use large::LargeRequests;
+use parking_lot::RwLock;
 pub use requests::{RequestRules, RequestThrottle};
 
 /// All of them.
 #[derive(Debug, Default)]
 pub struct Limits {
-    /// `connection_throttle_tokens`.
-    pub connections: Option<ConnectionThrottle>,
+    /// `connection_throttle_tokens`. A connection keeps no part of it, so the server may replace it at any time.
+    pub connections: RwLock<Option<Arc<ConnectionThrottle>>>,
     /// `request_throttle_max_requests`.
     pub requests: Option<RequestThrottle>,
     /// `largeRequestThreshold`.

@@ -345,7 +345,7 @@ fn only_so_many_sessions_are_opened_at_once() {
         weights,
     };
     let throttle = ConnectionThrottle::new(rules, 1, Instant(5_000_000_000));
-    let limits = Arc::new(Limits { connections: Some(throttle), ..Limits::default() });
+    let limits = Arc::new(Limits { connections: Some(Arc::new(throttle)).into(), ..Limits::default() });
     let connect = |local: bool| {
         let mut rig = Rig::with(|config| {
             config.limits = limits.clone();

@@ -1,0 +1,145 @@
+//! The settings that change while the server runs: those of [`RELOADED_KEYS`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use zk_core::client::ConnectionRules;
+use zk_core::session::SessionPasswords;
+use zk_member_api::{RELOADED_KEYS, ReloadFacts};
+
+use super::properties;
+use super::session_secret::read_session_passwords;
+use super::source::{Settings, canonical};
+use super::throttle::read_connections;
+
+/// The settings in force. All clones see a change.
+#[derive(Clone, Debug)]
+pub struct Live(Arc<RwLock<Arc<Reloadable>>>);
+
+impl Live {
+    pub(super) fn new(settings: Reloadable) -> Self {
+        Self(Arc::new(RwLock::new(Arc::new(settings))))
+    }
+
+    pub fn get(&self) -> Arc<Reloadable> {
+        self.0.read().clone()
+    }
+
+    pub fn set(&self, settings: Reloadable) {
+        *self.0.write() = Arc::new(settings);
+    }
+}
+
+/// One version of these settings.
+#[derive(Clone, Debug)]
+pub struct Reloadable {
+    /// `maxClientCnxns`: connections from one address; 0: no limit.
+    pub max_per_ip: usize,
+    /// `maxCnxns`: connections in all; 0: no limit.
+    pub max_total: usize,
+    /// Milliseconds.
+    pub min_session_timeout: i32,
+    /// Milliseconds.
+    pub max_session_timeout: i32,
+    /// `connection_throttle_*`; `None`: no limit.
+    pub connection_throttle: Option<ConnectionRules>,
+    /// `netty.server.outstandingHandshake.limit`; 0: no limit.
+    pub handshakes_max: usize,
+    /// `sessionSecretFile`.
+    pub session_passwords: SessionPasswords,
+    /// `autopurge.snapRetainCount`, at least 3.
+    pub snap_retain_count: usize,
+    /// `autopurge.purgeInterval`; `None`: never.
+    pub purge_interval: Option<Duration>,
+    /// `4lw.commands.whitelist`.
+    pub words: WordList,
+    /// All properties as given, for `/commands/system_properties`.
+    pub properties: BTreeMap<String, String>,
+    pub facts: ReloadFacts,
+}
+
+/// Reads these settings. `text` is that of the file.
+pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str) -> Reloadable {
+    let tick = i64::try_from(tick_ms).unwrap_or(i64::MAX);
+    let mut timeout = |key, ticks: i64| match settings.number(key, -1, -1..=i64::from(i32::MAX)) {
+        -1 => tick * ticks,
+        set => set,
+    };
+    let (min, max) = (timeout("minSessionTimeout", 2), timeout("maxSessionTimeout", 20));
+    if min > max {
+        let text = format!("minSessionTimeout {min} is larger than maxSessionTimeout {max}");
+        let key = if settings.raw("minSessionTimeout").is_some() {
+            "minSessionTimeout"
+        } else {
+            "maxSessionTimeout"
+        };
+        settings.error(settings.place(key), text);
+    }
+    let retain = settings.at_least("autopurge.snapRetainCount", 3, 3..=i64::from(i32::MAX));
+    let purge_hours = settings.number_or_off("autopurge.purgeInterval", 0, i64::from(i32::MAX)).min(100_000);
+    let mut written = values(text);
+    let value = |key: &&str| ((*key).to_owned(), written.remove(*key).unwrap_or_default());
+    Reloadable {
+        max_per_ip: read_limit(settings, "maxClientCnxns", 60),
+        max_total: read_limit(settings, "maxCnxns", 0),
+        min_session_timeout: i32::try_from(min).unwrap_or(i32::MAX),
+        max_session_timeout: i32::try_from(max).unwrap_or(i32::MAX),
+        connection_throttle: read_connections(settings),
+        handshakes_max: read_limit(settings, "netty.server.outstandingHandshake.limit", 0),
+        session_passwords: read_session_passwords(settings),
+        words: read_words(settings),
+        snap_retain_count: usize::try_from(retain).unwrap_or(usize::MAX),
+        purge_interval: (purge_hours > 0).then(|| Duration::from_secs(purge_hours * 3600)),
+        properties: settings.all(),
+        facts: ReloadFacts { settings: RELOADED_KEYS.iter().map(value).collect(), ..ReloadFacts::default() },
+    }
+}
+
+/// A limit of connections; 0 means no limit.
+fn read_limit(settings: &mut Settings, key: &str, default: i64) -> usize {
+    usize::try_from(settings.number_or_off(key, default, i64::from(i32::MAX))).unwrap_or(usize::MAX)
+}
+
+/// The allowed four-letter words. Read-only mode allows `isro`, because clients use it to find a member that accepts
+/// writes (upstream `FourLetterCommands`).
+fn read_words(settings: &mut Settings) -> WordList {
+    let mut list = settings.text("4lw.commands.whitelist").unwrap_or_default();
+    if settings.flag("readonlymode.enabled", false) {
+        list.push_str(",isro");
+    }
+    WordList::parse(&list)
+}
+
+/// The keys of a file with their values.
+pub(super) fn values(text: &str) -> BTreeMap<String, String> {
+    properties::parse("", text)
+        .into_iter()
+        .map(|property| (canonical(&property.key), property.value))
+        .collect()
+}
+
+/// Which four-letter words are answered.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum WordList {
+    All,
+    Only(BTreeSet<String>),
+}
+
+impl WordList {
+    /// True if `word` may be executed. `srvr` always may: upstream's own start script depends on it.
+    pub fn allows(&self, word: &str) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(words) => word == "srvr" || words.contains(word),
+        }
+    }
+
+    /// Reads the comma-separated value; `*` means all.
+    pub fn parse(text: &str) -> Self {
+        let words: BTreeSet<String> =
+            text.split(',').map(|word| word.trim().to_owned()).filter(|word| !word.is_empty()).collect();
+        if words.contains("*") { Self::All } else { Self::Only(words) }
+    }
+}
