@@ -13,7 +13,7 @@ spec:
   storage:
     size: 10Gi
   config:
-    # Any allowed zoo.cfg key; values are strings. A change restarts the members in turn, the leader last.
+    # Any allowed zoo.cfg key; values are strings. A change of these two restarts the members in turn, the leader last.
     tickTime: "1000"
     snapCount: "100000"
   rollout:

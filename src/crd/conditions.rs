@@ -149,6 +149,8 @@ pub enum Reason {
     SecretMissing,
     /// A member's own check found a fault in its files.
     SelfCheckFailed,
+    /// Some members have not reloaded the settings of `spec.config` yet.
+    SettingsPending,
     /// Voters share a node, and no other node can run one.
     TooFewNodes,
     /// A volume should grow and does not.

@@ -7,6 +7,9 @@
 //! parser.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use zk_member_api::RELOADED_KEYS;
 
 use super::config_values::ValueKind;
 
@@ -157,6 +160,20 @@ impl ConfigKey {
     #[must_use]
     pub fn find(name: &str) -> Option<&'static Self> {
         CONFIG_KEYS.iter().find(|key| key.name == name)
+    }
+
+    /// The keys that may be set, and that members reload.
+    pub fn reloaded() -> impl Iterator<Item = &'static str> {
+        static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+            RELOADED_KEYS.iter().copied().filter(|name| ConfigKey::find(name).is_some()).collect()
+        });
+        KEYS.iter().copied()
+    }
+
+    /// Whether `name` is one of them.
+    #[must_use]
+    pub fn reloads(name: &str) -> bool {
+        Self::reloaded().any(|key| key == name)
     }
 }
 

@@ -474,9 +474,10 @@ fn config_schema(_: &mut SchemaGenerator) -> Schema {
         .chain([config_refusals::rule()])
         .collect();
     let description = format!(
-        "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one. \
-         These keys may be set: {}.",
-        config_refusals::allowed_keys().join(", ")
+        "Further zoo.cfg keys. Every value is a string. After a change, the operator restarts the members one by one, \
+         unless they can reload the key. These keys may be set: {}. Members reload these: {}.",
+        config_refusals::allowed_keys().join(", "),
+        config_keys::ConfigKey::reloaded().collect::<Vec<_>>().join(", ")
     );
     json_schema!({
         "description": description,

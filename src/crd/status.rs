@@ -188,6 +188,10 @@ pub struct RolloutStatus {
     /// first release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed_release: Option<String>,
+    /// `lastCompleted`, and a hash of its template without the settings that members reload. Absent if its members cannot
+    /// reload them. A hint: while the resource has this hash, it keeps that revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_completed_base: Option<String>,
     /// Revisions in use with which some member took part. A hint: the operator tries any other revision on one member
     /// only.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -31,7 +31,7 @@ pub use k8s_openapi::jiff::Timestamp;
 pub use zk_crd::Phase;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 pub use zk_member_api::{
-    Digest, DiskState, MemoryFacts, Past, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid,
+    Digest, DiskState, MemoryFacts, Past, ReloadFacts, ResyncFacts, ResyncPhase, Role, SelfCheck, Zxid,
 };
 
 pub use self::held_template::HeldTemplate;
@@ -41,7 +41,7 @@ pub use crate::concerns::gate::Closed;
 pub use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
-use crate::concerns::{agenda, rollout, scaling, storage};
+use crate::concerns::{agenda, reload, rollout, scaling, storage};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
@@ -56,6 +56,7 @@ pub use crate::template::certificates::issuers;
 pub use crate::template::objects::PendingRestarts;
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;
+pub use crate::template::reloaded::Reloaded;
 pub use crate::template::revision::Revision;
 pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
 pub use crate::template::server_image::ServerImage;
@@ -69,6 +70,8 @@ pub struct Plan {
     pub objects: Objects,
     /// The revision from which a lost member is created. Platforms that create lost members by themselves hold it.
     pub template: Revision,
+    /// The settings that members reload. Adapters write them into the `zoo.cfg` of `objects.revision`, also for members that run.
+    pub settings: Reloaded,
     /// The committed configuration. Adapters record it when it changes. It is needed when no member answers.
     pub membership: Membership,
     /// The concern that acts. None if there is only upkeep.
@@ -193,6 +196,7 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     Plan {
         objects: objects.with(guests, ensemble, (&view.membership, layout)),
         template: rollout::for_lost(ensemble, &view, observed, now).1.clone(),
+        settings: reload::settings(ensemble, &view),
         concern: decision.concern,
         summary: decision.summary(&rollout),
         steps,

@@ -24,13 +24,33 @@ fn the_quick_start_serves_and_an_edit_restarts_members_one_by_one_with_the_leade
 }
 
 #[test]
+fn a_limit_reaches_the_members_without_a_restart_and_outlasts_a_crash() {
+    let base = base_port();
+    let mut local = Local::start(THREE, base, &[]);
+    local.wait_for("ready:", LONG);
+    let all_have = |limit: &str| {
+        let line = format!("maxClientCnxns={limit}\n");
+        (base..base + 3).all(|port| four_letter(port, "conf").is_some_and(|conf| conf.contains(&line)))
+    };
+    local.edit("  config:\n", "  config:\n    maxClientCnxns: \"77\"\n");
+    local.wait_until("the status to tell", LONG, |local| local.status().contains("reason: SettingsPending"));
+    local.wait_until("the ensemble to be ready", LONG, |local| local.condition("Ready") == "True");
+    assert!(all_have("77"));
+    crate::support::signal(local.pid_of(2), "KILL");
+    local.edit("    maxClientCnxns: \"77\"\n", "");
+    local.wait_until("the default", LONG, |local| all_have("60") && local.condition("Ready") == "True");
+    assert!(local.lines_with("restart member ").is_empty(), "{}", local.output());
+    local.stop();
+}
+
+#[test]
 fn observers_serve_and_a_supervised_rollout_waits_before_the_leader() {
     let base = base_port();
     let text = include_str!("../../examples/with-observers.yaml");
     let mut local = Local::start(text, base, &[]);
     local.wait_for("ready: with-observers serves with 5 members", LONG);
     assert!(four_letter(base + 10, "srvr").expect("an answer").contains("Mode: observer"));
-    local.edit("snapRetainCount: \"5\"", "snapRetainCount: \"4\"");
+    local.edit("  config:\n", "  config:\n    snapCount: \"50000\"\n");
     local.wait_for("awaitingapproval: to restart the leader", LONG);
     let restarts = local.lines_with("restart member ");
     assert_eq!(restarts.len(), 4, "{restarts:#?}");

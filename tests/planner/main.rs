@@ -16,6 +16,7 @@ mod memory;
 mod migration;
 mod placement;
 mod random;
+mod reload;
 mod replace;
 mod requests;
 mod resync;

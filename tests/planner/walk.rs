@@ -7,7 +7,7 @@ use zk_crd::{AutoExpandSpec, ConditionType, FENCE, LEAD, MOVE, Phase, REPLACE, R
 use zk_plan::{History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble, recover};
-use crate::fake::{Fake, FakeMember, Quality, quorum_tls};
+use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
@@ -153,6 +153,9 @@ fn edit(fake: &mut Fake, random: &mut Random) {
         };
         fake.edit(snap_count, quality);
     }
+    if random.one_in(30) {
+        fake.limit_connections(random.pick(&["100", "100", "200", "200", "300", REFUSED]));
+    }
     if random.one_in(80) {
         let rule = if random.one_in(2) { &mut fake.forbidden } else { &mut fake.over_quota };
         *rule = random.one_in(2).then(|| Revision::of(&fake.ensemble)).into_iter().collect();
@@ -185,6 +188,7 @@ fn walk(seed: u64) -> usize {
     let mut fake = begin(new_ensemble(&mut random), &mut random);
     fake.volumes.clear();
     fake.audits = true;
+    fake.reloads = !seed.is_multiple_of(5);
     if random.one_in(2) {
         give_volumes(&mut fake, &mut random);
     }
@@ -212,6 +216,7 @@ fn walk(seed: u64) -> usize {
     // No user asks for what a member without usable data waits for.
     fake.spec().resync.policy = ResyncPolicy::Automatic;
     fake.spec().replace_lost_members_after = Some("1m".to_owned());
+    fake.limit_connections("100");
     fake.edit(5000, Quality::Good);
     for tick in 0..1500 {
         if tick % 100 == 99 {

@@ -9,8 +9,8 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tracing::{debug, warn};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
-    Blueprint, Component, Kind, Manifest, POD_MONITOR, revision_of_config, session_secret, stateful_set,
-    stateful_set_name, token_secret,
+    Blueprint, Component, Kind, Manifest, POD_MONITOR, put_settings, revision_of_config, session_secret,
+    stateful_set, stateful_set_name, token_secret,
 };
 use zk_plan::{HeldTemplate, PendingRestarts, Plan, Revision, Stage};
 
@@ -109,7 +109,7 @@ impl PassContext<'_> {
             self.applier().create(&session_secret(&blueprint, &zk_probe::token()?)).await?;
         }
         self.certificates(&blueprint, seen).await;
-        let mut manifests = blueprint.manifests();
+        let mut manifests = self.manifests(&blueprint, plan, seen);
         let mut held = BTreeSet::new();
         for component in Component::ALL {
             let set = seen.sets.get(&component);
@@ -154,6 +154,16 @@ impl PassContext<'_> {
         self.remove_unwanted(&manifests, seen).await?;
         self.prune(plan, seen, held).await?;
         Ok(taken.or(refused))
+    }
+
+    /// [`Blueprint::manifests`] with the settings of the plan.
+    fn manifests(&self, blueprint: &Blueprint<'_>, plan: &Plan, seen: &Seen) -> Vec<Manifest> {
+        let revision = &blueprint.revision;
+        let own = *revision == Revision::by(&self.cluster.release, self.ensemble, Stage::of(revision));
+        let kept = seen.config(revision).filter(|config| !own || config.immutable == Some(true));
+        let mut manifests = blueprint.manifests();
+        manifests.iter_mut().for_each(|manifest| put_settings(manifest, &plan.settings, kept));
+        manifests
     }
 
     /// Checks that the ensemble can get every name it needs before it creates the first object. It cannot run with only

@@ -205,6 +205,10 @@ async fn members(seen: &Seen, now: Timestamp) -> BTreeMap<MemberId, zk_plan::Obs
             // If a member does not answer, the planner needs only that fact and not the error.
             member.facts = zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await.ok();
         }
+        // Earlier operators made immutable ConfigMaps. No change reaches a member through one, whatever its server can do.
+        if seen.config(&member.revision).is_some_and(|config| config.immutable == Some(true)) {
+            member.facts.iter_mut().for_each(|facts| facts.reload = None);
+        }
         (*id, member)
     });
     let mut members: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();

@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, PodSpec};
-use zk_plan::template::objects::{Component, PENDING_RESTARTS, Record, has_secure_port};
-use zk_plan::{MemberId, Observed, PendingRestarts};
+use zk_plan::template::objects::{
+    Component, Kind, PENDING_RESTARTS, Record, has_secure_port, revision_of_config,
+};
+use zk_plan::{MemberId, Observed, PendingRestarts, Revision};
 
 use super::apply::Marks;
 
@@ -54,6 +56,14 @@ impl Seen {
     /// The address of the member's admin server. None until its pod has one.
     pub(super) fn host(&self, id: MemberId) -> Option<&str> {
         address(self.pods.get(&id)?)
+    }
+
+    /// The ConfigMap with the settings of `revision`. Any ConfigMap can have the labels, so its owner decides.
+    pub(super) fn config(&self, revision: &Revision) -> Option<&ConfigMap> {
+        self.configs.iter().find(|config| {
+            let key = (Kind::of::<ConfigMap>(), config.metadata.name.clone().unwrap_or_default());
+            self.marks.contains_key(&key) && revision_of_config(config).as_ref() == Some(revision)
+        })
     }
 
     /// Whether an existing pod, or one that a set may create, has a port for TLS with clients.

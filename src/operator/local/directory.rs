@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use zk_plan::{DesiredMember, Membership, Objects, Zxid};
+use zk_plan::{DesiredMember, Membership, Objects, Reloaded, Zxid};
 
 /// The size in bytes at which a member's log is moved aside. One older part is kept, so a member's logs take at most
 /// twice this size. They are on the disk with the data, and must not fill it.
@@ -177,6 +177,13 @@ impl Root {
         // The entry of the member's directory is in the root directory.
         sync(&self.path)?;
         Ok(data)
+    }
+
+    /// Puts `settings` into a member's configuration. The other lines stay, because the server edits them.
+    pub(super) fn put_settings(&self, member: &DesiredMember, settings: &Reloaded) -> anyhow::Result<()> {
+        let path = self.zoo_cfg(member);
+        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        settings.put_into(&text).map_or(Ok(()), |text| replace(&path, &text))
     }
 
     /// Path of a member's configuration.

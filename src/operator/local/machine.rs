@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use zk_crd::{ConditionType, Phase, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::{
-    History, Layout, MemberFacts, MemberId, Membership, Observed, ObservedMember, Plan, Revision, Step,
-    Timestamp, plan, secrets_of,
+    History, Layout, MemberFacts, MemberId, Membership, Observed, ObservedMember, Plan, Process, Revision,
+    Step, Timestamp, plan, secrets_of,
 };
 
 use super::banner;
@@ -98,9 +98,26 @@ impl Machine {
         self.history = observed.history.clone();
         let plan = plan(self.source.ensemble(), &observed, now);
         self.remember(&plan.membership);
+        self.hand_out_settings(&plan, &observed);
         self.act(&plan, now).await;
         self.show(&plan, observed);
         self.tell(plan);
+    }
+
+    /// Writes the settings that members reload. A server edits the same file until it has the committed configuration.
+    fn hand_out_settings(&mut self, plan: &Plan, observed: &Observed) {
+        for desired in plan.objects.members.iter().filter(|_| !self.source.ensemble().reconciliation_paused())
+        {
+            let Some(member) = observed.members.get(&desired.id) else { continue };
+            let idle = matches!(member.process, Process::Failed { .. })
+                || member.facts.as_ref().is_some_and(|facts| facts.config_version == plan.membership.version);
+            if idle
+                && member.revision == plan.objects.revision
+                && let Err(error) = self.root.put_settings(desired, &plan.settings)
+            {
+                self.printer.once("error", &format!("{error:#}"));
+            }
+        }
     }
 
     /// Updates the data for the status page and `/metrics`.

@@ -10,6 +10,7 @@ pub(crate) mod migration;
 pub(crate) mod nodes;
 pub(crate) mod reconfigure;
 pub(crate) mod recovery;
+pub(crate) mod reload;
 pub(crate) mod relocation;
 pub(crate) mod repair;
 pub(crate) mod replace;

@@ -10,7 +10,7 @@ use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
-use crate::concerns::{bootstrap, resync, scaling, storage};
+use crate::concerns::{bootstrap, reload, resync, scaling, storage};
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
@@ -74,6 +74,8 @@ fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
         (Reason::Bootstrapping, "the operator records the first members".to_owned())
     } else if scaling::due(scene) {
         (scale.2, scale.3.clone())
+    } else if let Some(text) = reload::pending(scene.ensemble, view) {
+        (Reason::SettingsPending, text)
     } else {
         (Reason::AsExpected, "every member takes part and runs the current template".to_owned())
     };

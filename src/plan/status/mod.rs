@@ -20,7 +20,7 @@ use self::conditions::set_conditions;
 use crate::concerns::agenda::Decision;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
-use crate::concerns::{handover, recovery, storage};
+use crate::concerns::{handover, recovery, reload, storage};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::observed::{Hold, Process};
@@ -28,6 +28,7 @@ use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::observation::{stage_progress, upgrade};
 use crate::step::Step;
 use crate::template::objects::{Component, selector_text};
+use crate::template::release::Release;
 
 /// The status after `decision`. `steps` are those of the decision and of the upkeep.
 pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> ZkEnsembleStatus {
@@ -213,12 +214,14 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
     } else {
         release.map(str::to_owned)
     };
+    let base = reload::base(ensemble, view, done.then(|| Release::recorded(release.as_deref())).as_ref());
     let moved = !rollout.steps.is_empty() && !rollout.retries(before) || updated != before.updated;
     RolloutStatus {
         phase: Word::Known(rollout.phase),
         completed_at: before_of(&before.completed_at).or_else(|| done.then_some(Time(now))),
         last_completed: done.then_some(&view.target).or(view.completed.as_ref()).map(ToString::to_string),
         last_completed_release: release,
+        last_completed_base: base,
         joined_revisions: view.joined.iter().map(ToString::to_string).collect(),
         updated,
         current: rollout.current.map(|id| id.0),

@@ -5,6 +5,7 @@ pub(crate) mod fnv;
 pub mod objects;
 pub(crate) mod old_servers;
 pub(crate) mod release;
+pub(crate) mod reloaded;
 pub(crate) mod revision;
 pub(crate) mod secrets;
 pub(crate) mod server_image;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as K8sQuantity;
-use zk_crd::{KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
+use zk_crd::{ConfigKey, KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
 
 use super::fnv::Fnv;
 use super::objects::normal;
@@ -26,12 +26,27 @@ impl Revision {
         Self::by(Release::own(), ensemble, stage)
     }
 
-    /// The revision that an operator of `release` gives to the template.
+    /// The revision that an operator of `release` gives to the template. That is still the last completed one if its members
+    /// can reload all that has changed.
     #[must_use]
     pub fn by(release: &Release, ensemble: &ZkEnsemble, stage: Stage) -> Self {
+        let kept = ensemble.status.as_ref().and_then(|status| {
+            let completed = Self::recorded(status.rollout.last_completed.as_ref()?);
+            (*status.rollout.last_completed_base.as_ref()? == completed.base(release, ensemble, stage))
+                .then_some(completed)
+        });
+        kept.unwrap_or_else(|| Self::hash(release, ensemble, stage, |_| true))
+    }
+
+    /// The text which says that this revision stands for the template, whatever the settings are that members reload.
+    pub(crate) fn base(&self, release: &Release, ensemble: &ZkEnsemble, stage: Stage) -> String {
+        format!("{self}/{}", Self::hash(release, ensemble, stage, |key| !ConfigKey::reloads(key)))
+    }
+
+    fn hash(release: &Release, ensemble: &ZkEnsemble, stage: Stage, counts: fn(&str) -> bool) -> Self {
         let mut hash = Fnv::default();
         hash.field(&release.image.of(&ensemble.spec));
-        for (key, value) in first_settings(ensemble) {
+        for (key, value) in first_settings(ensemble).into_iter().filter(|(key, _)| counts(key)) {
             hash.field(key);
             hash.field(value);
         }
@@ -68,7 +83,7 @@ impl Revision {
         }
         if !first {
             hash.field(&release.template);
-            restored_defaults(ensemble).for_each(|key| hash.field(key));
+            restored_defaults(ensemble).filter(|key| counts(key)).for_each(|key| hash.field(key));
             hash.field(&ensemble.spec.rollout.drain_seconds.to_string());
             // An empty field means no requests. Without the field, the operator's defaults apply.
             hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });

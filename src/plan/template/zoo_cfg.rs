@@ -12,6 +12,7 @@ use zk_crd::ZkEnsemble;
 use zk_member_api::Zxid;
 
 use super::old_servers;
+use super::reloaded::Reloaded;
 use super::secrets::{self, client_tls};
 use super::stage::Stage;
 use crate::layout::{
@@ -33,7 +34,8 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("tickTime", "2000"),
 ];
 
-/// Defaults that later releases added or changed. They reach a revision through [`crate::Release`].
+/// Defaults that later releases added or changed. They reach a revision through [`crate::Release`]. A default that members
+/// reload reaches all ensembles at once.
 const LATER_DEFAULTS: &[(&str, &str)] = &[
     // Without `cons` and `dump`, which tell every client about the sessions of the others.
     ("4lw.commands.whitelist", "conf,crst,dirs,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs"),
@@ -70,6 +72,11 @@ fn shared_settings<'a>(
 /// The shared settings as the first release wrote them.
 pub(crate) fn first_settings(ensemble: &ZkEnsemble) -> BTreeMap<&str, &str> {
     shared_settings(ensemble, &[])
+}
+
+/// The shared settings that members reload.
+pub(crate) fn reloaded(ensemble: &ZkEnsemble) -> Reloaded {
+    Reloaded::among(shared_settings(ensemble, &[LATER_DEFAULTS]).into_iter())
 }
 
 /// The keys that the resource sets back to a default of the first release. [`first_settings`] does not show that.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zk_plan::{MemberId, ResyncPhase, Revision, Stage};
+use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Stage};
 
 use super::{Fake, FakeMember, Quality, State, Store, TICK};
 
@@ -57,6 +57,8 @@ impl Fake {
             rotten: false,
             faults: Vec::new(),
             old_faults: Vec::new(),
+            settings: Reloaded::default(),
+            refuses: false,
             leaving: false,
             lie: None,
         };
@@ -179,6 +181,7 @@ impl Fake {
     }
 
     fn tick_member(&mut self, id: MemberId) {
+        let refuses = self.read_settings(id);
         let follows_old = self.members.get(&id).is_some_and(|member| self.follows_old(member));
         let leader = self.leader.filter(|_| !follows_old).and_then(|id| self.members.get(&id));
         let leader = leader.map(|leader| (leader.store.data, leader.revision.clone()));
@@ -200,7 +203,7 @@ impl Fake {
         }
         match (member.state, quality) {
             (State::Booting(_), Quality::Hangs) => {}
-            (State::Booting(0), Quality::Crashes) => {
+            (State::Booting(0), _) if refuses || quality == Quality::Crashes => {
                 member.restarts += 1;
                 member.state = State::Dead(5);
             }

@@ -8,6 +8,7 @@ mod causes;
 mod life;
 mod observe;
 mod origin;
+mod settings;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +18,11 @@ use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, 
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
     Certificate, History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan,
-    Refusal, Release, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
+    Refusal, Release, Reloaded, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
 };
 
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
+pub(crate) use self::settings::REFUSED;
 
 /// Seconds a tick of the fake lasts.
 pub(crate) const TICK: i64 = 2;
@@ -121,6 +123,9 @@ pub(crate) struct FakeMember {
     pub(crate) faults: Vec<String>,
     /// Those of the files before its last resync. Earlier releases report them until the next self-check.
     pub(crate) old_faults: Vec<String>,
+    /// The settings in force, and whether it refuses its present file.
+    pub(crate) settings: Reloaded,
+    pub(crate) refuses: bool,
     /// Whether it is stopped for good.
     pub(crate) leaving: bool,
     /// Falsifies the facts that it reports.
@@ -147,6 +152,10 @@ pub(crate) struct Fake {
     pub(crate) data_bytes: u64,
     /// The memory limits of the templates that have one.
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
+    /// Whether the servers reload settings.
+    pub(crate) reloads: bool,
+    /// Those settings in the `zoo.cfg` of each revision.
+    files: BTreeMap<Revision, Reloaded>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
     /// What cert-manager has made of the Certificates.
@@ -237,6 +246,8 @@ impl Fake {
             log_volumes: BTreeMap::new(),
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
+            reloads: true,
+            files: BTreeMap::new(),
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),
             release: Release::own().clone(),
@@ -408,6 +419,7 @@ impl Fake {
         }
         self.events.extend(self.announced.news(&planned.status, self.now));
         self.target = planned.objects.revision.clone();
+        self.write_settings(&planned);
         if observed.membership.is_none() && !self.local {
             self.create_pods(&planned);
         }

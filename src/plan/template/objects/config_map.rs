@@ -1,6 +1,6 @@
-//! The ensemble's ConfigMaps. There is an immutable one with the `zoo.cfg` of each revision, so that a pod with an old
-//! template finds the settings it was made with. Another one lists the members, and records that the ensemble has
-//! begun.
+//! The ensemble's ConfigMaps. There is one with the `zoo.cfg` of each revision, so that a pod with an old template finds
+//! settings that fit it. Only the settings that members reload change in it. Another one lists the members, and records that
+//! the ensemble has begun.
 
 use std::fmt::Write as _;
 
@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 
 use super::{Blueprint, CONFIG_DIR, Manifest, Record};
+use crate::template::reloaded::Reloaded;
 use crate::template::revision::Revision;
 use crate::template::stage::Stage;
 use crate::template::zoo_cfg::{pod_settings, server_lines};
@@ -36,10 +37,20 @@ pub(super) fn template(blueprint: &Blueprint<'_>) -> Manifest {
     let revision = &blueprint.revision;
     let body = json!({
         "metadata": { "labels": { REVISION_LABEL: revision.as_str() } },
-        "immutable": true,
         "data": { SETTINGS: pod_settings(blueprint.ensemble, Stage::of(revision), CONFIG_DIR) },
     });
     blueprint.manifest::<ConfigMap>(&template_name(blueprint.ensemble.name(), revision), body)
+}
+
+/// Puts `settings` into `manifest`, if it is the ConfigMap of a revision. `kept` is the existing one, if an earlier operator made
+/// it: its other lines must stay as they are.
+pub fn put_settings(manifest: &mut Manifest, settings: &Reloaded, kept: Option<&ConfigMap>) {
+    let Some(own) = manifest.body["data"][SETTINGS].as_str() else { return };
+    let text = kept.and_then(|kept| kept.data.as_ref()?.get(SETTINGS)).map_or(own, String::as_str);
+    manifest.body["data"][SETTINGS] = settings.put_into(text).unwrap_or_else(|| text.to_owned()).into();
+    if kept.is_some_and(|kept| kept.immutable == Some(true)) {
+        manifest.body["immutable"] = true.into();
+    }
 }
 
 /// The ConfigMap with the members, and with the record once there is one.

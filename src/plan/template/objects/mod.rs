@@ -34,7 +34,7 @@ pub use self::agent::{AGENT, agent, runs_agent};
 pub(crate) use self::blueprint::CONFIG_DIR;
 pub use self::blueprint::{Blueprint, Kind, Manifest, Record};
 pub use self::certificate::CERTIFICATE_KIND;
-pub use self::config_map::{recorded, revision_of_config};
+pub use self::config_map::{put_settings, recorded, revision_of_config};
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
 };
