@@ -284,6 +284,11 @@ setup_released() {
 
 setup_cert_manager() { setup_go && "$REPO_DIR/tests/cluster/cert-manager/build.sh" >/dev/null; }
 
+setup_consistency() {
+  setup_go
+  go -C "$REPO_DIR/tests/consistency/clients" mod download || die "the modules of tests/consistency could not be fetched"
+}
+
 # For the operator's status page.
 setup_browser() { have chromium || apt_install chromium; }
 
@@ -312,6 +317,7 @@ setup_full() {
   setup_azure
   setup_kerberos
   setup_debian
+  setup_consistency
   setup_browser
   setup_acceptance
   setup_release_tests

@@ -115,6 +115,7 @@ def stages(level: Level) -> list[Stage]:
         Stage("k8s_oldest", whole, [*ON_KUBERNETES, "-m", "slice"], 1800, load=1.0, absent=cluster_is_absent(full),
               environment={"E2E_OLDEST": "1", "E2E_INDEX": str((int(os.environ.get("E2E_INDEX", "0")) + 10) % 50)},
               alone=f"E2E_OLDEST=1 tests/cluster/cluster.py run {VENV_PYTHON} -m pytest {{test}}"),
+        python_suite("consistency", 1200, 1.0, full=full, level=whole),
         python_suite("interop_ensemble", 900, 0.8, full=full),
         python_suite("client_failover", 900, 1.0, full=full),
         Stage("local", test, cargo_test("--test=local"), 600, load=0.4),

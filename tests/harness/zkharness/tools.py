@@ -22,6 +22,10 @@ def released(commit):
     return Path(_find("zk-operator", f"released-{commit}")).parent
 
 
+def go():
+    return _find("go", "go-*/bin")
+
+
 def versitygw():
     return _find("versitygw", "versitygw-*")
 

@@ -1,0 +1,69 @@
+"""A piece of network that a test can slow down, cut or falsify."""
+
+import contextlib
+import socket
+import threading
+import time
+
+from zkharness.ports import free_port
+
+
+def chunks(source):
+    return iter(lambda: source.recv(1 << 16), b"")
+
+
+def hang_up(*ends):
+    for end in ends:
+        with contextlib.suppress(OSError):
+            end.shutdown(socket.SHUT_RDWR)
+
+
+class Relay:
+    """Passes connections on to a port. `read` turns a socket into the bytes to pass on, in either direction."""
+
+    def __init__(self, target, delay_s=0.0, read=chunks):
+        self.target, self.delay_s, self.read = target, delay_s, read
+        self.port = free_port()
+        # While it is clear, nothing passes, not even the end of a connection.
+        self.passing = threading.Event()
+        self.passing.set()
+        self.connections = set()
+        self.listener = socket.create_server(("127.0.0.1", self.port))
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self):
+        with self.listener, contextlib.suppress(OSError):
+            for near, _ in iter(self.listener.accept, None):
+                threading.Thread(target=self._serve, args=(near,), daemon=True).start()
+
+    def _serve(self, near):
+        self.passing.wait()
+        with near, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.target)) as far:
+            self.connections.add((near, far))
+            back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
+            back.start()
+            self._copy(near, far)
+            back.join()
+            self.connections.remove((near, far))
+
+    def _copy(self, source, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for data in self.read(source):
+                time.sleep(self.delay_s)
+                self.passing.wait()
+                sink.sendall(data)
+        self.passing.wait()
+        hang_up(source, sink)
+
+    def reset(self, callers_only=False):
+        """Ends the present connections, and returns whether there were any."""
+        connections = self.connections.copy()
+        for near, far in connections:
+            hang_up(*([near] if callers_only else [near, far]))
+        return bool(connections)
+
+    def close(self):
+        hang_up(self.listener)
+        self.passing.set()
+        self.reset()
