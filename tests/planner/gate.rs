@@ -47,6 +47,16 @@ const CASES: &[Case] = &[
         trouble: |fake| {
             let target = Revision::of(&fake.ensemble);
             let member = fake.member(3);
+            member.revision = target;
+            member.lie = Some(|facts| (facts.synced, facts.disk_slow) = (false, Some(true)));
+        },
+        says: "member 3 was restarted and is not back yet: its disk is far behind those of the others",
+    },
+    Case {
+        voters: 5,
+        trouble: |fake| {
+            let target = Revision::of(&fake.ensemble);
+            let member = fake.member(3);
             (member.revision, member.boot) = (target, 99);
         },
         says: "member 3 was restarted and is not back yet: it is settling",

@@ -75,4 +75,6 @@ pub struct Facts {
     pub data_max: usize,
     /// It orders the writes, and refuses those that add data because memory is full.
     pub memory_full: bool,
+    /// It follows, and takes no clients because its disk is far behind.
+    pub disk_slow: bool,
 }

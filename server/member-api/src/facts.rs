@@ -64,6 +64,8 @@ pub struct MemberFacts<Id = i64> {
     pub inodes_free: u64,
     /// Whether the disk does not answer. The fields about the disk and its files are old then.
     pub disk_stale: bool,
+    /// Whether it takes no clients because its disk is far behind those of the others.
+    pub disk_slow: Option<bool>,
     /// Whether writes fail because the disk is full.
     pub disk_full: bool,
     /// How full the data disk is.

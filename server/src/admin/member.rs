@@ -75,6 +75,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         inodes_free: usage.inodes_free,
         disk_full: admin.storage.is_full(&usage),
         disk_stale: disk.stale,
+        disk_slow: Some(facts.disk_slow),
         disk_state: match admin.storage.room() {
             Room::Enough => DiskState::Ok,
             Room::Low => DiskState::Low,

@@ -93,6 +93,7 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         ("member_resyncing", Number::Whole(resyncing.into())),
         // 0: enough, 1: low, 2: critical.
         ("disk_room_state", Number::Whole(admin.storage.room() as i64)),
+        ("disk_slow", Number::Whole(facts.disk_slow.into())),
         ("self_check_faults", Number::of(faults)),
         ("memory_limit_bytes", Number::of(memory.limit_bytes)),
         ("memory_data_bytes", Number::of(memory.data_bytes)),

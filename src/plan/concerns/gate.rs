@@ -99,7 +99,7 @@ pub(crate) fn whole(
         if seat.held() {
             return Err(Closed::Held(seat.id));
         }
-        if let Some(what) = seat.standing.lacks() {
+        if let Some(what) = seat.lacks() {
             return Err(Closed::Away { member: seat.id, what });
         }
         if settled && !scene.settled(seat.id) {
@@ -211,7 +211,7 @@ fn everyone_back(
                 None => continue,
                 Some(why) => return Err(Closed::NotReady { member: seat.id, why: why.to_owned() }),
             },
-            standing => standing.lacks().unwrap_or(SETTLING),
+            _ => seat.lacks().unwrap_or(SETTLING),
         };
         return Err(Closed::NotBack { member: seat.id, what });
     }

@@ -157,6 +157,9 @@ fn failing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<(Me
             _ if seat.standing == Standing::Joined => {
                 late.then(|| format!("it is not ready: {}", seat.unready().unwrap_or_default()))?
             }
+            _ if seat.facts().is_some_and(|facts| facts.disk_slow == Some(true)) => {
+                seat.lacks().filter(|_| late)?.to_owned()
+            }
             _ if member.restarts > 0 => {
                 "its process ended by itself and it has not rejoined since".to_owned()
             }

@@ -192,7 +192,7 @@ impl Scaling<'_> {
         if let Some(step) = try_again(scene, guest) {
             return step.into();
         }
-        let lacks = guest.standing.lacks().unwrap_or_default();
+        let lacks = guest.lacks().unwrap_or_default();
         Turn::Await(format!("member {id} was started and has yet to answer: {lacks}"))
     }
 

@@ -49,7 +49,7 @@ pub enum Standing {
 
 impl Standing {
     /// Why such a member has not joined. None for a member that has.
-    pub(crate) fn lacks(self) -> Option<&'static str> {
+    fn lacks(self) -> Option<&'static str> {
         match self {
             Self::Missing => Some("it does not exist"),
             Self::Lost => Some("its node is lost"),
@@ -260,6 +260,14 @@ impl<'a> Seat<'a> {
     #[must_use]
     pub fn serves(&self) -> bool {
         self.standing == Standing::Joined && self.unready().is_none()
+    }
+
+    /// Why it has not joined. None for a member that has.
+    pub(crate) fn lacks(&self) -> Option<&'static str> {
+        let slow = self.facts().is_some_and(|facts| facts.disk_slow == Some(true));
+        self.standing
+            .lacks()
+            .map(|what| if slow { "its disk is far behind those of the others" } else { what })
     }
 
     /// A message that its node is lost, with what the user can do.

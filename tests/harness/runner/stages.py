@@ -134,6 +134,7 @@ def stages(level: Level) -> list[Stage]:
         python_suite("docs", 120, 0.5, full=full),
         # In full, it builds two releases, and waits for emulator and clusters.
         python_suite("release", 4 * 3600 if full else 120, 2.0 if full else 0.5, full=full),
+        python_suite("overload", 1800, 2.0, full=full, level=whole),
         python_suite("page", 300, 2.0, full=full, level=whole),
     ]
     server = {"ZK_SERVER_BIN": str(TARGET / "debug" / "zk-server")}

@@ -1,0 +1,56 @@
+"""A busy member is no sick member: overload causes no election, with the usual time limits."""
+
+import contextlib
+import os
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import pytest
+from zkharness.clients import assert_no_digest_mismatch, client
+from zkharness.load import Load
+from zkharness.servers import OURS, binary, server_binary
+
+SECONDS = 600
+CHILDREN = 100_000
+LISTERS = 8
+# The operation, the sessions, and the requests in flight on each.
+LOADS = [("set", 64, 64), ("get", 64, 64)]
+
+
+def epochs(ensemble):
+    return {(member.data / "version-2/acceptedEpoch").read_text() for member in ensemble.members}
+
+
+def list_again_and_again(address):
+    end, listings = time.monotonic() + SECONDS, 0
+    with client(address, timeout=40) as zk:
+        while time.monotonic() < end:
+            listings += len(zk.get_children("/wide")) == CHILDREN
+    return listings
+
+
+@pytest.mark.timeout(2 * SECONDS)
+def test_ten_minutes_of_overload_cause_no_election(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}).start()
+    with client(ensemble.hosts) as zk:
+        zk.create("/wide")
+        for first in range(0, CHILDREN, 1000):
+            batch = zk.transaction()
+            for number in range(first, first + 1000):
+                batch.create(f"/wide/{number}")
+            batch.commit()
+    before, load = epochs(ensemble), Load(binary("zk-load"))
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(len(LOADS) + LISTERS) as pool:
+        for _ in range(os.cpu_count()):
+            stack.callback(stack.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"])).kill)
+        runs = [pool.submit(load.run, ensemble.members, SECONDS, *arguments) for arguments in LOADS]
+        listers = [pool.submit(list_again_and_again, ensemble.leader().address) for _ in range(LISTERS)]
+        while wait(runs, 30).not_done:
+            for member in ensemble.members:
+                subprocess.run([server_binary(), "purge", "--config", member.config], check=True, capture_output=True)
+        rates, listings = [run.result()["ops_per_sec"] for run in runs], [lister.result() for lister in listers]
+    print(f"operations a second: {rates}; listings: {listings}")
+    assert epochs(ensemble) == before
+    assert all(rates) and all(listings)
+    assert_no_digest_mismatch(ensemble.members)
