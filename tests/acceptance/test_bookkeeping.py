@@ -24,6 +24,16 @@ def test_a_run_replaces_its_own_rows_and_leaves_the_others():
     assert "## Failed" not in rows
 
 
+def test_a_run_leaves_the_counts_of_the_applications(tmp_path, monkeypatch):
+    before = document.FILE.read_text()
+    monkeypatch.setattr(document, "FILE", tmp_path / "page.md")
+    document.FILE.write_text(before)
+    document.update(SUITES[0], OURS, {"a": Outcome(PASSED)}, SUITES)
+    after = document.FILE.read_text()
+    assert after != before
+    assert after.split(document.APPLICATIONS)[1] == before.split(document.APPLICATIONS)[1]
+
+
 def test_what_both_servers_say_is_in_one_row_and_what_is_skipped_is_counted():
     found = document.Document()
     disabled = Outcome(SKIPPED, "public void org.x.A.b() throws java.lang.Exception is @Disabled")

@@ -8,6 +8,7 @@
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
 #   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/acceptance       (make acceptance)
+#   setup.sh applications  JDK, Maven, the Python venv, and the applications of tests/applications
 #   setup.sh cluster   Go, and a Kubernetes built with it once (about 10 minutes)
 #   setup.sh oldest    the above, and the oldest Kubernetes that the chart supports
 #   setup.sh image     Rust, and the tools that write images                                  (make image)
@@ -26,6 +27,8 @@ set -euo pipefail
 . "$(dirname "$0")/common.sh"
 # shellcheck source=../acceptance/setup.sh
 . "$REPO_DIR/tests/acceptance/setup.sh"
+# shellcheck source=../applications/setup.sh
+. "$REPO_DIR/tests/applications/setup.sh"
 # shellcheck source=../../packaging/setup.sh
 . "$REPO_DIR/packaging/setup.sh"
 # shellcheck source=../cluster/oldest.sh
@@ -318,6 +321,7 @@ setup_full() {
   setup_kerberos
   setup_debian
   setup_consistency
+  setup_applications
   setup_browser
   setup_acceptance
   setup_release_tests
@@ -332,6 +336,7 @@ full) setup_full ;;
 deny) setup_deny ;;
 e2e) setup_build && setup_java && setup_s3 && setup_python && setup_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_cluster; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
+applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;
 oldest) setup_oldest ;;
 image) setup_programs ;;
@@ -346,5 +351,5 @@ azure) setup_azure ;;
 prometheus) setup_prometheus ;;
 kerberos) setup_kerberos ;;
 released) setup_build && setup_released ;;
-*) die "usage: setup.sh build|bench|test|full|deny|e2e|acceptance|cluster|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
+*) die "usage: setup.sh build|bench|test|full|deny|e2e|acceptance|applications|cluster|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
 esac

@@ -12,6 +12,8 @@ SERVERS = (JAVA, OURS)
 WHY_MAX = 110
 NOT_RUN = ("–",) * 3
 NOTHING = ""
+# From here on, the file belongs to tests/applications.
+APPLICATIONS = "\n## Applications\n"
 HEAD = """# What works with zk-server
 
 Test suites that others wrote for Apache ZooKeeper, and programs for clients whose tests bring no server, run against the Java server and against
@@ -115,6 +117,7 @@ def printable(why):
 
 def update(suite, server, outcomes, suites):
     """Writes the result of one suite with one server into the file."""
-    document = Document(FILE.read_text() if FILE.exists() else "")
+    own, *others = (FILE.read_text() if FILE.exists() else "").partition(APPLICATIONS)
+    document = Document(own)
     document.replace(suite.name, suite.version, server, outcomes)
-    FILE.write_text(document.render(suites))
+    FILE.write_text(document.render(suites) + "".join(others))

@@ -52,7 +52,7 @@ KEPT = ["-o", "tmp_path_retention_policy=failed", "-o", "tmp_path_retention_coun
 PYTEST = [str(VENV_PYTHON), "-m", "pytest", "-q", "-ra", "-p", "no:cacheprovider", "--timeout=300", *KEPT]
 ON_KUBERNETES = [str(REPO / "tests/cluster/cluster.py"), "run", *PYTEST, "--durations=0", "--durations-min=1", "tests/k8s_smoke", "tests/k8s_operator"]
 SCRIPTS = ["tests/harness/setup.sh", "tests/harness/common.sh", "tests/harness/java-server.sh", "tests/cluster/build.sh", "tests/cluster/machine.sh", ".ci/run"]
-SCRIPTS += ["tests/cluster/oldest.sh", "tests/cluster/cert-manager/build.sh"]
+SCRIPTS += ["tests/cluster/oldest.sh", "tests/cluster/cert-manager/build.sh", "tests/applications/setup.sh"]
 SCRIPTS += sorted(str(path.relative_to(REPO)) for pattern in ("**/*.sh", "debian/p*") for path in (REPO / "packaging").glob(pattern))
 TYPED = ["tests/harness/run_tests.py", "packaging/release.py", "tests/docs/reference.py", "tests/docs/preprocessor.py"]
 ACCEPTANCE = [sys.executable, str(REPO / "tests/acceptance/run.py")]
@@ -116,6 +116,8 @@ def stages(level: Level) -> list[Stage]:
               environment={"E2E_OLDEST": "1", "E2E_INDEX": str((int(os.environ.get("E2E_INDEX", "0")) + 10) % 50)},
               alone=f"E2E_OLDEST=1 tests/cluster/cluster.py run {VENV_PYTHON} -m pytest {{test}}"),
         python_suite("consistency", 1200, 1.0, full=full, level=whole),
+        # It takes two cores, because members that get no time to run elect another leader.
+        python_suite("applications", 3600, 2.0, full=full, level=whole),
         python_suite("interop_ensemble", 900, 0.8, full=full),
         python_suite("client_failover", 900, 1.0, full=full),
         Stage("local", test, cargo_test("--test=local"), 600, load=0.4),

@@ -1,0 +1,46 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- One profile for each application. They log with slf4j-simple. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.zkensemble</groupId>
+  <artifactId>applications</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <properties><slf4j.version>2.0.13</slf4j.version></properties>
+  <dependencies>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-api</artifactId><version>${slf4j.version}</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>${slf4j.version}</version></dependency>
+  </dependencies>
+  <profiles>
+    <profile>
+      <id>flink</id>
+      <properties><slf4j.version>1.7.36</slf4j.version></properties>
+      <dependencies>
+        <dependency><groupId>org.apache.flink</groupId><artifactId>flink-clients</artifactId><version>${application.version}</version></dependency>
+        <dependency><groupId>org.apache.flink</groupId><artifactId>flink-streaming-java</artifactId><version>${application.version}</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>hbase</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.hbase</groupId><artifactId>hbase-server</artifactId><version>${application.version}</version>
+          <exclusions><exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion></exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>bookkeeper</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.bookkeeper</groupId><artifactId>bookkeeper-server</artifactId><version>${application.version}</version>
+          <exclusions>
+            <exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion>
+            <exclusion><groupId>org.apache.logging.log4j</groupId><artifactId>*</artifactId></exclusion>
+            <exclusion><groupId>org.rocksdb</groupId><artifactId>*</artifactId></exclusion>
+          </exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
+</project>
