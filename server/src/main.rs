@@ -36,8 +36,8 @@ fn main() -> ExitCode {
             drain(config, Duration::from_secs(timeout), Duration::from_secs(linger))
         }
         Command::Proxy(args) => {
-            match config::client::load(args.client_configuration.clone(), args.defines.clone()) {
-                Ok(security) => proxy::run(args, security.tls),
+            match config::client::load_for_proxy(args.client_configuration.clone(), args.defines.clone()) {
+                Ok((tls, warnings)) => proxy::run(args, tls, &warnings),
                 Err(faults) => Ok(refuse(&faults)),
             }
         }

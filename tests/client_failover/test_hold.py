@@ -1,6 +1,7 @@
 """What a connection goes through when the leader changes, with real processes and the usual time limits."""
 
 import contextlib
+import os
 import signal
 import socket
 import struct
@@ -166,3 +167,21 @@ def test_a_handshake_whose_client_has_left_resumes_no_session(make_ensemble):
             link.shutdown(socket.SHUT_WR)
             other.launch()
             assert link.recv(64) == b""
+
+
+def test_a_member_that_stood_still_resumes_no_session_whose_client_has_left(make_ensemble):
+    """Fault: when it went on, it took the session from the connection that the client had opened meanwhile."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    leader = ensemble.leader()
+    frozen = next(member for member in ensemble.members if member is not leader)
+    with client(leader.address, timeout=TIMEOUT_S) as zk:
+        session, password = zk.client_id
+        request = struct.pack(">iqiqi", 0, 0, TIMEOUT_S * 1000, session, len(password)) + password
+        frozen.signal(signal.SIGSTOP)
+        os.waitpid(frozen.pid, os.WUNTRACED)
+        with socket.create_connection(("127.0.0.1", frozen.port), 30) as link:
+            link.sendall(struct.pack(">i", len(request)) + request)
+            link.shutdown(socket.SHUT_WR)
+            frozen.signal(signal.SIGCONT)
+            assert link.recv(64) == b""
+        zk.create("/still-here")

@@ -2,8 +2,12 @@
 
 import contextlib
 import re
+import signal
+import socket
+import struct
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -99,6 +103,53 @@ def test_a_killed_member_closes_the_connection_and_the_session_goes_on(make_ense
         assert "the connection to the member has ended" in proxy.log.read_text() and proxy.moves() == 0
 
 
+def test_a_client_connects_again_if_a_move_would_change_its_password_or_its_timeout(make_ensemble, tmp_path):
+    """Fault: it kept the old password, and lost its session at a later move. Or it outlived a session that a move had shortened."""
+    secrets = tmp_path / "secrets"
+    secrets.write_text("upstream")
+    ensemble = make_ensemble([OURS] * 3, PATIENT | {"sessionSecretFile": secrets}).start()
+    with Proxy(tmp_path, ensemble.hosts) as proxy, client(proxy.address, timeout=TIMEOUT_S) as zk:
+        states = []
+        zk.add_listener(states.append)
+
+        def move_after(logged, reason):
+            wait_until(lambda: all(logged in member.log.read_text() for member in ensemble.members), 30, "the reload")
+            states.clear()
+            member = member_of(ensemble, zk.client_id[0])
+            member.stop()
+            wait_until(lambda: states == ["SUSPENDED", "CONNECTED"], 30, "the client resumes its session")
+            assert reason in proxy.log.read_text()
+            member.start()
+
+        secrets.write_text("sixteen-letters-or-more\nupstream")
+        move_after("new_secrets=true", "it has a new password")
+        secrets.write_text("sixteen-letters-or-more")
+        for member in ensemble.members:
+            member.config.write_text(member.config.read_text() + "maxSessionTimeout=30000\n")
+        move_after("maxSessionTimeout=30000", "the members no longer allow its timeout")
+        assert any("cannot move here" in member.log.read_text() for member in ensemble.members)
+
+
+def test_a_farewell_does_not_overtake_the_reply_to_a_read(make_ensemble, tmp_path):
+    """Fault: the proxy repeated a `setWatches` whose reply had waited for a slow client, and the client got its events twice."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    with Proxy(tmp_path, ensemble.hosts) as proxy, connect(proxy) as slow, client(ensemble.leader().address) as zk:
+        member = member_of(ensemble, slow.session)
+        slow.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        batches = [[f"/{batch}{number:x}" for number in range(40_000)] for batch in range(8)]
+        for paths in batches:
+            slow.send("setWatches", struct.pack(">q", 1) + wire.strings(paths) + wire.strings([]) * 2, xid=-8)
+        time.sleep(3)
+        zk.create("/unrelated")
+        time.sleep(0.3)
+        member.signal(signal.SIGTERM)
+        time.sleep(0.3)
+        # On a busy machine, the member may close before the client has read all.
+        with contextlib.suppress(wire.Closed):
+            [slow.receive() for _ in batches]
+        assert 0 < len(slow.events) == len({event.path for event in slow.events})
+
+
 def test_a_connection_with_many_watches_outlives_the_restart_of_a_standalone_server(tmp_path):
     member = Member(tmp_path, OURS, settings=PATIENT).start()
     with Proxy(tmp_path, member.address) as proxy, connect(proxy) as watcher:
@@ -169,6 +220,7 @@ def test_the_log_names_why_each_member_failed(tmp_path):
         (["--members", "zoo:2181/chroot"], "A chroot belongs in the connect string"),
         (["--members", "zoo:2181,"], "expected HOST:PORT"),
         (["--members", "zoo", "-Dzookeeper.client.secure=true"], "needs zookeeper.ssl.trustStore.location"),
+        (["--members", "zoo", "-Dzookeeper.client.secur=true", "-Dzookeeper.ssl.trustStore.location=ca"], "needs zookeeper.client.secure=true"),
     ],
 )
 def test_a_wrong_command_line_exits_with_2(arguments, message):

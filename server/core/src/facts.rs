@@ -75,6 +75,6 @@ pub struct Facts {
     pub data_max: usize,
     /// It orders the writes, and refuses those that add data because memory is full.
     pub memory_full: bool,
-    /// It follows, and takes no clients because its disk is far behind.
+    /// It takes no clients, and its disk was far behind when it last had a leader.
     pub disk_slow: bool,
 }

@@ -3,7 +3,8 @@
 //! 1. The proxy ends its connect request with [`MARK`], and a member that knows it ends its response the same way. Other
 //!    servers ignore the bytes.
 //! 2. Before the member closes such a connection, it may send a [`Farewell`].
-//! 3. The proxy resumes the session at another member, and sends it the watches of the farewell as [`RESUME_WATCHES`].
+//! 3. The proxy resumes the session at another member with [`MOVE_MARK`], and sends it the watches of the farewell as
+//!    [`RESUME_WATCHES`].
 
 use std::sync::Arc;
 
@@ -14,6 +15,9 @@ use crate::ids::Zxid;
 use crate::request::ReplyHeader;
 
 pub const MARK: [u8; 4] = *b"zkp1";
+/// The client learns nothing of a move, so the timeout must stay. A member that would grant another one leaves the session
+/// alone, and answers with that timeout and the session id 0.
+pub const MOVE_MARK: [u8; 4] = *b"zkm1";
 /// The xid in the header of a [`Farewell`].
 pub const FAREWELL_XID: i32 = -0x7a6b;
 /// The operation code of a request whose body is the zxid and the watches of a [`Farewell`]. The member sends the events

@@ -11,6 +11,9 @@ use zk_sim::run::{Report, quiet_panics, run};
 use zk_sim::scenario::{Scenario, difference};
 use zk_sim::sweep::Sweep;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Deterministic simulation of ZooKeeper ensembles under faults.
 #[derive(Parser)]
 #[command(name = "zk-sim", version)]

@@ -45,6 +45,42 @@ pub struct ClientTlsConfig {
 /// # Errors
 /// All errors, each with its place.
 pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurity, Vec<Diagnostic>> {
+    let mut settings = collect(file, defines)?;
+    let tls = if settings.flag("client.secure", false) { read_tls(&mut settings) } else { None };
+    let login = read_client_login(&mut settings);
+    let krb5_config = other_krb5_config(&mut settings);
+    let max_buffer =
+        usize::try_from(settings.number("jute.maxbuffer", 0, 0..=i64::from(i32::MAX))).unwrap_or(0);
+    if settings.errors.is_empty() {
+        Ok(ClientSecurity { tls, login, krb5_config, max_buffer })
+    } else {
+        Err(settings.errors)
+    }
+}
+
+/// As [`load`], for the proxy, which uses only TLS. Also returns the warnings.
+///
+/// # Errors
+/// All errors, each with its place.
+pub fn load_for_proxy(
+    file: Option<PathBuf>,
+    defines: Vec<String>,
+) -> Result<(Option<ClientTlsConfig>, Vec<Diagnostic>), Vec<Diagnostic>> {
+    let mut settings = collect(file, defines)?;
+    let secure = settings.flag_if_set("client.secure");
+    for key in settings.all().into_keys().filter(|key| key != "client.secure") {
+        let place = settings.place(&key);
+        if !key.starts_with("ssl.") {
+            settings.warn(place, format!("{key} has no effect: the proxy reads client.secure and ssl.*"));
+        } else if secure.is_none() {
+            settings.error(place, format!("{key} needs zookeeper.client.secure=true, or false for no TLS"));
+        }
+    }
+    let tls = if secure == Some(true) { read_tls(&mut settings) } else { None };
+    if settings.errors.is_empty() { Ok((tls, settings.warnings)) } else { Err(settings.errors) }
+}
+
+fn collect(file: Option<PathBuf>, defines: Vec<String>) -> Result<Settings, Vec<Diagnostic>> {
     let flags = ["CLIENT_JVMFLAGS", "JVMFLAGS"].iter().filter_map(|name| std::env::var(name).ok());
     let sources = Sources { defines, env_flags: flags.collect(), ..Sources::default() };
     let mut all = sources.properties_outside_the_file();
@@ -57,16 +93,7 @@ pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurit
     for (key, _) in settings.family("") {
         settings.check_spelling(&key);
     }
-    let tls = if settings.flag("client.secure", false) { read_tls(&mut settings) } else { None };
-    let login = read_client_login(&mut settings);
-    let krb5_config = other_krb5_config(&mut settings);
-    let max_buffer =
-        usize::try_from(settings.number("jute.maxbuffer", 0, 0..=i64::from(i32::MAX))).unwrap_or(0);
-    if settings.errors.is_empty() {
-        Ok(ClientSecurity { tls, login, krb5_config, max_buffer })
-    } else {
-        Err(settings.errors)
-    }
+    Ok(settings)
 }
 
 /// `None` only together with an error in `settings`.

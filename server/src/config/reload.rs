@@ -13,6 +13,8 @@ use super::reloadable::{read_reloadable, values};
 use super::settings::Config;
 use super::source::{Diagnostic, canonical};
 
+const SECRET_FILE: &str = "sessionSecretFile";
+
 /// The files as they were at one moment.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Reading {
@@ -24,8 +26,7 @@ pub struct Reading {
 impl Reading {
     /// Reads the files.
     pub fn of(sources: &Sources, config: &Config) -> Self {
-        let secret =
-            config.live.get().properties.get("sessionSecretFile").and_then(|file| zk_text::read(file).ok());
+        let secret = config.live.get().properties.get(SECRET_FILE).and_then(|file| zk_text::read(file).ok());
         Self { text: text_of(sources), secret }
     }
 
@@ -57,6 +58,16 @@ impl Reading {
         let mut settings = settings_of(sources, all);
         settings.strict = changed;
         let mut new = read_reloadable(&mut settings, config.peer.tick_ms, text);
+        let old = config.live.get();
+        let (given, passwords) = (&old.session_passwords.given, &new.session_passwords);
+        if settings.errors.is_empty()
+            && old.properties.get(SECRET_FILE) != new.properties.get(SECRET_FILE)
+            && *given != passwords.given
+            && !passwords.also_accepted.contains(given)
+        {
+            let text = "this change would end all sessions. Keep the present secret as a line of the file, or restart";
+            settings.error(settings.place(SECRET_FILE), format!("{SECRET_FILE}: {text}"));
+        }
         new.facts.needs_restart = needs_restart.into_iter().collect();
         if settings.errors.is_empty() { Ok((new, warnings)) } else { Err(settings.errors) }
     }

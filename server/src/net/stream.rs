@@ -1,6 +1,7 @@
 //! A connection with or without TLS, and the acceptor that decides between the two.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -174,6 +175,11 @@ impl Stream {
             Self::Plain(socket) => socket.try_write(bytes),
             Self::Tls(protected) => now(|context| Pin::new(&mut protected.stream).poll_write(context, bytes)),
         }
+    }
+
+    /// True if the other side has closed, and no byte is left. It asks the system, because the runtime learns that later.
+    pub fn has_ended(&self) -> bool {
+        matches!(socket2::SockRef::from(self.socket()).peek(&mut [MaybeUninit::uninit()]), Ok(0))
     }
 
     /// True if written bytes are still buffered.

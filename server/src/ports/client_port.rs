@@ -322,6 +322,10 @@ impl Session<'_> {
     async fn run(&mut self) {
         let mut deadline = std::pin::pin!(sleep(Duration::ZERO));
         let mut armed = None;
+        // If this server stood still, the client may have left long ago, and have its session at another one.
+        if ClientConn::resumes(&self.input) && self.stream.has_ended() {
+            return self.connection_lost(&io::ErrorKind::UnexpectedEof.into());
+        }
         loop {
             let more = self.work();
             if self.conn.closing().is_some() {

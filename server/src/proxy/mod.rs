@@ -15,6 +15,7 @@ use zk_core::proxy::Budget;
 
 use self::members::Members;
 use crate::cli::{Exit, ProxyArgs};
+use crate::config::Diagnostic;
 use crate::config::client::ClientTlsConfig;
 use crate::lifecycle;
 use crate::net::dial;
@@ -27,11 +28,12 @@ const BLOCKING_THREADS: usize = 4;
 ///
 /// # Errors
 /// The system refuses a runtime or a signal handler.
-pub fn run(args: ProxyArgs, tls: Option<ClientTlsConfig>) -> anyhow::Result<Exit> {
+pub fn run(args: ProxyArgs, tls: Option<ClientTlsConfig>, warnings: &[Diagnostic]) -> anyhow::Result<Exit> {
     // The allocator has taken 6 MiB of huge pages before `main`. If a call fails, the proxy only needs more memory.
     if transparent_huge_pages_are_disabled() == Ok(false) && disable_transparent_huge_pages(true).is_ok() {
         drop(lifecycle::restart());
     }
+    warnings.iter().for_each(|warning| warn!("configuration: {warning}"));
     let runtime =
         Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build()?;
     let exit = runtime.block_on(serve(args, tls));

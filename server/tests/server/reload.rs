@@ -99,6 +99,9 @@ fn the_files_of_a_mounted_volume_bring_new_secrets_and_a_purge() {
     let resumed = Client::resume(port, old.session, old.password.clone(), 0).expect("the old password works");
     assert_ne!(resumed.password, old.password);
 
+    fs::write(at("2/zoo.cfg"), first.replace("sessionSecretFile", "sessionSecret")).expect("zoo.cfg");
+    wait_for_log(&member, "sessionSecretFile: this change would end all sessions");
+
     mount("3", "autopurge.purgeInterval=1\nautopurge.snapRetainCount=5", "sixteen-letters-or-more");
     wait_for_log(&member, "purge done");
     assert!((5..=6).contains(&snapshots()), "{}", snapshots());

@@ -48,6 +48,10 @@ pub enum CloseReason {
     NoLease(u64),
     #[error("this server stops serving, and the proxy moves the session")]
     Farewell,
+    #[error(
+        "session {0} cannot move here, because minSessionTimeout or maxSessionTimeout excludes its timeout"
+    )]
+    OtherTimeout(SessionId),
     #[error("closed by the server")]
     ByServer,
     #[error("no session within {0} ms")]

@@ -2,7 +2,7 @@
 //! `finishSessionInit`).
 
 use bytes::Bytes;
-use zk_jute::proxy::MARK;
+use zk_jute::proxy::{MARK, MOVE_MARK};
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
@@ -12,16 +12,29 @@ use crate::input::ClientCommand;
 use crate::shared::Service;
 use crate::time::Now;
 
+const NO_PASSWORD: Bytes = Bytes::from_static(&[0; 16]);
+
 impl ClientConn {
+    /// True if `input` begins with a whole connect request for a session that exists.
+    pub fn resumes(input: &[u8]) -> bool {
+        let frame = Bytes::copy_from_slice(input.get(4..).unwrap_or_default());
+        ConnectRequest::decode(&mut Reader::new(frame)).is_ok_and(|request| request.session_id != 0)
+    }
+
     pub(super) fn on_connect_request(&mut self, now: Now, frame: Bytes) {
         let mut reader = Reader::new(frame);
         match ConnectRequest::decode(&mut reader) {
             Ok(request) => {
-                if reader.rest() == MARK[..] {
+                let mark = reader.rest();
+                if mark == MARK[..] || mark == MOVE_MARK[..] {
                     self.mobility = Mobility::Movable;
                     self.inbox.take_farewells();
                 }
                 self.timeout_ms = self.config.negotiate(request.timeout_ms);
+                if mark == MOVE_MARK[..] && self.timeout_ms != request.timeout_ms {
+                    self.respond(self.timeout_ms, SessionId(0), NO_PASSWORD, request.read_only);
+                    return self.close(CloseReason::OtherTimeout(SessionId(request.session_id)));
+                }
                 self.connect_request = Some(Box::new(request));
                 self.check_lease(now);
                 self.connect_if_due(now);
@@ -121,7 +134,7 @@ impl ClientConn {
 
     /// Answers with zeros, which tell the client that its session has expired.
     fn refuse(&mut self, read_only: Option<bool>) {
-        self.respond(0, SessionId(0), Bytes::from_static(&[0; 16]), read_only);
+        self.respond(0, SessionId(0), NO_PASSWORD, read_only);
     }
 
     fn respond(&mut self, timeout_ms: i32, session: SessionId, password: Bytes, read_only: Option<bool>) {

@@ -148,8 +148,8 @@ fn comes_before(message: &ClientMessage, seen: Zxid) -> bool {
         ClientMessage::Reply { zxid, .. }
         | ClientMessage::Event { zxid, .. }
         | ClientMessage::Burst { zxid, .. } => *zxid <= seen,
-        // The read may have set a watch, which must not move without its reply.
-        ClientMessage::Farewell { zxid } => *zxid != seen,
+        // The proxy repeats a read without a reply, so the reply goes first, unless the member had let go of its tree.
+        ClientMessage::Farewell { zxid } => *zxid < seen || seen == Zxid::ZERO,
         ClientMessage::Established { .. } | ClientMessage::SessionInvalid | ClientMessage::Close => true,
     }
 }

@@ -43,7 +43,7 @@ impl Peer {
             unusable: self.unusable(),
             data_max: if self.primary().is_some() { base.memory.room_of_all() } else { base.memory.room() },
             memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(base)),
-            disk_slow: matches!(&self.role, RoleState::Learning(learner) if learner.stands_aside),
+            disk_slow: base.disk_lag.is_slow() && !base.shared.is_serving(),
         }
     }
 

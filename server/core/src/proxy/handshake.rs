@@ -1,7 +1,7 @@
 //! The packets with which the proxy opens or resumes a session at a member.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use zk_jute::proxy::{Farewell, MARK, RESUME_WATCHES};
+use zk_jute::proxy::{Farewell, MARK, MOVE_MARK, RESUME_WATCHES};
 use zk_jute::request::{ConnectRequest, ConnectResponse, RequestHeader, xid};
 use zk_jute::{Reader, Writer};
 
@@ -40,7 +40,7 @@ impl Session {
         let last_zxid_seen = self.farewell.as_ref().map_or(self.request.last_zxid_seen, |last| last.zxid.0);
         put_frame(out, |w| {
             ConnectRequest { read_only, last_zxid_seen, ..self.request.clone() }.encode(w);
-            w.raw(&MARK);
+            w.raw(if self.farewell.is_some() { &MOVE_MARK } else { &MARK });
         });
     }
 
@@ -52,16 +52,22 @@ impl Session {
         let movable = reader.rest() == MARK[..];
         if self.farewell.is_none() {
             let request = &mut self.request;
-            (request.session_id, request.timeout_ms) = (response.session_id, response.timeout_ms);
+            if response.session_id != 0 {
+                (request.session_id, request.timeout_ms) = (response.session_id, response.timeout_ms);
+            }
             request.password = Bytes::copy_from_slice(&response.password);
             response.read_only = request.read_only.map(|_| response.read_only == Some(true));
             Verdict::Opened { response, movable }
+        } else if response.timeout_ms > 0 && response.timeout_ms != self.request.timeout_ms {
+            // A Java server has changed the timeout by now, so the lease of the farewell holds no longer.
+            Verdict::GiveUp("the members no longer allow its timeout")
         } else if response.session_id != self.request.session_id {
             Verdict::GiveUp("it has expired, or it was a local session")
         } else if !movable {
             Verdict::TryAnother("it is a Java server or an earlier release")
-        } else if response.timeout_ms < self.request.timeout_ms {
-            Verdict::TryAnother("it grants a shorter session timeout")
+        } else if response.password != self.request.password {
+            // The members may soon stop accepting the old one.
+            Verdict::GiveUp("it has a new password, which the client gets only when it connects")
         } else {
             Verdict::Resumed
         }

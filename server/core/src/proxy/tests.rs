@@ -107,12 +107,7 @@ fn a_move_repeats_each_login_once_then_the_watches_then_the_open_requests() {
 fn members_that_cannot_go_on_with_the_session_are_passed_over_until_the_lease_ends() {
     let lacks_changes = [granted(), reply(xid::SET_WATCHES, ErrorCode::DataInconsistency)].concat();
     let stops_too = [granted(), farewell(b"")].concat();
-    for refusal in [
-        response(9, 6_000, Some(false), &[]),
-        response(9, 4_000, Some(false), &MARK),
-        lacks_changes,
-        stops_too,
-    ] {
+    for refusal in [response(9, 6_000, Some(false), &[]), lacks_changes, stops_too] {
         let mut relay = usual();
         relay.client_sent(NOW, &request(xid::PING, OpCode::Ping, 0));
         answer(&mut relay, &farewell(b"watches"));
@@ -129,7 +124,12 @@ fn members_that_cannot_go_on_with_the_session_are_passed_over_until_the_lease_en
 
 #[test]
 fn what_cannot_be_proven_closes_the_connection() {
-    let cases: [(&str, Vec<u8>, Vec<u8>); 4] = [
+    let mut new_password = granted();
+    new_password[24] ^= 1;
+    let cases: [(&str, Vec<u8>, Vec<u8>); 7] = [
+        ("password", vec![], [farewell(b""), new_password].concat()),
+        ("timeout", vec![], [farewell(b""), response(0, 4_000, Some(false), &MARK)].concat()),
+        ("timeout", vec![], [farewell(b""), response(9, 4_000, Some(false), &[])].concat()),
         ("SASL", request(1, OpCode::Sasl, 5), [reply(1, ErrorCode::Ok), farewell(b"")].concat()),
         ("out of turn", request(1, OpCode::Create, 5), [reply(2, ErrorCode::Ok), farewell(b"")].concat()),
         ("expired", vec![], [farewell(b""), response(0, 0, Some(false), &MARK)].concat()),
