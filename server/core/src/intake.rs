@@ -6,12 +6,15 @@
 
 use std::collections::VecDeque;
 
-use zk_jute::quorum::PacketType;
+use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use crate::input::Input;
 use crate::input::{ClientCommand, LinkEvent};
 
 pub use crate::config::IntakeLimits;
+
+/// Bytes of a learner's REVALIDATE: a session and a timeout. The leader's answer is shorter.
+const REVALIDATE_QUESTION: usize = 12;
 
 /// Which kinds of input a member accepts now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,7 +33,7 @@ pub enum Lane {
     First,
     /// Events of links to other members, closed links included.
     Links,
-    /// Commands of clients, and requests that learners forward. Later packets of a link may overtake these.
+    /// Commands of clients, and requests and resumptions that learners forward. Later packets of a link may overtake these.
     Requests,
 }
 
@@ -58,6 +61,12 @@ impl Lane {
     pub const fn of_link(event: &LinkEvent) -> Self {
         match event {
             LinkEvent::Packet(packet) if matches!(packet.kind, PacketType::Request) => Self::Requests,
+            // A resumption must not overtake the writes of the session's earlier connection at the same learner.
+            LinkEvent::Packet(QuorumPacket { kind: PacketType::Revalidate, data: Some(data), .. })
+                if data.len() == REVALIDATE_QUESTION =>
+            {
+                Self::Requests
+            }
             _ => Self::Links,
         }
     }
@@ -116,7 +125,11 @@ impl<T> Lanes<T> {
 
 #[cfg(test)]
 mod tests {
+    use zk_jute::{SessionId, Zxid};
+
     use super::*;
+    use crate::session::{encode_revalidate, encode_revalidate_reply};
+    use crate::zab::packets::with_data;
 
     const ALL: AcceptedInputs = AcceptedInputs { requests: true, links: true };
 
@@ -142,6 +155,14 @@ mod tests {
     #[test]
     fn what_ends_work_goes_first_and_nothing_starves() {
         assert_eq!(all(filled(), ALL), ["synced", "create", "ACK 1", "ACK 2", "delete", "ACK 3"]);
+    }
+
+    #[test]
+    fn a_resumption_waits_with_the_requests_and_its_answer_with_the_commits() {
+        let lane =
+            |data| Lane::of_link(&LinkEvent::Packet(with_data(PacketType::Revalidate, Zxid(-1), data)));
+        assert_eq!(lane(encode_revalidate(SessionId(1), 4_000)), Lane::Requests);
+        assert_eq!(lane(encode_revalidate_reply(SessionId(1), true)), Lane::Links);
     }
 
     #[test]

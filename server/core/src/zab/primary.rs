@@ -302,6 +302,9 @@ impl Primary {
         let owner = ctx.base.my_id();
         if self.revalidate(session, pending.timeout_ms, owner, ctx) {
             ctx.base.clients.attach(session, pending, ctx.out);
+        } else if ctx.base.shared.tree.read().session_timeout(session).is_some() {
+            // Its end is not on disk yet, so a crash would bring it back. The client asks again.
+            Clients::tell(pending.conn, ClientMessage::Close, ctx.out);
         } else {
             Clients::tell(pending.conn, ClientMessage::SessionInvalid, ctx.out);
         }

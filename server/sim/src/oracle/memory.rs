@@ -44,7 +44,8 @@ impl Guarded {
             let voters = facts.learners.iter().filter(|learner| learner.voter && learner.synced);
             room = voters.map(|voter| options.memory(voter.sid.0).data).fold(room, usize::min);
         }
-        self.seen = Some((room, size));
+        // A write may take an ACL list that an earlier one in flight gives up. The tree then returns to a size that it had.
+        self.seen = Some((room, if idle { size } else { size.max(before) }));
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! ExpiredIsTrue, AnsweredSessionLives and ConnectionOrder: what a member tells a client about its session holds for the ensemble.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{OpCode, SessionId, Zxid};
@@ -14,6 +14,7 @@ use crate::clock::Nanos;
 pub struct Sessions {
     /// When each `closeSession` was proposed.
     closings: BTreeMap<Zxid, Nanos>,
+    closed_by_client: BTreeSet<SessionId>,
     /// When a client first heard that its session has expired.
     told: BTreeMap<SessionId, Nanos>,
     /// Each resumption: the session, the first xid of the new connection, and the end of the history at that time.
@@ -22,10 +23,11 @@ pub struct Sessions {
 
 impl Sessions {
     pub fn proposed(&mut self, entry: &Entry, now: Nanos) {
-        if LoggedTxn::decode(entry.bytes.clone())
-            .is_ok_and(|txn| txn.header.op == OpCode::CloseSession as i32)
+        if let Ok(LoggedTxn { header, .. }) = LoggedTxn::decode(entry.bytes.clone())
+            && header.op == OpCode::CloseSession as i32
         {
             self.closings.entry(entry.zxid).or_insert(now);
+            self.closed_by_client.extend((header.cxid != 0).then_some(SessionId(header.client_id)));
         }
     }
 
@@ -39,14 +41,16 @@ impl Sessions {
 
     /// How many sessions their clients have lost.
     pub fn lost(&self) -> usize {
-        self.told.len()
+        self.told.keys().filter(|session| !self.closed_by_client.contains(session)).count()
     }
 
     /// Call this when all members have applied the history. A commit is not visible from outside until a member applies
     /// it, so the end of the session only has to be proposed before the client heard of it.
     pub fn judge(&self, model: &Model) -> Result<(), Violation> {
         for (session, next_xid, committed) in &self.resumptions {
-            if let Some(zxid) = model.last_success(*session, *next_xid).filter(|zxid| zxid > committed) {
+            // As upstream, the leader takes a `closeSession` from any member.
+            let is_late = |zxid: &Zxid| zxid > committed && model.end_of(*session) != Some(*zxid);
+            if let Some(zxid) = model.last_success(*session, *next_xid).filter(is_late) {
                 let text = format!(
                     "{zxid} is a write of {session} from before the connection that it got at {committed}"
                 );

@@ -51,6 +51,15 @@ fn a_fence_that_is_written_during_a_drain_is_removed() {
     assert!(run(Options::swarm(1_500_046_849), false).violation.is_none());
 }
 
+/// Faults: a resumption overtook a forwarded write of the session's earlier connection. A standalone server called a session
+/// expired before its end was on disk.
+#[test]
+fn a_resumption_waits_for_earlier_writes() {
+    for seed in [7_000_019, 7_007_267] {
+        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
+    }
+}
+
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();
