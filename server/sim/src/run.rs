@@ -207,9 +207,11 @@ fn judge_quiet(world: &mut World) {
     let options = &world.options;
     let hands_over = options.epoch_span != EpochSpan::default();
     // A member that is far behind gets a snapshot. With the short hold of quick runs, a slow election outlasts it.
+    // The upgrade of a local session can be lost with its leader.
     let holds = options.orders_connections()
         && options.commit_log_count >= 50
         && !options.little_memory
+        && !options.rules.local_sessions
         && options.timing.hold_ms() > 500;
     let freezes = !options.faults.is_empty();
     let hangs_up =

@@ -113,13 +113,17 @@ impl Committed {
             return Ok(());
         }
         let all = || ledgers.iter().chain(&self.lost);
-        let entered = |voter: &&i64| all().any(|(id, other)| id == *voter && other.current >= ledger.current);
-        if self.voters.iter().filter(entered).count() * 2 <= self.voters.len() {
-            return Ok(());
-        }
         let logs = all().map(|(_, other)| other.range(self.last(), ledger.base));
         let whole = logs.filter(|log| log.last().is_some_and(|last| last.zxid == ledger.base));
         let entries = whole.max_by_key(|log| log.len()).unwrap_or_default().to_vec();
+        let entered = |voter: &&i64| all().any(|(id, other)| id == *voter && other.current >= ledger.current);
+        let is_quorum = |voters: Vec<i64>| voters.iter().filter(entered).count() * 2 > voters.len();
+        // A leader may have committed a reconfiguration, and ended before it applied it.
+        let later =
+            entries.iter().filter_map(reconfiguration).map(|next| next.voters().map(|id| id.0).collect());
+        if !later.chain([self.voters.clone()]).any(is_quorum) {
+            return Ok(());
+        }
         entries.iter().try_for_each(|entry| self.commit(node, entry, ledgers))
     }
 
