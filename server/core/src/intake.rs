@@ -129,7 +129,6 @@ mod tests {
 
     use super::*;
     use crate::session::{encode_revalidate, encode_revalidate_reply};
-    use crate::zab::packets::with_data;
 
     const ALL: AcceptedInputs = AcceptedInputs { requests: true, links: true };
 
@@ -159,8 +158,10 @@ mod tests {
 
     #[test]
     fn a_resumption_waits_with_the_requests_and_its_answer_with_the_commits() {
-        let lane =
-            |data| Lane::of_link(&LinkEvent::Packet(with_data(PacketType::Revalidate, Zxid(-1), data)));
+        let lane = |data| {
+            let (kind, zxid) = (PacketType::Revalidate, Zxid(-1));
+            Lane::of_link(&LinkEvent::Packet(QuorumPacket { kind, zxid, data: Some(data), auth_info: None }))
+        };
         assert_eq!(lane(encode_revalidate(SessionId(1), 4_000)), Lane::Requests);
         assert_eq!(lane(encode_revalidate_reply(SessionId(1), true)), Lane::Links);
     }
