@@ -32,6 +32,9 @@ impl Peer {
             return false;
         }
         let Ok(told) = Membership::from_bytes(text) else { return false };
+        if self.would_strand(&told) {
+            return false;
+        }
         let votes = told.is_voter(from) && notification.state == PeerState::Looking;
         self.announced_members = Some(told);
         let ends = match &self.role {
@@ -49,6 +52,11 @@ impl Peer {
             self.conclude(parts, Err(RoleEnd::because(format!("server {from} knows a newer configuration"))));
         }
         ends
+    }
+
+    /// A vote may be an old one. Without data and without another voter to ask, this member would wait for ever.
+    fn would_strand(&self, told: &Membership) -> bool {
+        self.base.no_history() && told.voters().eq([self.base.my_id()])
     }
 
     /// Proposes a change of the members if this member leads. Returns the version of the new configuration.
@@ -93,7 +101,9 @@ impl Peer {
 
     /// Puts a newer configuration in force that came with a vote. False if there is none.
     pub(super) fn adopt_announced_members(&mut self, parts: &mut CtxParts<'_>) -> bool {
-        let Some(told) = self.announced_members.take() else { return false };
+        let Some(told) = self.announced_members.take().filter(|told| !self.would_strand(told)) else {
+            return false;
+        };
         let begun = parts.ctx(&mut self.base).commit_members(Arc::new(told));
         if begun {
             self.designated = None;

@@ -60,6 +60,14 @@ fn a_resumption_waits_for_earlier_writes() {
     }
 }
 
+/// Faults: a member without data took from an old vote that it is the only voter. And after a reconfiguration, a member whose
+/// link was closed said that its data is newer than the leader's.
+#[test]
+fn old_votes_and_named_leaders_mislead_no_member() {
+    let report = run(Options::swarm(8_098_979), true);
+    assert!(report.violation.is_none() && !report.trace.iter().any(|line| line.contains("stop this member")));
+}
+
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();

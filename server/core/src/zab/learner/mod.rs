@@ -220,7 +220,9 @@ impl Learner {
             LinkEvent::Packet(packet) => i64::from(packet.zxid.epoch().get()),
             _ => self.vote.peer_epoch,
         };
+        // The vote for a leader that a reconfiguration has named has no epoch.
         self.stage == Stage::AwaitingLeaderInfo
+            && leaders >= 0
             && leaders < i64::from(ctx.base.journal.durable().epoch().get())
     }
 
