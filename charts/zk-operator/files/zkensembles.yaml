@@ -5226,8 +5226,8 @@ spec:
                     type: string
                   lastCompletedBase:
                     description: |-
-                      A hash of the template `lastCompleted` without the settings that members reload. Absent if its members cannot reload
-                      them. A hint: while the resource has this hash, `lastCompleted` is its revision.
+                      `lastCompleted`, and a hash of its template without the settings that members reload. Absent if its members cannot
+                      reload them. A hint: while the resource has this hash, it keeps that revision.
                     nullable: true
                     type: string
                   lastCompletedRelease:

@@ -122,7 +122,7 @@ fn each_key_of_the_table_is_read_again_and_no_other() {
         format!("{settings:?}")
     };
     let before = effect(Reloadable::clone(&config.live.get()));
-    let secret = files.write("secret", "sixteen-letters-or-more");
+    let secret = files.write("secret", "sixteen-letters-or-more\nupstream");
     for key in with_effect() {
         let value = match key.as_str() {
             "sessionSecretFile" => secret.to_str().expect("a path"),
