@@ -221,7 +221,8 @@ fn a_snapshot_that_finds_no_room_costs_nothing_but_a_log_line() {
     std::fs::create_dir(&logs).expect("directory");
     let mut member = Member::new(dir.path(), &format!("snapCount=1000\ndataLogDir={}", logs.display()));
     let mut client = member.start();
-    assert_eq!(write_some(&mut client, "n", 1500), 1500);
+    // The server may look at the disk in the moment in which the snapshot has filled it.
+    write_with_room(&mut client, "n", 1500);
     eventually("the snapshot failed", || {
         member.log().lines().any(|line| line.contains("snapshot failed") && line.contains("no space left"))
     });
