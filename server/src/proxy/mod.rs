@@ -3,9 +3,11 @@
 mod connection;
 mod members;
 
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::sync::Arc;
 
-use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+use rustix::thread::disable_transparent_huge_pages;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -17,21 +19,27 @@ use self::members::Members;
 use crate::cli::{Exit, ProxyArgs};
 use crate::config::Diagnostic;
 use crate::config::client::ClientTlsConfig;
-use crate::lifecycle;
 use crate::net::dial;
 use crate::net::log_limit::LogLimit;
 
 /// Threads that resolve names and read files.
 const BLOCKING_THREADS: usize = 4;
+/// By default mimalloc keeps freed memory for a second. With a stream of large requests, that is tens of MiB.
+const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 
 /// Runs until SIGTERM or SIGINT.
 ///
 /// # Errors
 /// The system refuses a runtime or a signal handler.
 pub fn run(args: ProxyArgs, tls: Option<ClientTlsConfig>, warnings: &[Diagnostic]) -> anyhow::Result<Exit> {
-    // The allocator has taken 6 MiB of huge pages before `main`. If a call fails, the proxy only needs more memory.
-    if transparent_huge_pages_are_disabled() == Ok(false) && disable_transparent_huge_pages(true).is_ok() {
-        drop(lifecycle::restart());
+    // The allocator has read its options before `main`, and has taken 6 MiB of huge pages. If a call fails, the proxy only
+    // needs more memory.
+    if std::env::var_os(PURGE_DELAY).is_none() {
+        let _ = disable_transparent_huge_pages(true);
+        let arguments = std::env::args_os().skip(1);
+        drop(
+            std::env::current_exe().map(|own| Command::new(own).args(arguments).env(PURGE_DELAY, "0").exec()),
+        );
     }
     warnings.iter().for_each(|warning| warn!("configuration: {warning}"));
     let runtime =
