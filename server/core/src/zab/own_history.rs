@@ -27,8 +27,10 @@ pub(crate) struct OwnHistory {
     /// Everything up to here is proven to be committed, or in a tentative tree.
     committed: Zxid,
     tentative: bool,
-    /// The last transaction, if it is in memory.
-    last: Option<Arc<LoggedTxn>>,
+    /// The digest that the log names for its end, if it is in memory. A failed write has none, and changes nothing.
+    logged_digest: Option<i64>,
+    /// The tree has disagreed with a digest in the log.
+    diverged: bool,
     /// An earlier TRUNC or digest has proven that a leader has another history.
     refuted: bool,
 }
@@ -38,11 +40,15 @@ impl OwnHistory {
         let journal = &base.journal;
         let tail: Vec<_> = journal.history(journal.applied(), journal.appended()).cloned().collect();
         let logged = committed_in(&tail, base.config.rules.local_sessions);
+        let history = journal.history(journal.history_base(), journal.appended());
+        let last = history.filter(|txn| txn.header.op != OpCode::Error as i32).last();
+        let digest = last.and_then(|txn| txn.digest).filter(|digest| digest.version == DIGEST_VERSION);
         Self {
             tree: base.applied_tree(),
             committed: base.known_committed().max(logged).max(journal.applied()),
             tentative: base.is_tentative(),
-            last: journal.history(journal.history_base(), journal.appended()).last().cloned(),
+            logged_digest: digest.map(|digest| digest.tree_digest),
+            diverged: base.has_diverged(),
             tail,
             refuted: base.refuted,
         }
@@ -78,9 +84,7 @@ impl OwnHistory {
     /// A tree that disagrees with its own log is damaged instead, and an operator decides about it (invariant 13).
     pub(crate) fn is_refuted_by(&self, next: &LoggedTxn) -> bool {
         let mut tree = self.tree_at(self.end());
-        let logged = self.last.as_ref().and_then(|last| last.digest);
-        let damaged = logged
-            .is_some_and(|logged| logged.version == DIGEST_VERSION && logged.tree_digest != tree.digest());
+        let damaged = self.logged_digest.map_or(self.diverged, |logged| logged != tree.digest());
         !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
     }
 

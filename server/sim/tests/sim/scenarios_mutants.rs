@@ -45,7 +45,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("empty_voter_votes", "empty_member_never_votes", "NoEmptyVoter"),
     ("resyncing_votes", "resync_interrupted_at_each_step", "NoEmptyVoter"),
     ("epoch_after_image", "wiped_member_takes_the_epoch_with_the_data", "elect 1"),
-    ("divergence_not_admitted", "diverged_follower_becomes_leader", "session b at 2"),
+    ("divergence_not_admitted", "diverged_follower_becomes_leader", "1 was synchronized by SNAP"),
     ("divergence_not_admitted", "leader_finds_that_it_has_diverged", "session c at 3"),
     ("fence_forgotten", "fence_keeps_a_member_out", "StandsAside"),
     ("reconfig_by_old_quorum", "reconfig_one_three_one", "CommittedOnQuorum"),
