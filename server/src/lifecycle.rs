@@ -68,10 +68,13 @@ impl Lifecycle {
     }
 }
 
-/// Starts this program again in this process, which is much faster than a new container. Returns only if that fails.
-pub fn restart() -> io::Error {
-    std::env::current_exe()
-        .map_or_else(|error| error, |program| Command::new(program).args(std::env::args_os().skip(1)).exec())
+/// Starts this program again in this process, which is much faster than a new container. It adds `variables` to
+/// the environment. Returns only if that fails.
+pub fn restart(variables: &[(&str, &str)]) -> io::Error {
+    match std::env::current_exe() {
+        Ok(own) => Command::new(own).args(std::env::args_os().skip(1)).envs(variables.iter().copied()).exec(),
+        Err(error) => error,
+    }
 }
 
 /// How long `drain` may keep a container after its server.

@@ -10,11 +10,9 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use crate::input::Input;
 use crate::input::{ClientCommand, LinkEvent};
+use crate::session::REVALIDATE_QUESTION;
 
 pub use crate::config::IntakeLimits;
-
-/// Bytes of a learner's REVALIDATE: a session and a timeout. The leader's answer is shorter.
-const REVALIDATE_QUESTION: usize = 12;
 
 /// Which kinds of input a member accepts now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
@@ -24,6 +24,21 @@ use crate::tls::{Tls, peer_certificates};
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a TLS handshake may take, with the checks of names and trust.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+
+/// Reads into the free capacity of `buffer`. A read that leaves room has emptied the socket, so the socket then counts
+/// as not ready. That saves a system call for each request.
+///
+/// # Errors
+/// As [`Stream::try_read_buf`].
+pub fn try_read_plain(socket: &TcpStream, buffer: &mut BytesMut) -> io::Result<usize> {
+    let mut read = 0;
+    let result = socket.try_io(Interest::READABLE, || {
+        read = socket.try_read_buf(buffer)?;
+        let emptied = read > 0 && buffer.len() < buffer.capacity();
+        if emptied { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(read) }
+    });
+    if read > 0 { Ok(read) } else { result }
+}
 
 /// The receiving half of a [`Stream`].
 pub type ReadHalf = Box<dyn AsyncRead + Send + Sync + Unpin>;
@@ -158,7 +173,7 @@ impl Stream {
     /// `WouldBlock` if there is nothing to read, or the error that broke the connection.
     pub fn try_read_buf(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
         let protected = match self {
-            Self::Plain(socket) => return socket.try_read_buf(buffer),
+            Self::Plain(socket) => return try_read_plain(socket, buffer),
             Self::Tls(protected) => protected,
         };
         let read = now(|context| pin!(protected.stream.read_buf(buffer)).poll(context));

@@ -1,5 +1,6 @@
 //! One task for each client, which moves bytes between two sockets and a [`Relay`].
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::io;
@@ -18,7 +19,7 @@ use zk_core::proxy::{Budget, End, Relay};
 use super::members::Members;
 use crate::clock::Clock;
 use crate::net::log_limit::LogLimit;
-use crate::net::stream::{Stream, is_tls};
+use crate::net::stream::{Stream, is_tls, try_read_plain};
 
 /// Bytes of one read.
 const CHUNK: usize = 16 << 10;
@@ -190,26 +191,26 @@ impl Connection<'_> {
     }
 
     fn read_client(&mut self) -> io::Result<()> {
-        let mut buffer = BytesMut::with_capacity(CHUNK);
-        match self.client.try_read_buf(&mut buffer) {
-            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(_) => self.relay.client_sent(self.clock.now().mono, &buffer),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
+        with_buffer(|buffer| {
+            match try_read_plain(&self.client, buffer) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(_) => self.relay.client_sent(self.clock.now().mono, buffer),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
+            }
+            Ok(())
+        })
     }
 
     fn read_member(&mut self) {
         let Some(member) = &mut self.member else { return };
-        let mut buffer = BytesMut::with_capacity(CHUNK);
         let now = self.clock.now().mono;
-        match member.try_read_buf(&mut buffer) {
+        with_buffer(|buffer| match member.try_read_buf(buffer) {
             Ok(0) => self.relay.member_lost(now, "the member closed it"),
-            Ok(_) => self.relay.member_sent(now, &buffer),
+            Ok(_) => self.relay.member_sent(now, buffer),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => self.relay.member_lost(now, &error.to_string()),
-        }
+        });
     }
 
     fn log_end(&self, remote: SocketAddr) {
@@ -244,6 +245,17 @@ impl Connection<'_> {
         }
         Ok(())
     }
+}
+
+/// Lends the empty buffer that all connections share. The allocator would return a new one to the system after each read.
+fn with_buffer<T>(read: impl FnOnce(&mut BytesMut) -> T) -> T {
+    thread_local! {
+        static BUFFER: RefCell<BytesMut> = RefCell::new(BytesMut::with_capacity(CHUNK));
+    }
+    BUFFER.with_borrow_mut(|buffer| {
+        buffer.clear();
+        read(buffer)
+    })
 }
 
 /// Waits for ever if there is nothing to wait for.

@@ -3,8 +3,6 @@
 mod connection;
 mod members;
 
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 use std::sync::Arc;
 
 use rustix::thread::disable_transparent_huge_pages;
@@ -19,6 +17,7 @@ use self::members::Members;
 use crate::cli::{Exit, ProxyArgs};
 use crate::config::Diagnostic;
 use crate::config::client::ClientTlsConfig;
+use crate::lifecycle;
 use crate::net::dial;
 use crate::net::log_limit::LogLimit;
 
@@ -36,10 +35,7 @@ pub fn run(args: ProxyArgs, tls: Option<ClientTlsConfig>, warnings: &[Diagnostic
     // needs more memory.
     if std::env::var_os(PURGE_DELAY).is_none() {
         let _ = disable_transparent_huge_pages(true);
-        let arguments = std::env::args_os().skip(1);
-        drop(
-            std::env::current_exe().map(|own| Command::new(own).args(arguments).env(PURGE_DELAY, "0").exec()),
-        );
+        drop(lifecycle::restart(&[(PURGE_DELAY, "0")]));
     }
     warnings.iter().for_each(|warning| warn!("configuration: {warning}"));
     let runtime =

@@ -157,7 +157,7 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
         End::Restart => {
             wait_for_last_answers(&lifecycle, &connections).await;
             info!("starting again");
-            Err(anyhow::Error::new(lifecycle::restart()).into())
+            Err(anyhow::Error::new(lifecycle::restart(&[])).into())
         }
         End::SecondSignal => {
             warn!("second signal: stopping at once");

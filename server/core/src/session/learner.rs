@@ -71,6 +71,9 @@ pub fn decode_ping(data: Option<&Bytes>) -> Result<Vec<(SessionId, i32)>, Decode
     Ok(touched)
 }
 
+/// Bytes that [`encode_revalidate`] writes. The leader's answer is shorter.
+pub(crate) const REVALIDATE_QUESTION: usize = 12;
+
 /// Data of a learner's REVALIDATE: may this session go on here, for another `timeout_ms`?
 pub fn encode_revalidate(session: SessionId, timeout_ms: i32) -> Bytes {
     Writer::build(|w| {

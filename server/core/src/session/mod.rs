@@ -11,6 +11,7 @@ mod passwords;
 mod tracker;
 
 pub use ids::SessionIds;
+pub(crate) use learner::REVALIDATE_QUESTION;
 pub use learner::{
     LearnerSessions, decode_ping, decode_revalidate, decode_revalidate_reply, encode_ping, encode_revalidate,
     encode_revalidate_reply,
