@@ -7,10 +7,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
+
 use crate::common::client::{Client, http_post};
 use crate::common::ensemble::{Ensemble, is_synced};
-use crate::common::process::{Member, eventually, server};
-use serde_json::{Value, json};
+use crate::common::process::{IGNORE_SPACE, Member, eventually, server};
 
 const TOKEN: &str = "correct horse";
 
@@ -171,7 +172,7 @@ fn a_new_ensemble_begins_when_each_member_is_told_and_a_wiped_one_never_does() {
 
 #[test]
 fn purge_removes_what_is_old_now() {
-    let (_dir, mut member) = standalone("snapCount=10");
+    let (_dir, mut member) = standalone(&format!("snapCount=10\n{IGNORE_SPACE}"));
     let mut client = member.start();
     let snapshots = |member: &Member| {
         let names = std::fs::read_dir(member.data().join("version-2")).expect("directory");

@@ -8,7 +8,7 @@ use zk_jute::OpCode;
 
 use crate::common::client::{Client, set_request};
 use crate::common::ensemble::{Ensemble, is_synced};
-use crate::common::process::{LIMIT, Member, eventually};
+use crate::common::process::{IGNORE_SPACE, LIMIT, Member, eventually};
 
 /// A file system of a few megabytes, unmounted when dropped.
 struct SmallDisk {
@@ -303,7 +303,7 @@ fn a_small_volume_for_the_logs_alone_does_not_fill_up() {
 fn a_server_whose_log_has_filled_the_volume_makes_room_without_any_request() {
     let dir = tempfile::tempdir().expect("directory");
     let disk = SmallDisk::mount(&dir.path().join("data"), 16);
-    let mut member = Member::new(dir.path(), "disk.lowBytes=0\ndisk.criticalBytes=0");
+    let mut member = Member::new(dir.path(), IGNORE_SPACE);
     let mut client = member.start();
     client.create("/n", b"").expect("created");
     while disk.free_bytes() > 300_000 {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common::client::{Client, word};
 use crate::common::ensemble::Ensemble;
-use crate::common::process::{Member, eventually};
+use crate::common::process::{IGNORE_SPACE, Member, eventually};
 
 fn reload(member: &Member) -> Value {
     member.facts().expect("facts")["reload"].clone()
@@ -76,8 +76,10 @@ fn a_bad_file_changes_nothing() {
 fn the_files_of_a_mounted_volume_bring_new_secrets_and_a_purge() {
     let dir = tempfile::tempdir().expect("directory");
     let at = |name: &str| dir.path().join(name);
-    let mut member =
-        Member::new(dir.path(), &format!("snapCount=2\nsessionSecretFile={}", at("..data/secret").display()));
+    let mut member = Member::new(
+        dir.path(),
+        &format!("snapCount=2\n{IGNORE_SPACE}\nsessionSecretFile={}", at("..data/secret").display()),
+    );
     let first = fs::read_to_string(&member.config).expect("zoo.cfg");
     let mount = |version: &str, lines: &str, secret: &str| {
         fs::create_dir(at(version)).expect("directory");

@@ -5,10 +5,11 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::common::client::{Client, admin, create_request, http_get, raw_exchange, set_request, word};
-use crate::common::process::{LIMIT, Member, eventually, free_port, server};
 use zk_jute::request::{Request, xid};
 use zk_jute::{ErrorCode, OpCode};
+
+use crate::common::client::{Client, admin, create_request, http_get, raw_exchange, set_request, word};
+use crate::common::process::{IGNORE_SPACE, LIMIT, Member, eventually, free_port, server};
 
 fn member(extra: &str) -> (tempfile::TempDir, Member) {
     let dir = tempfile::tempdir().expect("directory");
@@ -443,7 +444,7 @@ fn large_pipelines_of_large_nodes_do_not_stall() {
 
 #[test]
 fn snapshots_are_taken_while_serving_and_purged_at_a_start() {
-    let (_dir, mut member) = member("snapCount=40\nautopurge.purgeInterval=1");
+    let (_dir, mut member) = member(&format!("snapCount=40\nautopurge.purgeInterval=1\n{IGNORE_SPACE}"));
     let mut client = member.start();
     let version = member.data().join("version-2");
     let count = |prefix: &str| {

@@ -25,6 +25,9 @@ public class Bookie {
             .setAllowLoopback(true)
             .setJournalDirName("journal")
             .setJournalSyncData(false)
+            // By default, a bookie takes no writes on a disk that is 95 % full.
+            .setDiskUsageThreshold(0.999f)
+            .setDiskUsageWarnThreshold(0.998f)
             .setLedgerDirNames(new String[] {"ledgers"});
         BookKeeperAdmin.initNewCluster(settings);
         EmbeddedServer.builder(new BookieConfiguration(settings)).build().getLifecycleComponentStack().start();

@@ -14,6 +14,8 @@ pub use super::ports::free_port;
 
 /// How long a process may take to start or to stop.
 pub const LIMIT: Duration = Duration::from_secs(30);
+/// For tests that count snapshots. Without it, a member removes old files if this machine's disk is nearly full.
+pub const IGNORE_SPACE: &str = "disk.lowBytes=0\ndisk.criticalBytes=0";
 
 /// One member: a directory, its ports, and at most one process.
 pub struct Member {
