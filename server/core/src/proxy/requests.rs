@@ -12,6 +12,9 @@ const HEAD: usize = 12;
 const LOGINS_MAX: usize = 32 << 10;
 /// An empty buffer that held more gives its memory back.
 const KEPT_CAPACITY: usize = 16 << 10;
+/// The least size of a larger buffer. Only the used part takes memory, and the allocator returns it at once. Of each size
+/// in between, the allocator would keep up to 4 MiB.
+const LARGE: usize = 1 << 20;
 
 /// One request without an answer. `start` and `end` are offsets in the client's stream.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +48,7 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) fn push(&mut self, bytes: &[u8]) {
+        self.make_room(bytes.len());
         self.stream.extend_from_slice(bytes);
         self.peak = self.peak.max(self.stream.len());
         while let Some(mut head) =
@@ -137,6 +141,20 @@ impl Requests {
         self.stream.len() + self.open.len() * size_of::<Open>()
     }
 
+    fn make_room(&mut self, more: usize) {
+        // The bytes move to the front as soon as that is cheap, so that the rest of the buffer stays untouched.
+        let _ = self.stream.try_reclaim(self.stream.capacity() - self.stream.len() + 1);
+        if self.stream.len() + more > self.stream.capacity() {
+            self.reallocate(self.stream.len() + more);
+        }
+    }
+
+    fn reallocate(&mut self, needed: usize) {
+        let size = if needed <= KEPT_CAPACITY { needed.next_power_of_two() } else { LARGE.max(2 * needed) };
+        let old = std::mem::replace(&mut self.stream, BytesMut::with_capacity(size));
+        self.stream.extend_from_slice(&old);
+    }
+
     fn index(&self, offset: u64) -> usize {
         usize::try_from(offset.saturating_sub(self.base)).unwrap_or(usize::MAX)
     }
@@ -145,7 +163,8 @@ impl Requests {
         self.stream.advance(self.index(offset));
         self.base = self.base.max(offset);
         if self.peak > KEPT_CAPACITY && self.stream.len() < self.peak / 4 {
-            (self.stream, self.peak) = (BytesMut::from(&self.stream[..]), self.stream.len());
+            self.peak = self.stream.len();
+            self.reallocate(self.peak);
             self.open.shrink_to(128);
         }
     }
