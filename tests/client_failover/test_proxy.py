@@ -31,6 +31,11 @@ def connect(proxy):
     return contextlib.closing(wire.Connection(proxy.port, timeout_ms=TIMEOUT_S * 1000, reply_timeout_s=30))
 
 
+def waiting_connections(port):
+    rows = [line.split() for name in ("tcp", "tcp6") for line in Path("/proc/net", name).read_text().splitlines()]
+    return sum(int(row[4].split(":")[1], 16) for row in rows if row[1].endswith(f":{port:04X}") and row[3] == "0A")
+
+
 def restart_all(ensemble):
     """The leader gets its signal while it leads."""
     for member in sorted(ensemble.members, key=lambda member: member.mode() == "leader"):
@@ -204,6 +209,28 @@ def test_large_requests_and_unread_answers_on_all_connections_take_little_memory
                 most = max(most, anonymous_mib())
         # The rest of the 20 MiB is the code of an optimised build.
         assert most < 11
+
+
+def test_a_client_that_leaves_a_frozen_member_gets_another_one(make_ensemble, tmp_path):
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    frozen = next(member for member in ensemble.members if member.mode() == "follower")
+    options = {"timeout_ms": 8000, "reply_timeout_s": 30}
+    with Proxy(tmp_path, ensemble.hosts) as proxy:
+        connections = [wire.Connection(proxy.port, **options) for _ in range(40)]
+        sessions = frozen.word("cons")
+        frozen.signal(signal.SIGSTOP)
+        for connection in connections:
+            connection.send("exists", wire.path_watch("/"))
+        time.sleep(1.5)
+        for connection in connections:
+            connection.close()
+        assert any(f"sid={connection.session:#x}" in sessions for connection in connections)
+        for old in connections:
+            with contextlib.closing(wire.Connection(proxy.port, session=old.session, password=old.password, **options)) as new:
+                assert new.session == old.session
+        # The kernel has kept each connection that the frozen member did not accept.
+        assert waiting_connections(frozen.port) == 0
+        frozen.signal(signal.SIGCONT)
 
 
 def test_the_log_names_why_each_member_failed(tmp_path):

@@ -1,7 +1,7 @@
 //! One task for each client, which moves bytes between two sockets and a [`Relay`].
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -30,7 +30,10 @@ const WORD_TURNS: u64 = 7;
 /// The time for the last bytes of a connection.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
-type Dial<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
+/// An attempt that fails after this time counts as silence.
+const SILENCE: Duration = Duration::from_millis(400);
+
+type Step<'a, T> = Option<Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>>;
 
 pub(super) async fn serve(mut client: TcpStream, remote: SocketAddr, members: &Members, budget: &Budget) {
     let mut first = [0; 4];
@@ -59,23 +62,30 @@ pub(super) async fn serve(mut client: TcpStream, remote: SocketAddr, members: &M
         members,
         turn: Members::first_turn(),
         attempt: None,
+        lookup: None,
         dial: None,
+        dialled: None,
+        skipped: BTreeSet::new(),
         member: None,
         write_failed: false,
         failures: BTreeMap::new(),
         moves: 0,
     };
     let client_left = connection.run().await.is_err();
+    if connection.relay.member_is_silent(connection.clock.now().mono) {
+        connection.dialled.inspect(|(address, _)| members.note_silence(*address));
+    }
     connection.log_end(remote);
     drop(timeout(CLOSE_LIMIT, connection.finish(client_left)).await);
 }
 
 async fn pass_word(mut client: TcpStream, word: [u8; 4], members: &Members) -> io::Result<()> {
     let first = Members::first_turn();
-    let mut dialled = members.dial(first).await;
+    let dial = async |turn| members.dial(turn, members.address(turn).await?).await;
+    let mut dialled = dial(first).await;
     for turn in first + 1..first + WORD_TURNS {
         if dialled.is_err() {
-            dialled = members.dial(turn).await;
+            dialled = dial(turn).await;
         }
     }
     let mut member = dialled?;
@@ -98,14 +108,18 @@ struct Connection<'a> {
     client: TcpStream,
     members: &'a Members,
     turn: u64,
-    /// The [`Relay::attempt`] that `dial` and `member` belong to.
+    /// The [`Relay::attempt`] that the next four fields belong to.
     attempt: Option<u64>,
-    dial: Option<Dial<'a>>,
+    lookup: Step<'a, SocketAddr>,
+    dial: Step<'a, Stream>,
+    dialled: Option<(SocketAddr, Instant)>,
     member: Option<Stream>,
     /// A read reports the error, after the bytes that came before it. They may end with a farewell.
     write_failed: bool,
     /// The last failure at each name since the session had a member.
     failures: BTreeMap<String, String>,
+    /// The silent addresses that have lost one turn since then.
+    skipped: BTreeSet<SocketAddr>,
     moves: u64,
 }
 
@@ -133,6 +147,7 @@ impl Connection<'_> {
                 ready = self.client.writable(), if !relay.for_client().is_empty() => ready?,
                 _ = if_any(member.filter(|_| relay.reads_member()).map(Stream::readable)) => self.read_member(),
                 _ = if_any(writes.filter(|_| !self.write_failed).map(Stream::writable)) => {}
+                found = if_any(self.lookup.as_mut()) => self.looked_up(found),
                 dialled = if_any(self.dial.as_mut()) => {
                     self.dial = None;
                     match dialled {
@@ -154,20 +169,42 @@ impl Connection<'_> {
     fn follow_relay(&mut self) {
         if let Some(failure) = self.relay.take_failure() {
             self.failures.insert(self.members.name(self.turn).to_string(), failure);
+            if let Some((address, _)) = self.dialled.filter(|(_, since)| since.elapsed() >= SILENCE) {
+                self.members.note_silence(address);
+            }
         }
         if self.relay.moves() > self.moves {
             self.moves = self.relay.moves();
-            self.failures.clear();
-            let address = self.member.as_ref().and_then(|member| member.socket().peer_addr().ok());
-            info!(session = %self.relay.session(), member = address.map(tracing::field::display), "session moved");
+            (self.failures, self.skipped) = Default::default();
+            let member = self.dialled.map(|(address, _)| tracing::field::display(address));
+            info!(session = %self.relay.session(), member, "session moved");
         }
         if self.relay.attempt() != self.attempt {
-            (self.attempt, self.dial, self.member, self.write_failed) =
-                (self.relay.attempt(), None, None, false);
+            self.attempt = self.relay.attempt();
+            (self.lookup, self.dial, self.dialled, self.member, self.write_failed) = Default::default();
             if self.attempt.is_some() {
-                self.turn += 1;
-                self.dial = Some(Box::pin(self.members.dial(self.turn)));
+                self.next_turn();
             }
+        }
+    }
+
+    fn next_turn(&mut self) {
+        self.turn += 1;
+        self.lookup = Some(Box::pin(self.members.address(self.turn)));
+    }
+
+    /// An address that was silent loses its first turn, so the others come before it.
+    fn looked_up(&mut self, found: io::Result<SocketAddr>) {
+        self.lookup = None;
+        match found {
+            Ok(address) if self.members.was_silent(address) && self.skipped.insert(address) => {
+                self.next_turn()
+            }
+            Ok(address) => {
+                self.dialled = Some((address, Instant::now()));
+                self.dial = Some(Box::pin(self.members.dial(self.turn, address)));
+            }
+            Err(error) => self.relay.member_lost(self.clock.now().mono, &error.to_string()),
         }
     }
 

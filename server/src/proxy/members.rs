@@ -1,10 +1,11 @@
 //! Opens connections to members, each to another one than the last.
 
+use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
@@ -20,6 +21,9 @@ use crate::tls::TlsClient;
 
 /// The address of a pod that has ended does not answer at all.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+/// How long, and how many, silent addresses are remembered.
+const SILENT_FOR: Duration = Duration::from_secs(60);
+const SILENT_MAX: usize = 16;
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -28,6 +32,8 @@ pub(super) struct Members {
     tls: Option<Mutex<TlsClient>>,
     /// The address of the proxy itself.
     own: SocketAddr,
+    /// The addresses that have stayed silent, and when.
+    silent: Mutex<VecDeque<(SocketAddr, Instant)>>,
 }
 
 impl Members {
@@ -41,7 +47,7 @@ impl Members {
         let hasher = RandomState::new();
         let seen = config.as_ref().map(|config| TlsClient::fingerprint(config, &hasher));
         let tls = config.as_ref().map(TlsClient::load).transpose()?.map(Mutex::new);
-        let members = Arc::new(Self { names, tls, own });
+        let members = Arc::new(Self { names, tls, own, silent: Mutex::default() });
         if let Some((config, seen)) = config.zip(seen) {
             tokio::spawn(members.clone().follow_files(config, hasher, seen));
         }
@@ -58,11 +64,26 @@ impl Members {
     }
 
     /// Turns go through the names, and each round takes the next address of each name.
-    pub(super) async fn dial(&self, turn: u64) -> io::Result<Stream> {
-        let name = self.name(turn);
-        let mut found = resolve(name).await?;
+    pub(super) async fn address(&self, turn: u64) -> io::Result<SocketAddr> {
+        let mut found = resolve(self.name(turn)).await?;
         found.sort_unstable();
-        let address = found[(turn / self.names.len() as u64 % found.len() as u64) as usize];
+        Ok(found[(turn / self.names.len() as u64 % found.len() as u64) as usize])
+    }
+
+    /// The kernel of a frozen member accepts connections, so only the wait for an answer shows that it is silent.
+    pub(super) fn note_silence(&self, address: SocketAddr) {
+        let mut silent = self.silent.lock();
+        silent.retain(|(known, _)| *known != address);
+        silent.truncate(SILENT_MAX - 1);
+        silent.push_front((address, Instant::now()));
+    }
+
+    pub(super) fn was_silent(&self, address: SocketAddr) -> bool {
+        self.silent.lock().iter().any(|(known, at)| *known == address && at.elapsed() < SILENT_FOR)
+    }
+
+    /// Connects to the `address` of `turn`.
+    pub(super) async fn dial(&self, turn: u64, address: SocketAddr) -> io::Result<Stream> {
         let is_local =
             address.ip() == self.own.ip() || self.own.ip().is_unspecified() && address.ip().is_loopback();
         if is_local && address.port() == self.own.port() {
@@ -72,7 +93,7 @@ impl Members {
         let socket = connected.map_err(|_| io::Error::other(format!("{address} does not answer")))??;
         socket.set_nodelay(true)?;
         match self.tls.as_ref().map(|tls| tls.lock().clone()) {
-            Some(tls) => tls.connect_async(socket, &name.host).await.map(Stream::from),
+            Some(tls) => tls.connect_async(socket, &self.name(turn).host).await.map(Stream::from),
             None => Ok(socket.into()),
         }
     }

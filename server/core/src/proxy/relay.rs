@@ -26,6 +26,8 @@ const BUDGET: usize = 3 << 20;
 const OPEN_MS: u64 = 10_000;
 /// The longest wait for one member. A member lets a handshake wait 2 s for a leader.
 const ATTEMPT_MS: u64 = 3_000;
+/// The first wait for a member that is to resume a session. It doubles with each member that stays silent.
+const FIRST_ATTEMPT_MS: u64 = 750;
 const PAUSE_MAX_MS: u64 = 200;
 
 /// The memory that all connections share for open requests and moving watches.
@@ -82,6 +84,7 @@ enum Link {
 struct Search {
     until: Instant,
     attempt_ms: u64,
+    attempt_max_ms: u64,
     attempt_until: Instant,
     failures: u32,
 }
@@ -107,6 +110,8 @@ pub struct Relay {
     /// Packets of the proxy itself.
     to_member: BytesMut,
     last_moved: Instant,
+    /// When the member was first asked something since its last bytes.
+    asked: Option<Instant>,
     moves: u64,
     charge: Charge,
     end: Option<End>,
@@ -127,6 +132,7 @@ impl Relay {
             to_client: BytesMut::new(),
             to_member: BytesMut::new(),
             last_moved: now,
+            asked: None,
             moves: 0,
             charge: Charge::on(&budget.0),
             end: None,
@@ -147,6 +153,12 @@ impl Relay {
     /// Once this is set, the owner sends the rest of [`Self::for_client`], and closes the connection.
     pub const fn end(&self) -> Option<&End> {
         self.end.as_ref()
+    }
+
+    /// True if the member has sent nothing for long, although it was asked. A client that leaves now should get another
+    /// member next.
+    pub fn member_is_silent(&self, now: Instant) -> bool {
+        self.asked.is_some_and(|asked| now.ms_since(asked) >= self.timeout_ms() / 8)
     }
 
     /// How often the session has moved.
@@ -190,6 +202,7 @@ impl Relay {
 
     /// The member has taken the first `sent` bytes of [`Self::for_member`].
     pub fn sent_to_member(&mut self, now: Instant, sent: usize) {
+        self.asked.get_or_insert(now);
         if self.link == Link::Relaying {
             self.requests.consume(sent);
         } else {
@@ -222,6 +235,7 @@ impl Relay {
     /// Bytes came on the connection [`Self::attempt`].
     pub fn member_sent(&mut self, now: Instant, bytes: &[u8]) {
         let attempt = self.attempt();
+        self.asked = None;
         self.received.extend_from_slice(bytes);
         while attempt.is_some() && self.attempt() == attempt && !self.received.is_empty() {
             match self.take_packet(now) {
@@ -275,12 +289,15 @@ impl Relay {
             (None, _) | (_, Link::Relaying) => self.close(End::Idle(now.ms_since(self.last_moved))),
             _ if self.search.until <= now => self.close(End::NoMember),
             (Some(session), Link::Paused(_)) => {
-                (self.received, self.to_member) = Default::default();
+                (self.received, self.to_member, self.asked) = Default::default();
                 session.put_request(&mut self.to_member);
                 (self.link, self.attempt) = (Link::Connecting, self.attempt + 1);
                 self.search.attempt_until = now.plus_ms(self.search.attempt_ms);
             }
-            (_, Link::Connecting | Link::Restoring { .. }) => self.member_lost(now, "no answer in time"),
+            (_, Link::Connecting | Link::Restoring { .. }) => {
+                self.search.attempt_ms = (self.search.attempt_ms * 2).min(self.search.attempt_max_ms);
+                self.member_lost(now, "no answer in time");
+            }
         }
     }
 
@@ -381,8 +398,12 @@ impl Relay {
     }
 
     fn begin_search(&mut self, now: Instant, limit_ms: u64) {
-        let attempt_ms = (limit_ms / 2).clamp(1, ATTEMPT_MS);
-        self.search = Search { until: now.plus_ms(limit_ms), attempt_ms, ..Search::default() };
+        let attempt_max_ms = (limit_ms / 2).clamp(1, ATTEMPT_MS);
+        // A session may be close to its expiry. But each attempt to open a new one may leave a session behind.
+        let attempt_ms =
+            if self.session().0 == 0 { attempt_max_ms } else { attempt_max_ms.min(FIRST_ATTEMPT_MS) };
+        self.search =
+            Search { until: now.plus_ms(limit_ms), attempt_ms, attempt_max_ms, ..Search::default() };
         self.link = Link::Paused(now);
         self.on_tick(now);
     }
