@@ -23,6 +23,7 @@ pub const ALL: &[(&str, &str)] = &[
         "apply_tail_at_load",
         "logged but uncommitted transactions enter the tree and its snapshots (ZOOKEEPER-1549)",
     ),
+    ("inquiry_trusts_answers_to_votes", "a member that looks for a leader resyncs during a reconfiguration"),
     ("replay_is_committed", "the older part of a long log counts as committed at a start (invariant 20)"),
     (
         "tentative_image_to_all",

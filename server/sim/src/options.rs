@@ -216,7 +216,7 @@ impl Options {
             clients: prng.between(1, 4) as usize,
             keys: prng.between(2, 6),
             think: prng.between(10, 100) * MS,
-            session_timeout_ms: choose_session_timeout(&mut prng, calm),
+            session_timeout_ms: *prng.pick(&[300, 600, 1500]).unwrap_or(&600),
             faults: if calm { choose_freezes(seed) } else { choose_faults(&mut prng, voters) },
             fault_every: prng.between(100, 600) * MS,
             acts,
@@ -224,7 +224,8 @@ impl Options {
             sector: *prng.pick(&[1, 16, 512]).unwrap_or(&512) as usize,
             drift_ppm: *prng.pick(&[0, 0, 1_000, 50_000]).unwrap_or(&0),
             safety: prng.between(1_500, 6_000) * MS,
-            liveness: 8_000 * MS,
+            // A leader may send one slow image at a time, and a learner that has waited too long rests for a second.
+            liveness: (2_000 * (voters + observers + spares)).max(8_000) * MS,
             steps_max: 400_000,
             more,
             image_parts: choose_image_parts(seed),
@@ -237,6 +238,10 @@ impl Options {
         };
         if proxied && !calm {
             options.faults.push((FaultKind::Drain, 5));
+        }
+        // Without a fault no client may leave its member, also if a slow disk and a small intake delay its requests.
+        if calm || options.faults.is_empty() {
+            options.session_timeout_ms = 1500;
         }
         options
     }
@@ -292,13 +297,6 @@ fn choose_local_sessions(seed: u64, rules: &mut Rules) {
     let mut prng = Prng::new(seed, "local sessions");
     rules.local_sessions = prng.chance(250);
     rules.local_sessions_upgrading = prng.chance(850);
-}
-
-/// A client that is not answered for so long tries another member. Without any fault that must not happen, slow disks or not, so its
-/// patience is not the shortest then.
-fn choose_session_timeout(prng: &mut Prng, calm: bool) -> i32 {
-    let drawn = *prng.pick(&[300, 600, 1500]).unwrap_or(&600);
-    if calm { 1500 } else { drawn }
 }
 
 /// In one run of three, clients use every kind of node, and those that end by themselves do so within the run.

@@ -6,6 +6,9 @@
 //!
 //! The first message of a new connection between members may be an old one that was sent before. So the first message
 //! of a voter does not count.
+//!
+//! An answer does not say whether it answers the question or an earlier vote of the asker. So a member on which the
+//! asker must not rely says that in each answer, with a comment in the text of its configuration.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +17,14 @@ use zk_jute::{ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
 use crate::config::QuorumVerifier;
+use crate::mutants::mutant;
 use crate::time::Instant;
 
 /// Messages of a voter after which its answer counts. One may be old, or two if the connection broke in between.
 const HEARD_AT: u32 = 3;
+
+/// The first line of the configuration in an answer that does not allow a resync. Java members skip comments.
+pub(super) const UNRELIABLE: &str = "#unreliable\n";
 
 /// True if `notification` is such a question and no vote.
 pub(super) fn is_question(notification: &Notification) -> bool {
@@ -42,6 +49,8 @@ struct Answer {
     state: PeerState,
     leader: ServerId,
     zxid: Zxid,
+    /// It has the leader's data, will keep it, and knows of no reconfiguration.
+    reliable: bool,
     /// Messages so far.
     count: u32,
 }
@@ -55,7 +64,9 @@ impl Inquiry {
     pub(super) fn hear(&mut self, from: ServerId, notification: &Notification) -> bool {
         let Notification { state, leader, zxid, .. } = *notification;
         let count = self.answers.get(&from).map_or(1, |earlier| earlier.count + 1);
-        self.answers.insert(from, Answer { state, leader, zxid, count });
+        let warns = notification.config.as_ref().is_some_and(|text| text.starts_with(UNRELIABLE.as_bytes()));
+        let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
+        self.answers.insert(from, Answer { state, leader, zxid, reliable, count });
         count < HEARD_AT
     }
 
@@ -124,19 +135,19 @@ impl Inquiry {
     }
 
     /// Whether the ensemble works without this member; `None`: not known yet. A leader must say that it leads, and
-    /// others that follow it and have its data must make it a quorum. One that is still getting the data, or was itself
-    /// asked to resync, answers with zxid -1.
+    /// others that follow it and have its data must make it a quorum.
     pub(super) fn may_resync(&self, quorum: &QuorumVerifier, now: Instant) -> Option<Finding> {
         let followers = |leader: ServerId| {
             let follows = move |answer: &Answer| {
                 answer.count >= HEARD_AT
                     && answer.leader == leader
-                    && answer.zxid != Zxid::NONE
+                    && answer.reliable
                     && matches!(answer.state, PeerState::Leading | PeerState::Following)
             };
             self.answers.iter().filter(move |(_, answer)| follows(answer)).map(|(sid, _)| *sid)
         };
-        let mut leaders = self.answers.iter().filter(|(_, answer)| answer.state == PeerState::Leading);
+        let mut leaders =
+            self.answers.iter().filter(|(_, answer)| answer.state == PeerState::Leading && answer.reliable);
         if leaders.any(|(sid, _)| quorum.is_quorum(followers(*sid))) {
             return Some(Finding::Allowed);
         }
@@ -183,7 +194,13 @@ mod tests {
         let mut inquiry = Inquiry::new(ME, start, start.plus_ms(LIMIT_MS));
         for (sid, zxid) in answers {
             let Some(zxid) = zxid else { continue };
-            let answer = Answer { state: PeerState::Looking, leader: sid, zxid: Zxid(zxid), count: HEARD_AT };
+            let answer = Answer {
+                state: PeerState::Looking,
+                leader: sid,
+                zxid: Zxid(zxid),
+                reliable: false,
+                count: HEARD_AT,
+            };
             inquiry.answers.insert(sid, answer);
         }
         inquiry
@@ -215,15 +232,21 @@ mod tests {
     fn a_member_gives_its_data_up_only_while_a_quorum_of_others_has_it() {
         let lines = "server.1=a:1:2;3\nserver.2=b:1:2;3\nserver.3=c:1:2;3";
         let quorum = QuorumVerifier::new(&Membership::parse(lines).expect("three voters"));
-        let may = |zxid| {
+        let may = |reliable| {
             let start = Instant::default();
             let mut inquiry = Inquiry::new(ME, start, start.plus_ms(LIMIT_MS));
-            let says = |state, zxid| Answer { state, leader: SURVIVOR, zxid: Zxid(zxid), count: HEARD_AT };
-            inquiry.answers.insert(SURVIVOR, says(PeerState::Leading, 7));
-            inquiry.answers.insert(ServerId(3), says(PeerState::Following, zxid));
+            let says = |state, reliable| Answer {
+                state,
+                leader: SURVIVOR,
+                zxid: Zxid(7),
+                reliable,
+                count: HEARD_AT,
+            };
+            inquiry.answers.insert(SURVIVOR, says(PeerState::Leading, true));
+            inquiry.answers.insert(ServerId(3), says(PeerState::Following, reliable));
             matches!(inquiry.may_resync(&quorum, start), Some(Finding::Allowed))
         };
-        assert!(may(7));
-        assert!(!may(-1), "it has yet to get the data");
+        assert!(may(true));
+        assert!(!may(false), "it has yet to get the data");
     }
 }

@@ -3,7 +3,7 @@
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
-use super::inquiry::is_question;
+use super::inquiry::{UNRELIABLE, is_question};
 use super::pending_act::PendingAct;
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::{Effect, Observation};
@@ -77,10 +77,16 @@ impl Peer {
             // If this member lacks the leader's data or is about to leave, the asker must not set its own data aside
             // because of it.
             let withdraws = self.acting.as_ref().is_some_and(PendingAct::withdraws);
-            if is_question(notification) && (withdraws || self.serves() != Some(true)) {
+            let unreliable = withdraws || self.serves() != Some(true) || self.base.members().seen.is_some();
+            // Release 0.1.0 knows only this sign.
+            if unreliable && is_question(notification) {
                 vote.zxid = Zxid::NONE;
             }
-            self.send_vote(parts, from, vote, state);
+            let mut answer = self.notification(vote, state);
+            if unreliable {
+                answer.config = answer.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
+            }
+            parts.out.emit(Effect::SendVote { to: from, notification: answer });
         }
     }
 
@@ -158,7 +164,11 @@ impl Peer {
     }
 
     fn send_vote(&self, parts: &mut CtxParts<'_>, to: ServerId, vote: Vote, state: PeerState) {
-        let notification = Notification {
+        parts.out.emit(Effect::SendVote { to, notification: self.notification(vote, state) });
+    }
+
+    fn notification(&self, vote: Vote, state: PeerState) -> Notification {
+        Notification {
             state,
             leader: vote.leader,
             zxid: vote.zxid,
@@ -166,7 +176,6 @@ impl Peer {
             peer_epoch: vote.peer_epoch,
             version: 2,
             config: Some(self.base.committed_text()),
-        };
-        parts.out.emit(Effect::SendVote { to, notification });
+        }
     }
 }
