@@ -20,11 +20,11 @@ class TestCurator(Drills):
             scene.wait_for("latch", "selector")
 
     def test_the_ensemble_tracker_stays_at_the_proxy(self, tmp_path: Path) -> None:
-        """Curator goes to the addresses that it has found in /zookeeper/config only when it loses a connection."""
+        """Curator goes to the addresses from /zookeeper/config only after it has lost connections, so it also reports its connect string."""
         with self.running(tmp_path, proxy=True) as scene:
             at_first = scene.connections
             for member in scene.ensemble.members[:2]:
                 scene.lead(member)
                 scene.kill_leader()
-            assert not scene.connections & at_first
+            assert not scene.connections & at_first and not scene.successes["other addresses"]
             assert {connection.server_port for connection in scene.connections} == {scene.proxy.port}

@@ -115,6 +115,8 @@ def test_guarantees_hold(zoo, start_clients, tmp_path, fault, route):
         assert proxy.moves() or fault is not restart
         if proxy.moves():
             expected -= {"reconnections"}
+    if fault is hand_over or (proxy and fault is restart):
+        assert "reconnections" not in report["met"]
     assert set(report["met"]) >= expected | {"linearizable registers", "refused writes"}
 
 

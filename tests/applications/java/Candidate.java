@@ -50,6 +50,9 @@ public class Candidate {
             if (latch.hasLeadership()) {
                 Report.done("latch");
             }
+            if (!curator.getZookeeperClient().getCurrentConnectionString().equals(arguments[0])) {
+                Report.done("other addresses");
+            }
             if (selected.get()) {
                 Report.done("selector");
             }
