@@ -41,6 +41,8 @@ pub enum Message {
         event: LinkEvent,
         cost: u32,
     },
+    /// Messages that wake the driver only once.
+    Several(Vec<Self>),
     /// A link is gone.
     LinkEnded {
         id: LinkId,
@@ -62,7 +64,7 @@ impl Message {
             Self::Requests { inputs, .. } => (Lane::Requests, inputs.len()),
             Self::ClientOpened { .. } => (Lane::Requests, 0),
             Self::Link { event, .. } => (Lane::of_link(event), 1),
-            Self::LinkOpened { .. } | Self::LinkEnded { .. } => (Lane::Links, 0),
+            Self::LinkOpened { .. } | Self::LinkEnded { .. } | Self::Several(_) => (Lane::Links, 0),
             Self::Facts(_) | Self::Expiries(_) | Self::Act(..) => (Lane::First, 0),
         }
     }

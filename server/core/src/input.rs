@@ -4,19 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_jute::election::Notification;
-use zk_jute::quorum::QuorumPacket;
+use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 
 use crate::acts::{Act, ActId};
 use crate::ids::IoId;
+pub use crate::ids::{ConnId, LinkId};
 use crate::replay::Replayed;
+pub use crate::space::Room;
 use crate::space::Space;
 use crate::tree::DataTree;
-
-pub use crate::ids::{ConnId, LinkId};
-pub use crate::space::Room;
 
 /// One event. Inputs of one source arrive in their order.
 #[derive(Debug)]
@@ -111,6 +110,11 @@ pub enum LinkEvent {
     /// The link the core asked for is up.
     Connected,
     Packet(QuorumPacket),
+    /// A COMMIT packet for each zxid from `first` to `last`; see [`Self::absorb`].
+    Commits {
+        first: Zxid,
+        last: Zxid,
+    },
     /// The image that followed a SNAP packet, decoded and complete with its signature; comes right after that packet.
     Snapshot(Box<DataTree>),
     /// Answers [`crate::Effect::ReadHistory`]; `None` if the logs do not have it.
@@ -152,5 +156,63 @@ pub struct ClientRequest {
     /// The request record as the client sent it; forwarded to the leader unchanged.
     pub body: Bytes,
     /// Identities of the connection.
-    pub auth: Vec<Id>,
+    pub auth: Arc<[Id]>,
+    /// The member answers these right before it applies this write.
+    pub reads: Vec<EarlierRead>,
+}
+
+/// A `getData` or `exists` without a watch, which a client has sent between two writes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EarlierRead {
+    pub xid: i32,
+    pub op: i32,
+    pub body: Bytes,
+}
+
+impl LinkEvent {
+    /// Makes this event stand for the `next` packet of its link too, if that is possible. So a learner applies a run of
+    /// commits at once, and a leader looks for a quorum once for a run of acknowledgements.
+    pub fn absorb(&mut self, next: &QuorumPacket) -> bool {
+        let is_bare = |packet: &QuorumPacket| packet.data.is_none() && packet.zxid.counter() != 0;
+        let (kind, first, last) = match self {
+            Self::Packet(packet) if is_bare(packet) => (packet.kind, packet.zxid, packet.zxid),
+            Self::Commits { first, last } => (PacketType::Commit, *first, *last),
+            _ => return false,
+        };
+        if kind != next.kind || !is_bare(next) || last.next_in_epoch() != Some(next.zxid) {
+            return false;
+        }
+        *self = match kind {
+            PacketType::Commit => Self::Commits { first, last: next.zxid },
+            PacketType::Ack => Self::Packet(next.clone()),
+            _ => return false,
+        };
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_runs_of_commits_and_of_acknowledgements_become_one_event() {
+        use PacketType::{Ack, Commit, Ping};
+        let packet = |(kind, zxid)| QuorumPacket { kind, zxid: Zxid(zxid), data: None, auth_info: None };
+        let mut event = LinkEvent::Packet(packet((Commit, 1)));
+        assert!(event.absorb(&packet((Commit, 2))) && event.absorb(&packet((Commit, 3))));
+        assert!(matches!(event, LinkEvent::Commits { first: Zxid(1), last: Zxid(3) }));
+        let mut event = LinkEvent::Packet(packet((Ack, 1)));
+        assert!(event.absorb(&packet((Ack, 2))));
+        assert!(matches!(event, LinkEvent::Packet(QuorumPacket { kind: Ack, zxid: Zxid(2), .. })));
+        // The counter 0 acknowledges NEWLEADER or UPTODATE.
+        for (first, next) in [
+            ((Commit, 1), (Commit, 3)),
+            ((Commit, 1), (Ack, 2)),
+            ((Ping, 1), (Ping, 2)),
+            ((Ack, 0), (Ack, 1)),
+        ] {
+            assert!(!LinkEvent::Packet(packet(first)).absorb(&packet(next)), "{first:?} {next:?}");
+        }
+    }
 }

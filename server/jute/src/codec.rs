@@ -10,6 +10,7 @@ mod walk;
 mod writer;
 
 pub use reader::Reader;
+pub(crate) use text::decode_java_utf8;
 pub(crate) use walk::Walk;
 pub use writer::Writer;
 

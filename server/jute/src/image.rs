@@ -14,7 +14,7 @@ pub trait SnapshotSource {
     fn head(&self) -> SnapshotHead;
     /// Calls `visit` for every node, each parent before its children, the root first with path "".
     /// Stops early, and returns false, when `visit` breaks.
-    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode) -> ControlFlow<()>) -> bool;
+    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool;
     /// Digest and last processed zxid.
     fn tail(&self) -> SnapshotTail;
 }
@@ -24,7 +24,7 @@ pub trait SnapshotSink {
     /// Called first, once.
     fn head(&mut self, head: SnapshotHead);
     /// Called for every node in file order. An error text says what is wrong with the node (no parent, unknown ACL).
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String>;
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String>;
 }
 
 /// A database that has its snapshot and takes the older part of the log after it.

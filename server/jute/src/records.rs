@@ -15,6 +15,14 @@ pub struct Id {
 impl Id {
     /// Reads one; null fields become "", which is no scheme and so an invalid ACL, as upstream answers null.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
+        const ANYONE: &[u8] = b"\0\0\0\x05world\0\0\0\x06anyone";
+        thread_local! {
+            /// Nearly each create names it. A copy for each thread keeps the reference counts in one cache.
+            static SHARED: Id = Acl::open().id;
+        }
+        if r.skip_if(ANYONE) {
+            return Ok(SHARED.with(Self::clone));
+        }
         Ok(Self { scheme: r.string_or_empty()?, id: r.string_or_empty()? })
     }
 
@@ -138,17 +146,23 @@ impl StatPersisted {
     pub const ENCODED_LEN: usize = 6 * 8 + 3 * 4;
 
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self {
-            czxid: r.i64()?,
-            mzxid: r.i64()?,
-            ctime: r.i64()?,
-            mtime: r.i64()?,
-            version: r.i32()?,
-            cversion: r.i32()?,
-            aversion: r.i32()?,
-            ephemeral_owner: r.i64()?,
-            pzxid: r.i64()?,
-        })
+        r.array().map(|bytes| Self::from_bytes(&bytes))
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8; Self::ENCODED_LEN]) -> Self {
+        let long = |at: usize| i64::from_be_bytes(std::array::from_fn(|byte| bytes[at + byte]));
+        let int = |at: usize| i32::from_be_bytes(std::array::from_fn(|byte| bytes[at + byte]));
+        Self {
+            czxid: long(0),
+            mzxid: long(8),
+            ctime: long(16),
+            mtime: long(24),
+            version: int(32),
+            cversion: int(36),
+            aversion: int(40),
+            ephemeral_owner: long(44),
+            pzxid: long(52),
+        }
     }
 
     pub fn encode(&self, w: &mut Writer<'_>) {

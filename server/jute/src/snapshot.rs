@@ -7,21 +7,27 @@ mod encode;
 pub use decode::{MAX_RECORD_LEN, SnapshotDecoder, SnapshotPiece};
 pub use encode::{encode_end, encode_head, encode_node};
 
-use std::sync::Arc;
-
-use bytes::Bytes;
+use std::borrow::Cow;
 
 use crate::ids::{SessionId, Zxid};
 use crate::records::{Acl, StatPersisted};
 
 /// One node as a snapshot holds it. The root's path is "" in files.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SnapshotNode {
-    pub path: Arc<str>,
-    pub data: Option<Bytes>,
+pub struct SnapshotNode<'a> {
+    pub path: Cow<'a, str>,
+    pub data: Option<Cow<'a, [u8]>>,
     /// Key into the ACL map that precedes the nodes; -1 is the open ACL and is never in the map.
     pub acl: i64,
     pub stat: StatPersisted,
+}
+
+impl SnapshotNode<'_> {
+    /// A copy that outlives the tree or the stream.
+    pub fn into_owned(self) -> SnapshotNode<'static> {
+        let (path, data) = (self.path.into_owned().into(), self.data.map(|data| data.into_owned().into()));
+        SnapshotNode { path, data, acl: self.acl, stat: self.stat }
+    }
 }
 
 /// What stands before the nodes.

@@ -189,7 +189,7 @@ impl Options {
         let (volume, prealloc) = choose_space(seed);
         let (sync_limit, timing) = choose_timing(seed);
         let proxied = seed % 8 == 7 || seed % 64 == 49;
-        let mut options = Self {
+        let options = Self {
             seed,
             voters,
             observers,
@@ -236,14 +236,19 @@ impl Options {
             proxied,
             rules,
         };
-        if proxied && !calm {
-            options.faults.push((FaultKind::Drain, 5));
+        options.completed(calm)
+    }
+
+    /// Adds what depends on the faults.
+    fn completed(mut self, calm: bool) -> Self {
+        if self.proxied && !calm {
+            self.faults.push((FaultKind::Drain, 5));
         }
         // Without a fault no client may leave its member, also if a slow disk and a small intake delay its requests.
-        if calm || options.faults.is_empty() {
-            options.session_timeout_ms = 1500;
+        if calm || self.faults.is_empty() {
+            self.session_timeout_ms = 1500;
         }
-        options
+        self
     }
 
     /// Ids of all machines: voters first, then observers, then those that are no members yet.

@@ -84,7 +84,7 @@ impl SnapshotSink for BoundedBuilder {
         self.builder.head(head);
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
         self.builder.node(node).and_then(|()| self.check())
     }
 }

@@ -67,7 +67,7 @@ pub(super) fn by_namespace(tree: &DataTree) -> Quotas {
     while let Some(path) = open.pop() {
         let Some(node) = tree.node(&path) else { continue };
         if node.num_children() == 0 {
-            quotas.add(&path, node.data().map(|data| &data[..]));
+            quotas.add(&path, node.data());
         }
         open.extend(node.child_names().map(|name| format!("{path}/{name}")));
     }

@@ -56,7 +56,7 @@ impl Viewer {
     pub(super) fn sees(&self, path: &str) -> bool {
         let Some(tree) = &self.tree else { return true };
         let is_open =
-            |node: &Node| check_acl(tree.acl(node), perms::READ, &[], &self.config.peer.rules).is_ok();
+            |node: Node<'_>| check_acl(tree.acl(node), perms::READ, &[], &self.config.peer.rules).is_ok();
         serves_without_login(&self.config)
             && tree.node(path).is_none_or(is_open)
             && successors(parent(path), |path| parent(path))

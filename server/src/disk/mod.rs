@@ -11,6 +11,7 @@
 mod background;
 pub mod handle;
 mod kept;
+mod loader;
 mod marks;
 mod monitor;
 pub mod status;
@@ -28,13 +29,13 @@ use zk_core::config::{Membership, MemoryBudget, static_file};
 use zk_core::effect::{IoId, PersistOp};
 use zk_core::input::{DiskError, Persisted, Recovery};
 use zk_core::replay::Replay;
-use zk_core::tree::TreeBuilder;
 use zk_jute::Zxid;
 use zk_jute::image::Hold;
 use zk_jute::snapshot::SnapshotTail;
 use zk_store::{FileDisk, Store, StoreError};
 
 use self::handle::{Message, PurgeReply, StorageHandle};
+use self::loader::Loader;
 use self::monitor::DiskMonitor;
 use self::status::StorageStatus;
 use self::store_config::store_config;
@@ -343,9 +344,9 @@ impl Storage {
     fn load(&mut self, hold: Option<Hold>, readers: bool) -> Result<Recovery, StoreError> {
         let began = Instant::now();
         let compare = self.config.digest_enabled;
-        let recovered = self.store.recover_as(hold, TreeBuilder::new, |image, at| {
+        let recovered = self.store.recover_as(hold, Loader::new, |image, at| {
             let at = at.map(|(zxid, tail)| (zxid, if compare { tail } else { undigested(tail) }));
-            Replay::new(image, at, readers)
+            Replay::new(image.finish()?, at, readers)
         })?;
         for repair in &recovered.repairs {
             warn!(%repair, "recovery repaired the data directory");

@@ -113,6 +113,9 @@ impl Driver {
     }
 
     fn keep(&mut self, message: Message) {
+        if let Message::Several(messages) = message {
+            return messages.into_iter().for_each(|message| self.keep(message));
+        }
         let (lane, commands) = message.lane();
         self.lanes.push(lane, commands, message);
     }
@@ -179,6 +182,7 @@ impl Driver {
                     link.release(cost);
                 }
             }
+            Message::Several(_) => unreachable!("each of them has its own place in a lane"),
             Message::LinkEnded { id, reason } => {
                 if self.sink.remove_link(id) {
                     self.handle(now, Input::Link { link: id, event: LinkEvent::Closed { reason } });
@@ -202,6 +206,7 @@ impl Driver {
     fn packet(&mut self, now: zk_core::time::Now, link: LinkId, event: LinkEvent) {
         let kind = match &event {
             LinkEvent::Packet(packet) => Some(packet.kind),
+            LinkEvent::Commits { .. } => Some(PacketType::Commit),
             _ => None,
         };
         if kind == Some(PacketType::Revalidate) && link.0 & LinkId::ACCEPTED != 0 {

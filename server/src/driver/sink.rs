@@ -4,6 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
+use foldhash::fast::FixedState;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
@@ -30,12 +31,12 @@ use crate::ports::quorum_port::QuorumPort;
 const FORWARDED_MAX: usize = 512 << 20;
 
 /// Client connections by their number.
-type Clients = HashMap<ConnId, Arc<Mailbox>, foldhash::fast::FixedState>;
+type Clients = HashMap<ConnId, Arc<Mailbox>, FixedState>;
 
 /// The driver's side of the client connections, the links, the election port and the storage thread.
 pub struct DriverSink {
     clients: Clients,
-    links: HashMap<LinkId, Arc<Link>>,
+    links: HashMap<LinkId, Arc<Link>, FixedState>,
     storage: StorageHandle,
     election: Option<Arc<ElectionPort>>,
     quorum: Option<Arc<QuorumPort>>,
@@ -69,7 +70,7 @@ impl DriverSink {
     ) -> Self {
         Self {
             clients: Clients::default(),
-            links: HashMap::new(),
+            links: HashMap::default(),
             storage,
             election,
             quorum,
@@ -152,7 +153,8 @@ impl DriverSink {
     pub fn flush(&mut self) {
         self.count_notified();
         if !self.persist.is_empty() {
-            self.storage.ops(std::mem::take(&mut self.persist));
+            let next = Vec::with_capacity(self.persist.len());
+            self.storage.ops(std::mem::replace(&mut self.persist, next));
         }
         // Proposals before replies: the disks of the followers then work while the disk of this member does.
         for id in self.wake_links.drain(..) {

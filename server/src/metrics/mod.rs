@@ -29,8 +29,7 @@ pub use transaction_latency::TransactionLatency;
 use zk_core::effect::{Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::znode::path;
-use zk_jute::txn::TxnHeader;
-use zk_jute::{Reader, Zxid};
+use zk_jute::Zxid;
 
 use crate::clock::millis;
 
@@ -220,7 +219,7 @@ impl Metrics {
     pub fn appended(&self, transaction: &Bytes) {
         let bytes = transaction.len();
         self.logged.add(1);
-        if let Ok(header) = TxnHeader::decode(&mut Reader::new(transaction.clone())) {
+        if let Some((header, _)) = written::header(transaction) {
             self.transaction_latency.logged(header.zxid, header.time);
         }
         if self.leading.load(Ordering::Relaxed) {

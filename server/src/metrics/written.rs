@@ -1,28 +1,30 @@
 //! Finds the nodes that a transaction writes, and the size of their data (upstream `DataTree.updateWriteStat`). Reads
 //! the encoded bytes, because the caller does not need the decoded transaction.
 
-use bytes::Bytes;
+use bytes::Buf as _;
 use zk_jute::txn::TxnHeader;
-use zk_jute::{DecodeError, OpCode, Reader};
+use zk_jute::{OpCode, Zxid};
 
-/// Calls `each` with the path of each written node and the size of its data.
-///
-/// # Errors
-/// The bytes are not a transaction.
-pub(super) fn written(transaction: &Bytes, each: &mut impl FnMut(&str, usize)) -> Result<(), DecodeError> {
-    let mut reader = Reader::new(transaction.clone());
-    let header = TxnHeader::decode(&mut reader)?;
-    if header.op != OpCode::Multi as i32 {
-        return one(header.op, &mut reader, each);
-    }
-    for _ in 0..reader.vector_len()?.unwrap_or_default() {
-        let (op, body) = (reader.i32()?, reader.buffer()?.unwrap_or_default());
-        one(op, &mut Reader::new(body), each)?;
-    }
-    Ok(())
+/// The header of a transaction, and its record. A `Reader` would change a reference count that two threads share.
+pub(super) fn header(mut bytes: &[u8]) -> Option<(TxnHeader, &[u8])> {
+    let (client_id, cxid) = (bytes.try_get_i64().ok()?, bytes.try_get_i32().ok()?);
+    let (zxid, time) = (Zxid(bytes.try_get_i64().ok()?), bytes.try_get_i64().ok()?);
+    Some((TxnHeader { client_id, cxid, zxid, time, op: bytes.try_get_i32().ok()? }, bytes))
 }
 
-fn one(op: i32, reader: &mut Reader, each: &mut impl FnMut(&str, usize)) -> Result<(), DecodeError> {
+/// Calls `each` with the path of each written node and the size of its data. `None` if the bytes are not a transaction.
+pub(super) fn written(transaction: &[u8], each: &mut impl FnMut(&str, usize)) -> Option<()> {
+    let (header, mut rest) = header(transaction)?;
+    if header.op != OpCode::Multi as i32 {
+        return one(header.op, rest, each);
+    }
+    for _ in 0..rest.try_get_i32().ok()? {
+        one(rest.try_get_i32().ok()?, buffer(&mut rest)?, each)?;
+    }
+    Some(())
+}
+
+fn one(op: i32, mut record: &[u8], each: &mut impl FnMut(&str, usize)) -> Option<()> {
     let has_data = match OpCode::from_i32(op) {
         Some(
             OpCode::Create
@@ -33,20 +35,27 @@ fn one(op: i32, reader: &mut Reader, each: &mut impl FnMut(&str, usize)) -> Resu
             | OpCode::Reconfig,
         ) => true,
         Some(OpCode::Delete | OpCode::DeleteContainer) => false,
-        _ => return Ok(()),
+        _ => return Some(()),
     };
-    let path = reader.buffer()?.unwrap_or_default();
-    let data = if has_data { reader.buffer()? } else { None };
-    if let Ok(path) = std::str::from_utf8(&path) {
-        each(path, data.map_or(0, |data| data.len()));
+    let path = buffer(&mut record)?;
+    let data = if has_data { buffer(&mut record)?.len() } else { 0 };
+    if let Ok(path) = std::str::from_utf8(path) {
+        each(path, data);
     }
-    Ok(())
+    Some(())
+}
+
+/// Null is empty.
+fn buffer<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = usize::try_from(rest.try_get_i32().ok()?).unwrap_or(0);
+    rest.split_off(..len)
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use zk_jute::Writer;
     use zk_jute::txn::Txn;
-    use zk_jute::{Writer, Zxid};
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use zk_core::tree::DataTree;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
@@ -74,11 +74,17 @@ impl Link {
         })
     }
 
+    /// Takes room for received packets of `bytes`, if it is free now.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> bool {
+        let permit =
+            u32::try_from(bytes).ok().and_then(|cost| self.received_budget.try_acquire_many(cost).ok());
+        permit.map(SemaphorePermit::forget).is_some()
+    }
+
     /// Waits until a received packet of `bytes` has room, and returns its cost. Calls `blocked` before it has to wait.
     pub(crate) async fn reserve(&self, bytes: usize, blocked: impl FnOnce()) -> u32 {
         let cost = u32::try_from(bytes).map_or(self.received_max, |bytes| bytes.min(self.received_max));
-        if let Ok(permit) = self.received_budget.try_acquire_many(cost) {
-            permit.forget();
+        if self.try_reserve(cost as usize) {
             return cost;
         }
         self.blocked.store(true, Ordering::SeqCst);

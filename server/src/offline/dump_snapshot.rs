@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use bytes::Bytes;
 use serde_json::json;
 use zk_core::tree::{DIGEST_VERSION, EphemeralType, node_digest};
 use zk_jute::SessionId;
@@ -74,7 +73,7 @@ impl Printer<'_> {
         }
     }
 
-    fn node_text(&mut self, path: &str, node: &SnapshotNode) {
+    fn node_text(&mut self, path: &str, node: &SnapshotNode<'_>) {
         let stat = &node.stat;
         let acl = match self.acls.get(&node.acl) {
             Some(list) => acl_text(list),
@@ -94,17 +93,17 @@ impl Printer<'_> {
             format!("  aclVersion = {}", stat.aversion),
             format!("  ephemeralOwner = 0x{:x}", stat.ephemeral_owner),
             format!("  acl = {acl}"),
-            format!("  dataLength = {}", node.data.as_ref().map_or(0, Bytes::len)),
+            format!("  dataLength = {}", node.data.as_deref().map_or(0, <[u8]>::len)),
         ];
         self.line(&lines.join("\n"));
     }
 
-    fn node_json(&mut self, path: &str, node: &SnapshotNode) {
+    fn node_json(&mut self, path: &str, node: &SnapshotNode<'_>) {
         let stat = &node.stat;
         let line = json!({
             "path": path,
             "data": bytes_json(node.data.as_deref()),
-            "dataLength": node.data.as_ref().map_or(0, Bytes::len),
+            "dataLength": node.data.as_deref().map_or(0, <[u8]>::len),
             "acl": node.acl,
             "czxid": format!("0x{:x}", stat.czxid),
             "mzxid": format!("0x{:x}", stat.mzxid),
@@ -184,7 +183,7 @@ impl SnapshotSink for Printer<'_> {
         }
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
         self.nodes += 1;
         self.digest = self.digest.wrapping_add(node_digest(&node.path, node.data.as_deref(), &node.stat));
         if let EphemeralType::Session(owner) = EphemeralType::of(node.stat.ephemeral_owner) {

@@ -36,9 +36,9 @@ impl SnapshotSink for Loader {
         self.builder.head(head);
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
         if node.acl != OPEN_ACL && !self.acls.contains(&node.acl) {
-            self.unknown_acls.push(node.path.clone());
+            self.unknown_acls.push(node.path.as_ref().into());
         }
         self.builder.node(node)
     }

@@ -93,14 +93,14 @@ impl SnapshotSink for SizedTree {
         self.acls.insert(OPEN_ACL, Arc::new(vec![Acl::open()]));
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
-        let path: Arc<str> = if node.path.is_empty() { "/".into() } else { node.path };
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
+        let path: Arc<str> = if node.path.is_empty() { "/".into() } else { node.path.into() };
         if parent(&path).is_some_and(|above| !self.nodes.contains_key(above)) {
             return Err(format!("{path} has no parent"));
         }
         let node = SizedNode {
             bytes: node.data.as_ref().map_or(0, |data| data.len() as u64),
-            data: node.data,
+            data: node.data.map(|data| data.into_owned().into()),
             acl: self.acls.get(&node.acl).cloned(),
             stat: node.stat,
             descendants: 0,

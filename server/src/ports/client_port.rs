@@ -419,13 +419,12 @@ impl Session<'_> {
     /// Hands the commands for the core to the driver, in one message.
     fn pass_commands(&mut self) {
         let conn = self.conn.id();
-        let (touches, inputs): (Vec<Input>, Vec<Input>) = self
-            .conn
-            .drain_commands()
-            .map(|command| Input::Client { conn, command })
-            .partition(|input| Lane::of(input) == Lane::First);
+        let mut inputs: Vec<_> =
+            self.conn.drain_commands().map(|command| Input::Client { conn, command }).collect();
         // Sent separately, because they do not wait behind requests.
-        touches.into_iter().for_each(|touch| self.port.driver.input(touch));
+        inputs
+            .extract_if(.., |input| Lane::of(input) == Lane::First)
+            .for_each(|touch| self.port.driver.input(touch));
         if inputs.is_empty() {
             return;
         }

@@ -45,6 +45,8 @@ const ACCEPTED_MAX: usize = 512;
 const READ_CHUNK: usize = 64 << 10;
 /// Bytes of a received packet beside its data, while it waits for the driver.
 const PARSED_PACKET: usize = 256;
+/// Packets that a reader parses before the budget of its link counts them.
+const EVENTS_AT_ONCE: usize = 256;
 /// How long a closed link may take to send what was queued.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
@@ -260,18 +262,38 @@ struct LinkReader {
 
 impl LinkReader {
     async fn read(&mut self) -> io::Result<()> {
+        let mut events: Vec<(LinkEvent, usize)> = Vec::new();
         loop {
-            while let Some((packet, len)) =
-                QuorumPacket::try_decode_limited(&self.received, self.limit).map_err(invalid)?
-            {
-                self.received.advance(len);
-                let (kind, zxid) = (packet.kind, packet.zxid);
-                self.report(LinkEvent::Packet(packet), len + PARSED_PACKET).await;
-                if kind == PacketType::Snap {
-                    self.read_snapshot(zxid).await?;
-                }
+            let decoded = QuorumPacket::try_decode_limited(&self.received, self.limit);
+            let Ok(Some((packet, len))) = decoded else {
+                self.report_all(&mut events).await;
+                decoded.map_err(invalid)?;
+                self.fill().await?;
+                continue;
+            };
+            self.received.advance(len);
+            let (kind, zxid) = (packet.kind, packet.zxid);
+            if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
+                events.push((LinkEvent::Packet(packet), len + PARSED_PACKET));
             }
-            self.fill().await?;
+            if kind == PacketType::Snap || events.len() == EVENTS_AT_ONCE {
+                self.report_all(&mut events).await;
+            }
+            if kind == PacketType::Snap {
+                self.read_snapshot(zxid).await?;
+            }
+        }
+    }
+
+    /// One message has all events, if the budget allows it. With one for each, the driver would wake for the first, and
+    /// the disk would sync small batches.
+    async fn report_all(&self, events: &mut Vec<(LinkEvent, usize)>) {
+        if events.len() > 1 && self.link.try_reserve(events.iter().map(|(_, bytes)| bytes).sum()) {
+            let message = |(event, bytes)| Message::Link { id: self.id, event, cost: bytes as u32 };
+            self.driver.send(Message::Several(events.drain(..).map(message).collect()));
+        }
+        for (event, bytes) in events.drain(..) {
+            self.report(event, bytes).await;
         }
     }
 

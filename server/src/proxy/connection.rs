@@ -244,7 +244,12 @@ impl Connection<'_> {
         let now = self.clock.now().mono;
         with_buffer(|buffer| match member.try_read_buf(buffer) {
             Ok(0) => self.relay.member_lost(now, "the member closed it"),
-            Ok(_) => self.relay.member_sent(now, buffer),
+            Ok(_) => {
+                if let Some((address, _)) = self.dialled.filter(|_| self.relay.awaits_handshake()) {
+                    self.members.note_answer(address);
+                }
+                self.relay.member_sent(now, buffer);
+            }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => self.relay.member_lost(now, &error.to_string()),
         });

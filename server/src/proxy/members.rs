@@ -78,6 +78,10 @@ impl Members {
         silent.push_front((address, Instant::now()));
     }
 
+    pub(super) fn note_answer(&self, address: SocketAddr) {
+        self.silent.lock().retain(|(known, _)| *known != address);
+    }
+
     pub(super) fn was_silent(&self, address: SocketAddr) -> bool {
         self.silent.lock().iter().any(|(known, at)| *known == address && at.elapsed() < SILENT_FOR)
     }

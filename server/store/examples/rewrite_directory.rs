@@ -14,7 +14,7 @@ use zk_store::{FileDisk, Store, StoreConfig, StoreError};
 #[derive(Default)]
 struct Image {
     head: SnapshotHead,
-    nodes: Vec<SnapshotNode>,
+    nodes: Vec<SnapshotNode<'static>>,
     tail: SnapshotTail,
 }
 
@@ -23,8 +23,8 @@ impl SnapshotSink for Image {
         self.head = head;
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
-        self.nodes.push(node);
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
+        self.nodes.push(node.into_owned());
         Ok(())
     }
 }
@@ -34,7 +34,7 @@ impl SnapshotSource for Image {
         self.head.clone()
     }
 
-    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode) -> ControlFlow<()>) -> bool {
+    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool {
         self.nodes.iter().all(|node| visit(node).is_continue())
     }
 

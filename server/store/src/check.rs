@@ -196,7 +196,7 @@ impl SnapshotSink for Counter {
         self.sessions = head.sessions.len() as u64;
     }
 
-    fn node(&mut self, _node: SnapshotNode) -> Result<(), String> {
+    fn node(&mut self, _node: SnapshotNode<'_>) -> Result<(), String> {
         self.nodes += 1;
         Ok(())
     }

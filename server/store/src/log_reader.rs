@@ -55,9 +55,9 @@ pub(crate) fn zxid_of(body: &[u8]) -> Option<Zxid> {
 }
 
 fn adler(bytes: &[u8]) -> u32 {
-    let mut adler = adler2::Adler32::new();
-    adler.write_slice(bytes);
-    adler.checksum()
+    let mut adler = simd_adler32::Adler32::new();
+    adler.write(bytes);
+    adler.finish()
 }
 
 /// Why there is no further record at an offset.

@@ -33,7 +33,7 @@ pub struct NullSink;
 impl SnapshotSink for NullSink {
     fn head(&mut self, _head: SnapshotHead) {}
 
-    fn node(&mut self, _node: SnapshotNode) -> Result<(), String> {
+    fn node(&mut self, _node: SnapshotNode<'_>) -> Result<(), String> {
         Ok(())
     }
 }
@@ -104,14 +104,14 @@ struct Input<'a, R> {
     path: &'a Path,
     /// Longest record, in bytes.
     limit: usize,
-    adler: adler2::Adler32,
+    adler: simd_adler32::Adler32,
     /// Bytes of the (uncompressed) stream before the current chunk.
     offset: u64,
 }
 
 impl<'a, R: Read> Input<'a, R> {
     fn new(stream: R, path: &'a Path, limit: usize) -> Self {
-        Self { stream, path, limit, adler: adler2::Adler32::new(), offset: 0 }
+        Self { stream, path, limit, adler: simd_adler32::Adler32::new(), offset: 0 }
     }
 
     fn load(mut self, sink: &mut dyn SnapshotSink) -> Result<SnapshotTail, StoreError> {
@@ -122,7 +122,7 @@ impl<'a, R: Read> Input<'a, R> {
             let what = format!("the file header is {header:02x?}, not that of a snapshot of version 2");
             return Err(self.corrupt(what));
         }
-        self.adler.write_slice(&header);
+        self.adler.write(&header);
         self.offset = header.len() as u64;
         let mut rest = self.nodes(sink)?;
         self.fill(&mut rest, MAX_FOOTERS)?;
@@ -143,11 +143,11 @@ impl<'a, R: Read> Input<'a, R> {
             decoder.push(&chunk);
             if self.drain(&mut decoder, sink)? {
                 let rest = decoder.take_rest();
-                self.adler.write_slice(&chunk[..chunk.len() - rest.len()]);
+                self.adler.write(&chunk[..chunk.len() - rest.len()]);
                 self.offset += (chunk.len() - rest.len()) as u64;
                 return Ok(rest);
             }
-            self.adler.write_slice(&chunk);
+            self.adler.write(&chunk);
             self.offset += chunk.len() as u64;
         }
     }
@@ -198,8 +198,8 @@ impl<'a, R: Read> Input<'a, R> {
     /// Checks the seal at the reader, which covers what the reader has consumed since `start` as well.
     fn seal(&mut self, rest: &Bytes, r: &mut Reader, start: usize) -> Result<(), StoreError> {
         let sealed = r.position();
-        self.adler.write_slice(&rest[start..sealed]);
-        let expected = i64::from(self.adler.checksum());
+        self.adler.write(&rest[start..sealed]);
+        let expected = i64::from(self.adler.finish());
         let found = r.i64().and_then(|found| Ok((found, r.string()?)));
         let (found, end) = found.map_err(|error| self.corrupt(format!("the seal is cut short: {error}")))?;
         if end.as_deref() != Some("/") {
@@ -209,7 +209,7 @@ impl<'a, R: Read> Input<'a, R> {
             let what = format!("the checksum is {found:#x}, the bytes before it give {expected:#x}");
             return Err(self.corrupt(what));
         }
-        self.adler.write_slice(&rest[sealed..r.position()]);
+        self.adler.write(&rest[sealed..r.position()]);
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use crate::names::Layout;
 const CHUNK: usize = 256 << 10;
 /// Bytes after which a snapshot is synced while it is written. A log beside it on the same file system waits in its
 /// fsyncs for what is dirty, and must never wait for a whole snapshot.
-const SYNC_EVERY: u64 = 8 << 20;
+const SYNC_EVERY: u64 = 1 << 20;
 
 /// The file header: magic, version 2, dbid -1.
 pub(crate) const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
@@ -159,7 +159,7 @@ fn write_to<F: DiskFile>(
     );
     tail.last_processed = tail.last_processed.filter(|_| format.last_processed);
     let encoder = Encoder::new(format.compression);
-    let adler = adler2::Adler32::new();
+    let adler = simd_adler32::Adler32::new();
     let mut out = Output { file, path, chunk: Vec::new(), encoder, offset: 0, synced: 0, adler };
     out.chunk.extend_from_slice(&HEADER);
     encode_head(&source.head(), &mut out.chunk);
@@ -191,7 +191,7 @@ struct Output<'a, F> {
     offset: u64,
     /// Where the last sync ended.
     synced: u64,
-    adler: adler2::Adler32,
+    adler: simd_adler32::Adler32,
 }
 
 impl<F: DiskFile> Output<'_, F> {
@@ -200,7 +200,7 @@ impl<F: DiskFile> Output<'_, F> {
         if self.chunk.len() < limit {
             return Ok(());
         }
-        self.adler.write_slice(&self.chunk);
+        self.adler.write(&self.chunk);
         self.encoder.encode(&mut self.chunk).map_err(StoreError::io(self.path, "compress"))?;
         self.write()
     }
@@ -219,7 +219,7 @@ impl<F: DiskFile> Output<'_, F> {
     /// Appends the checksum of everything so far, earlier seals included.
     fn seal(&mut self) -> Result<(), StoreError> {
         self.flush_at(0)?;
-        let checksum = i64::from(self.adler.checksum());
+        let checksum = i64::from(self.adler.finish());
         let mut w = Writer::new(&mut self.chunk);
         w.i64(checksum);
         w.string("/");

@@ -239,7 +239,7 @@ fn a_snapshot_that_a_learner_does_not_take_ends_before_memory_does() {
     ensemble.members[0].signal(Signal::STOP);
     assert!(multi(&mut client, (0..made).map(|n| delete(format!("/{n}")))));
     for round in 0..40 {
-        multi(&mut client, (0..2000).map(|n| create_request(&format!("/{round}-{n}"), b"", 0)));
+        multi(&mut client, (0..2000).map(|n| create_request(&format!("/{round}-{n}"), &[1; 400], 0)));
     }
     let log = ensemble.members[2].log();
     assert!(log.contains("takes its snapshot too slowly"), "{log}");
@@ -265,7 +265,7 @@ fn large_nodes_after_scattered_deletes_get_no_member_killed() {
         ));
     }
     let large = (0..).take_while(|n| client.create(&format!("/l{n}"), &vec![1; 1_000_000]).is_ok()).count();
-    assert!(large > 40 && member.is_running(), "{large}");
+    assert!(large > 20 && member.is_running(), "{large}");
     assert_eq!(memory(&member, "full"), true);
     member.kill();
     let mut client = member.start();

@@ -179,13 +179,13 @@ impl ClientConn {
             if !self.has_room_for_input() || !self.admits(input) {
                 break;
             }
+            if self.read_quickly(now, input) {
+                continue;
+            }
             match take_frame(input, self.config.rules.max_buffer) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
-                    self.credit.received();
-                    self.stats.received();
-                    self.last_heard = now.mono;
-                    self.round = if self.fifo.is_empty() { 1 } else { self.round + 1 };
+                    self.packet_received(now);
                     match self.phase {
                         Phase::Handshake => self.on_connect_request(now, frame),
                         Phase::Established => self.on_request(now, frame),
@@ -200,6 +200,13 @@ impl ClientConn {
         }
         self.output.end_round();
         self.release_limits(now);
+    }
+
+    pub(super) fn packet_received(&mut self, now: Now) {
+        self.credit.received();
+        self.stats.received();
+        self.last_heard = now.mono;
+        self.round = if self.fifo.is_empty() { 1 } else { self.round + 1 };
     }
 
     /// False if the next request has to wait for credit.

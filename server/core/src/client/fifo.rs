@@ -4,6 +4,9 @@
 //! A client's requests take effect in the order sent, even when it does not wait for answers. A read therefore waits for
 //! the writes before it, and a write waits for the reads before it: had it been sent on, a read ahead of it might see
 //! what it wrote. Writes behind writes go out at once, so a pipeline of writes is one batch for the quorum.
+//!
+//! Plain reads between two writes do not stop the pipeline. They go to the core with the second write, and the core
+//! answers them right before it applies that write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,8 +16,14 @@ use zk_jute::records::Id;
 use zk_jute::{ErrorCode, OpCode};
 
 use super::CloseReason;
-use crate::input::ClientRequest;
+use crate::input::{ClientRequest, EarlierRead};
 use crate::time::Instant;
+use crate::tree::PlainRead;
+
+/// Bytes of the answers to reads that may be at the core. A read counts [`PASSED_LEAST`] more than its data, because its
+/// node may grow meanwhile.
+const PASSED_MAX: usize = 32 << 10;
+const PASSED_LEAST: usize = 512;
 
 /// A reply that only waits for its turn.
 #[derive(Debug)]
@@ -72,8 +81,12 @@ enum Item {
     Sent {
         xid: i32,
         op: i32,
+        /// What the reads that it carries count.
+        passed: usize,
     },
-    /// One that waits for the reads before it, or for a place at the core.
+    /// A read at the core.
+    Passed(EarlierRead),
+    /// A write that waits for the reads before it, or for a place at the core.
     Held(ClientRequest),
     Local(Step),
 }
@@ -90,6 +103,12 @@ pub(super) struct Fifo {
     /// Reads in `items`.
     reads: usize,
     held: usize,
+    /// The items up to the last [`Item::Sent`]. None of them is held, or a read that waits.
+    gone: usize,
+    /// A read behind those cannot go to the core, so the next write waits until they are answered.
+    read_stays: bool,
+    /// The sum over all [`Item::Sent`].
+    passed: usize,
 }
 
 impl Fifo {
@@ -137,15 +156,20 @@ impl Fifo {
     fn push(&mut self, received: Received, item: Item) {
         self.bytes += received.bytes;
         self.large += received.large;
-        self.sent += usize::from(matches!(item, Item::Sent { .. }));
+        if matches!(item, Item::Sent { .. }) {
+            (self.sent, self.gone, self.read_stays) = (self.sent + 1, self.items.len() + 1, false);
+        }
         self.items.push_back((received, item));
     }
 
     fn pop_if(&mut self, wanted: impl FnOnce(&Item) -> bool) -> Option<(Instant, Item)> {
         let (received, item) = self.items.pop_front_if(|(_, item)| wanted(item))?;
+        self.gone = self.gone.saturating_sub(1);
         self.bytes -= received.bytes;
         self.large -= received.large;
-        self.sent -= usize::from(matches!(item, Item::Sent { .. }));
+        if let Item::Sent { passed, .. } = item {
+            (self.sent, self.passed) = (self.sent - 1, self.passed - passed);
+        }
         Some((received.at, item))
     }
 
@@ -166,13 +190,13 @@ impl Fifo {
             self.push(received, Item::Held(request));
             return None;
         }
-        self.push(received, Item::Sent { xid: request.xid, op: request.op });
+        self.push(received, Item::Sent { xid: request.xid, op: request.op, passed: 0 });
         Some(request)
     }
 
-    /// True if the next answer is not one of the core.
-    pub(super) fn is_local_next(&self) -> bool {
-        matches!(self.items.front(), Some((_, Item::Local(_))))
+    /// True if the next answer is not that of a write.
+    pub(super) fn next_needs_lease(&self) -> bool {
+        matches!(self.items.front(), Some((_, Item::Local(_) | Item::Passed(_))))
     }
 
     /// The read whose turn has come.
@@ -187,38 +211,43 @@ impl Fifo {
                 self.reads -= usize::from(matches!(step, Step::Read(_)));
                 Some((since, step))
             }
-            (_, Item::Sent { .. } | Item::Held(_)) => unreachable!("only local items are taken"),
+            (_, Item::Sent { .. } | Item::Passed(_) | Item::Held(_)) => {
+                unreachable!("only local items are taken")
+            }
         }
     }
 
-    /// The core has answered the request with `xid`: when it came and what it was. `None` if that is not its turn.
-    pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32)> {
-        match self.pop_if(|item| matches!(item, Item::Sent { xid, .. } if *xid == answered))? {
-            (since, Item::Sent { op, .. }) => Some((since, op)),
+    /// The core has answered the request with `xid`: when it came, its operation, and its record if it is a read. `None`
+    /// if that is not its turn.
+    pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32, Option<Bytes>)> {
+        let is_answered = |item: &Item| match item {
+            Item::Sent { xid, .. } | Item::Passed(EarlierRead { xid, .. }) => *xid == answered,
+            Item::Held(_) | Item::Local(_) => false,
+        };
+        match self.pop_if(is_answered)? {
+            (since, Item::Sent { op, .. }) => Some((since, op, None)),
+            (since, Item::Passed(read)) => Some((since, read.op, Some(read.body))),
             (_, Item::Held(_) | Item::Local(_)) => unreachable!("only sent items are taken"),
         }
     }
 
-    /// Calls `send` for every held write that no read precedes any more and that `gate` lets pass, by when it came and its
-    /// operation. True if one was refused, which makes it a read that fails.
+    /// Calls `send` for every held write that `gate` lets pass, by when it came and its operation. Each read before it
+    /// must be answered, or `passes` must give its bytes of data. True if a write was refused, which makes it a read that fails.
     pub(super) fn release(
         &mut self,
+        mut passes: impl FnMut(PlainRead<'_>) -> Option<usize>,
         mut gate: impl FnMut(Instant, i32) -> Gate,
         mut send: impl FnMut(ClientRequest),
     ) -> bool {
-        if self.held == 0 {
-            return false;
-        }
-        for (received, item) in &mut self.items {
-            let Item::Held(request) = item else {
-                if matches!(item, Item::Local(Step::Read(_))) {
-                    return false;
-                }
-                continue;
-            };
-            let (xid, op) = (request.xid, request.op);
+        while self.held > 0 {
+            let Some((at, passed)) = self.next_write(&mut passes) else { break };
+            let (received, item) = &mut self.items[at];
+            let Item::Held(ClientRequest { xid, op, .. }) = *item else { unreachable!("a write is next") };
             match gate(received.at, op) {
-                Gate::Wait => return false,
+                Gate::Wait => {
+                    self.read_stays = true;
+                    break;
+                }
                 Gate::Refuse => {
                     let op = OpCode::from_i32(op).expect("only known operations are held");
                     let read = Read { xid, op, body: Err(ErrorCode::ThrottledOp), ids: Arc::from([]) };
@@ -228,15 +257,66 @@ impl Fifo {
                     return true;
                 }
                 Gate::Send => {
-                    let Item::Held(request) = std::mem::replace(item, Item::Sent { xid, op }) else {
-                        unreachable!("it was held a moment ago")
-                    };
-                    self.held -= 1;
-                    self.sent += 1;
-                    send(request);
+                    self.passed += passed;
+                    send(self.take_write(at, Item::Sent { xid, op, passed }));
                 }
             }
         }
         false
+    }
+
+    /// The place of the first held write and what its reads count, unless it has to wait for a read.
+    fn next_write(
+        &mut self,
+        passes: &mut impl FnMut(PlainRead<'_>) -> Option<usize>,
+    ) -> Option<(usize, usize)> {
+        // A sync has no transaction whose application could give the reads their turn.
+        let follows_write = self.gone.checked_sub(1).is_some_and(
+            |last| matches!(self.items[last], (_, Item::Sent { op, .. }) if op != OpCode::Sync as i32),
+        );
+        let (mut ids, mut passed) = (None, 0);
+        for (at, (_, item)) in (self.gone..).zip(self.items.range(self.gone..)) {
+            match item {
+                Item::Local(Step::Read(read)) => {
+                    let plain = read.body.as_ref().ok().filter(|_| follows_write && !self.read_stays);
+                    let plain = plain.and_then(|body| PlainRead::parse(read.op as i32, body));
+                    let Some(bytes) = plain.and_then(&mut *passes) else { break };
+                    passed += PASSED_LEAST + bytes;
+                    if self.passed + passed > PASSED_MAX {
+                        break;
+                    }
+                    ids.get_or_insert(&read.ids);
+                }
+                Item::Held(write) => {
+                    let has_txn = ![OpCode::Sync as i32, OpCode::CloseSession as i32].contains(&write.op);
+                    if ids.is_some_and(|ids| !has_txn || !Arc::ptr_eq(ids, &write.auth)) {
+                        break;
+                    }
+                    return Some((at, passed));
+                }
+                Item::Local(_) | Item::Sent { .. } | Item::Passed(_) => {}
+            }
+        }
+        self.read_stays = true;
+        None
+    }
+
+    /// Takes out the held write at `at`, with the reads before it.
+    fn take_write(&mut self, at: usize, sent: Item) -> ClientRequest {
+        let Item::Held(mut request) = std::mem::replace(&mut self.items[at].1, sent) else {
+            unreachable!("a write is next")
+        };
+        request.reads.reserve_exact(at - self.gone);
+        for (_, item) in self.items.range_mut(self.gone..at) {
+            if let Item::Local(Step::Read(Read { xid, op, body: Ok(body), .. })) = item {
+                let read = EarlierRead { xid: *xid, op: *op as i32, body: std::mem::take(body) };
+                request.reads.push(read.clone());
+                *item = Item::Passed(read);
+            }
+        }
+        self.reads -= request.reads.len();
+        (self.held, self.sent) = (self.held - 1, self.sent + 1);
+        (self.gone, self.read_stays) = (at + 1, false);
+        request
     }
 }

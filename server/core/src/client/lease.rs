@@ -41,7 +41,7 @@ impl ClientConn {
             .and_then(|wait| wait.ended)
             .map(|at| at.plus_ms(renewal_ms))
             .or_else(|| self.lease_end());
-        let look = self.wait.filter(|_| self.fifo.is_local_next() || self.connect_request.is_some());
+        let look = self.wait.filter(|_| self.fifo.next_needs_lease() || self.connect_request.is_some());
         limit.into_iter().chain(look.map(|wait| wait.look_at)).min()
     }
 

@@ -6,8 +6,8 @@
 //! - replies come in the order of the requests, and a request is carried out after those before it;
 //! - a watch event comes before any reply that saw its change and after any that did not.
 //!
-//! Reads never pass through the core: they run here, on the shared tree, as soon as this connection's earlier writes
-//! are answered.
+//! Reads run here, on the shared tree, as soon as this connection's earlier writes are answered. Only a plain read
+//! between two open writes goes to the core.
 //!
 //! The other modules of the crate do not import this folder.
 
@@ -25,6 +25,7 @@ mod limits;
 mod login;
 mod moving;
 mod output;
+mod quick_reads;
 mod replies;
 mod requests;
 mod stats;

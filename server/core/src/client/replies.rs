@@ -14,7 +14,7 @@ use crate::effect::ClientMessage;
 use crate::input::ClientCommand;
 use crate::shared::Service;
 use crate::time::{Instant, Now};
-use crate::tree::{Answer, ReadContext, has_large_answer, process_read};
+use crate::tree::{Answer, Pieces, PlainRead, ReadContext, has_large_answer, process_read};
 
 /// A large read that waits for room in the backlog tries again after this time.
 const RETRY_MS: u64 = 20;
@@ -61,7 +61,15 @@ impl ClientConn {
 
     /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be next.
     fn release(&mut self, now: Now) -> bool {
-        let Self { fifo, share, stats, commands, .. } = self;
+        let may_pass = !self.output_full() && !self.shared.backlog.is_tight();
+        let Self { fifo, share, stats, commands, shared, .. } = self;
+        let mut tree = None;
+        let passes = |read: PlainRead<'_>| {
+            let tree = tree.get_or_insert_with(|| shared.tree.read());
+            let node = tree.node(read.path);
+            (may_pass && !node.is_some_and(|node| read.is_large(node)))
+                .then(|| node.map_or(0, |node| read.data_len(node)))
+        };
         share.keep(fifo.sent(), fifo.large());
         let gate = |since, op| {
             if !share.take_place() {
@@ -76,7 +84,7 @@ impl ClientConn {
             }
             if refused { Gate::Refuse } else { Gate::Send }
         };
-        fifo.release(gate, |request| commands.push(ClientCommand::Request(request)))
+        fifo.release(passes, gate, |request| commands.push(ClientCommand::Request(request)))
     }
 
     /// True if the next read has a large answer, while slow clients hold all the memory for answers.
@@ -227,8 +235,8 @@ impl ClientConn {
     /// Takes messages while the output has room.
     pub(super) fn take_messages(&mut self, now: Now) {
         while self.closing().is_none() && !self.output_full() && !self.inbox.is_empty() {
-            // The answer to a write must not overtake a ping that waits for the lease.
-            let blocked = self.wait.is_some() && self.fifo.is_local_next();
+            // The answer to a write must not overtake a read or a ping that waits for the lease.
+            let blocked = self.wait.is_some() && self.fifo.next_needs_lease();
             let is_due =
                 |message: &ClientMessage| !blocked || !matches!(message, ClientMessage::Reply { .. });
             let Some(message) = self.inbox.take_if(is_due) else { break };
@@ -266,18 +274,24 @@ impl ClientConn {
     }
 
     fn on_reply(&mut self, now: Now, xid: i32, zxid: Zxid, err: i32, response: &Response) {
-        let Some((since, op)) = self.fifo.pop_sent(xid) else {
+        let Some((since, op, read)) = self.fifo.pop_sent(xid) else {
             return self.close(CloseReason::Internal(format!("reply to xid {xid} out of turn")));
         };
         if moved(err, response) {
             // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
             return self.close(CloseReason::SessionMoved);
         }
-        self.reply(now, since, (xid, op), zxid.0, (err, 0), |w| {
-            if err == 0 {
+        self.unwritten.body = Pieces::of_large(response).filter(|_| err == 0);
+        let more = self.unwritten.body.as_ref().map_or(0, Pieces::encoded_len);
+        let bytes = self.reply(now, since, (xid, op), zxid.0, (err, more), |w| {
+            if err == 0 && more == 0 {
                 response.encode(w);
             }
         });
+        self.write_body(now);
+        if let Some(read) = read.as_ref().and_then(|body| PlainRead::parse(op, body)).filter(|_| err == 0) {
+            self.stats.read(read.path, bytes);
+        }
         if op == OpCode::CloseSession as i32 {
             self.close(CloseReason::SessionClosed);
         }
@@ -292,7 +306,7 @@ impl ClientConn {
     }
 
     /// `more` bytes of the body follow later. Returns how many bytes the whole reply has.
-    fn reply(
+    pub(super) fn reply(
         &mut self,
         now: Now,
         since: Instant,

@@ -165,9 +165,9 @@ impl ClientConn {
         {
             return self.answer(received, ready(xid, op as i32, 0, code));
         }
-        let (session, body, auth) = (self.session, detached(body), self.ids.to_vec());
+        let (session, body, auth) = (self.session, detached(body), self.ids.clone());
         received.bytes += auth.iter().map(Id::text_len).sum::<usize>();
-        let request = ClientRequest { session, xid, op: op as i32, body, auth };
+        let request = ClientRequest { session, xid, op: op as i32, body, auth, reads: Vec::new() };
         let at_once = !self.fifo.holds() && self.share.take_place();
         if let Some(request) = self.fifo.push_write(received, request, at_once) {
             self.commands.push(ClientCommand::Request(request));
@@ -185,7 +185,7 @@ impl ClientConn {
         let proved = match &*scheme {
             "key" if self.config.rules.key => {
                 let tree = self.shared.tree.read();
-                authenticate_by_key(tree.node("/key").and_then(|node| node.data()).map(|data| &**data), &auth)
+                authenticate_by_key(tree.node("/key").and_then(|node| node.data()), &auth)
             }
             // The certificate has proven the identity already.
             "x509" if self.ids.iter().any(|id| &*id.scheme == "x509") => Ok(Vec::new()),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use smallvec::SmallVec;
 use zk_jute::ServerId;
 
 use crate::config::{Configurations, Membership};
@@ -54,19 +55,19 @@ impl QuorumVerifier {
     /// True if `members` holds a quorum of one configuration: enough to believe that there is a leader, for a leader is
     /// established by the old members while it waits for the new ones, of which the one that asks may be one.
     pub fn is_quorum_of_any(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
-        let members: Vec<ServerId> = members.into_iter().collect();
+        let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         self.views.iter().any(|view| view.is_quorum(&members))
     }
 
     /// True if `members` holds a quorum of the committed configuration.
     pub fn is_quorum_of_committed(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
-        let members: Vec<ServerId> = members.into_iter().collect();
+        let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         self.views.first().is_some_and(|committed| committed.is_quorum(&members))
     }
 
     /// True if `members` holds a quorum of every configuration that counts.
     pub fn is_quorum(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
-        let members: Vec<ServerId> = members.into_iter().collect();
+        let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         self.views.iter().all(|view| view.is_quorum(&members))
     }
 }

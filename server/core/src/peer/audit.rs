@@ -6,7 +6,7 @@ use crate::input::{ClientCommand, ClientRequest, ConnId};
 impl Peer {
     /// Remembers a request that the role is about to take.
     pub(super) fn audit_command(&mut self, conn: ConnId, command: &ClientCommand) {
-        if let ClientCommand::Request(ClientRequest { session, xid, op, body, auth }) = command
+        if let ClientCommand::Request(ClientRequest { session, xid, op, body, auth, .. }) = command
             && self.base.trail.is_some()
             && self.serves() == Some(true)
             && self.base.clients.owns(conn, *session)

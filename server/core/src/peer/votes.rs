@@ -72,22 +72,28 @@ impl Peer {
         // Only senders that look for a leader get an answer: two members that have one would answer each other for
         // ever.
         if notification.state == PeerState::Looking
-            && let Some(mut vote) = self.settled_vote()
+            && let Some(vote) = self.settled_vote()
         {
-            // If this member lacks the leader's data or is about to leave, the asker must not set its own data aside
-            // because of it.
-            let withdraws = self.acting.as_ref().is_some_and(PendingAct::withdraws);
-            let unreliable = withdraws || self.serves() != Some(true) || self.base.members().seen.is_some();
-            // Release 0.1.0 knows only this sign.
-            if unreliable && is_question(notification) {
-                vote.zxid = Zxid::NONE;
-            }
-            let mut answer = self.notification(vote, state);
-            if unreliable {
-                answer.config = answer.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
-            }
-            parts.out.emit(Effect::SendVote { to: from, notification: answer });
+            parts
+                .out
+                .emit(Effect::SendVote { to: from, notification: self.answer(notification, vote, state) });
         }
+    }
+
+    fn answer(&self, asked: &Notification, mut vote: Vote, state: PeerState) -> Notification {
+        // If this member lacks the leader's data, is about to leave or knows of a reconfiguration, the asker must not
+        // set its own data aside because of it.
+        let withdraws = self.acting.as_ref().is_some_and(PendingAct::withdraws);
+        let unreliable = withdraws || self.serves() != Some(true) || self.base.members().seen.is_some();
+        // Release 0.1.0 knows only this sign.
+        if unreliable && is_question(asked) {
+            vote.zxid = Zxid::NONE;
+        }
+        let mut answer = self.notification(vote, state);
+        if unreliable {
+            answer.config = answer.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
+        }
+        answer
     }
 
     /// Keeps the newest vote of a voter that looks for a leader. Votes of members with a leader may be wrong by the

@@ -8,6 +8,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
 use zk_jute::ErrorCode;
 use zk_jute::records::{Acl, Id};
 
@@ -100,7 +101,7 @@ pub fn host_address(address: IpAddr) -> String {
 /// [`ErrorCode::InvalidAcl`] if the list is null or empty, an entry's scheme or id is not valid, or `auth` is used without
 /// any authenticated identity.
 pub fn fixup_acl(auth: &[Id], acl: Option<&[Acl]>, rules: &Rules) -> Result<Vec<Acl>, ErrorCode> {
-    let mut unique: Vec<&Acl> = Vec::new();
+    let mut unique: SmallVec<[&Acl; 4]> = SmallVec::new();
     for entry in acl.unwrap_or_default() {
         if !unique.contains(&entry) {
             unique.push(entry);

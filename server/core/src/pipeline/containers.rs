@@ -99,7 +99,7 @@ impl ContainerManager {
     }
 
     /// If the node is due, its place among the nodes of its kind: the zxid that emptied a container, or the end of a TTL.
-    fn turn_of(&self, node: &Node, wall_ms: i64) -> Option<i64> {
+    fn turn_of(&self, node: Node<'_>, wall_ms: i64) -> Option<i64> {
         if node.num_children() > 0 {
             return None;
         }
@@ -122,5 +122,5 @@ impl ContainerManager {
 pub fn delete_request(path: &Arc<str>, owner: ServerId) -> ProposedRequest {
     let body: Bytes = Writer::build(|w| Request::DeleteContainer { path: path.clone() }.encode(w));
     let op = OpCode::DeleteContainer as i32;
-    ProposedRequest { session: SessionId(0), cxid: 0, op, body, auth: Vec::new(), owner }
+    ProposedRequest { session: SessionId(0), cxid: 0, op, body, auth: Arc::default(), owner }
 }

@@ -161,6 +161,10 @@ impl Relay {
         self.asked.is_some_and(|asked| now.ms_since(asked) >= self.timeout_ms() / 8)
     }
 
+    pub fn awaits_handshake(&self) -> bool {
+        self.link == Link::Connecting
+    }
+
     /// How often the session has moved.
     pub const fn moves(&self) -> u64 {
         self.moves

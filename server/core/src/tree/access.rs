@@ -9,14 +9,14 @@ use crate::znode::check_acl;
 
 impl DataTree {
     /// True if `ids` have each of the five permissions on `node`.
-    fn grants_all(&self, node: &Node, ids: &[Id], rules: &Rules) -> bool {
+    fn grants_all(&self, node: Node<'_>, ids: &[Id], rules: &Rules) -> bool {
         perms::LETTERS.iter().all(|(_, perm)| check_acl(self.acl(node), *perm, ids, rules).is_ok())
     }
 
     /// True if `ids` can read every node. `getACL` shows the hashes of passwords only with the permission `a`, so a
     /// node with a `digest` entry needs that too.
     pub fn is_readable_by(&self, ids: &[Id], rules: &Rules) -> bool {
-        self.walk(ROOT, &mut |_, node| {
+        self.walk(ROOT, |_, node| {
             let acl = self.acl(node);
             let has = |perm| check_acl(acl, perm, ids, rules).is_ok();
             has(perms::READ) && (has(perms::ADMIN) || acl.iter().all(|entry| &*entry.id.scheme != "digest"))
@@ -26,15 +26,15 @@ impl DataTree {
     /// True if `ids` have all permissions on every node. The node of the configuration is read-only in each new tree, so
     /// for that node it is enough that `image` leaves it as it is.
     pub fn is_replaceable_by(&self, image: &Self, ids: &[Id], rules: &Rules) -> bool {
-        let stays = |node: &Node| {
+        let stays = |node: Node<'_>| {
             image.node(CONFIG_NODE).is_some_and(|twin| {
                 node.data().filter(|data| !data.is_empty()) == twin.data().filter(|data| !data.is_empty())
                     && self.acl(node) == image.acl(twin)
-                    && node.child_paths().eq(twin.child_paths())
+                    && node.child_names().eq(twin.child_names())
             })
         };
         // This check comes first, because only it depends on `image`, and the walk takes long.
         self.node(CONFIG_NODE).is_none_or(|node| stays(node) || self.grants_all(node, ids, rules))
-            && self.walk(ROOT, &mut |path, node| &**path == CONFIG_NODE || self.grants_all(node, ids, rules))
+            && self.walk(ROOT, |path, node| path == CONFIG_NODE || self.grants_all(node, ids, rules))
     }
 }

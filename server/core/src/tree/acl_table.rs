@@ -3,19 +3,19 @@
 //! The numbers are this member's own; images carry them with their lists, and loading maps the image's numbers to ours,
 //! so no number can dangle or be given out twice (ZOOKEEPER-4689, ZOOKEEPER-4846).
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use imbl::GenericHashMap;
 use imbl::shared_ptr::DefaultSharedPtr;
-use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 
 use super::footprint::acl_footprint;
+use crate::znode::OPEN_ACL;
 
 /// Number of an ACL list in [`AclTable`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct AclId(u32);
+pub(super) struct AclId(pub(super) u32);
 
 impl AclId {
     /// `world:anyone` with every permission. Never in the table.
@@ -26,8 +26,6 @@ impl AclId {
         if self.0 == Self::OPEN.0 { -1 } else { self.0 as i64 }
     }
 }
-
-static OPEN_ACL: LazyLock<Arc<[Acl]>> = LazyLock::new(|| world(perms::ALL).into());
 
 /// One entry for `world:anyone`.
 pub(super) fn world(perms: i32) -> Vec<Acl> {

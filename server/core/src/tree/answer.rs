@@ -4,25 +4,21 @@
 //! and shares them with the tree. So a thousand clients that list one directory need no thousand copies of its names.
 
 use std::collections::VecDeque;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use zk_jute::records::Stat;
 use zk_jute::request::{MultiHeader, Response};
 use zk_jute::{ErrorCode, OpCode, Writer};
 
-use super::{DataTree, Node};
-use crate::znode::path;
+use super::DataTree;
+use super::node::KeptNode;
 
 /// Data up to this size is copied into the reply at once.
 pub(super) const SMALL_DATA: usize = 4 << 10;
 /// Bytes of a length or a count, and of the header of an entry in a multi.
 const INT: usize = 4;
 const HEADER: usize = 9;
-/// Bytes of a child in a set, beside its path.
-const CHILD: usize = 48;
-/// So many paths stand for all deleted children of a node.
-const SAMPLED: usize = 256;
 
 /// What a read has found.
 #[derive(Debug)]
@@ -34,8 +30,17 @@ pub enum Answer {
 /// The answer for one path.
 #[derive(Debug)]
 pub(super) enum Entry {
-    Data { path: Arc<str>, node: Arc<Node> },
-    Children { path: Arc<str>, node: Arc<Node>, with_stat: bool },
+    Data {
+        path: Arc<str>,
+        node: KeptNode,
+    },
+    Children {
+        path: Arc<str>,
+        node: KeptNode,
+        with_stat: bool,
+    },
+    /// An answer of the core.
+    Shared(Bytes, Stat),
     Error(ErrorCode),
 }
 
@@ -54,26 +59,31 @@ pub struct Pieces {
 enum Done {
     Nothing,
     Bytes(usize),
-    UpTo(Arc<str>),
+    UpTo(String),
 }
 
 impl Entry {
     /// Bytes of data or names, and all encoded bytes.
     pub(super) fn sizes(&self) -> (usize, usize) {
         match self {
-            Self::Data { node, .. } => (node.data_len(), INT + node.data_len() + Stat::ENCODED_LEN),
+            Self::Data { node, .. } => {
+                let len = node.node().data_len();
+                (len, INT + len + Stat::ENCODED_LEN)
+            }
             Self::Children { node, with_stat, .. } => {
-                let names: usize = node.child_names().map(Writer::text_len).sum();
+                let node = node.node();
+                let names = node.names_len();
                 let stat = if *with_stat { Stat::ENCODED_LEN } else { 0 };
                 (names, INT + node.num_children() * INT + names + stat)
             }
+            Self::Shared(data, _) => (data.len(), INT + data.len() + Stat::ENCODED_LEN),
             Self::Error(_) => (0, INT),
         }
     }
 
     const fn header(&self) -> MultiHeader {
         let (op, err) = match self {
-            Self::Data { .. } => (OpCode::GetData, 0),
+            Self::Data { .. } | Self::Shared(..) => (OpCode::GetData, 0),
             Self::Children { .. } => (OpCode::GetChildren, 0),
             Self::Error(code) => (OpCode::Error, *code as i32),
         };
@@ -84,37 +94,23 @@ impl Entry {
     fn encode(&self, done: &Done, w: &mut Writer<'_>, until: usize) -> Option<Done> {
         match self {
             Self::Data { node, .. } => {
-                let data = node.data().map_or(&[][..], |data| data);
-                let from = if let Done::Bytes(from) = done {
-                    *from
-                } else {
-                    w.vector_len(node.data().map(|data| data.len()));
-                    0
-                };
-                let to = data.len().min(from.saturating_add(until.saturating_sub(w.len())));
-                w.raw(&data[from..to]);
-                if to < data.len() {
-                    return Some(Done::Bytes(to));
-                }
-                node.client_stat().encode(w);
+                let node = node.node();
+                return encode_data((node.data(), &node.client_stat()), done, w, until);
             }
+            Self::Shared(data, stat) => return encode_data((Some(data), stat), done, w, until),
             Self::Children { node, with_stat, .. } => {
+                let node = node.node();
                 let after = if let Done::UpTo(last) = done {
-                    Some(last)
+                    Some(last.as_str())
                 } else {
                     w.vector_len(Some(node.num_children()));
                     None
                 };
-                let written = node.try_children_after(after, |child| {
-                    w.string(path::name(child));
-                    if w.len() < until {
-                        ControlFlow::Continue(())
-                    } else {
-                        ControlFlow::Break(child.clone())
+                for (name, _) in node.entries(after) {
+                    w.string(name);
+                    if w.len() >= until {
+                        return Some(Done::UpTo(name.to_owned()));
                     }
-                });
-                if let ControlFlow::Break(last) = written {
-                    return Some(Done::UpTo(last));
                 }
                 if *with_stat {
                     node.client_stat().encode(w);
@@ -126,7 +122,35 @@ impl Entry {
     }
 }
 
+fn encode_data(
+    (data, stat): (Option<&[u8]>, &Stat),
+    done: &Done,
+    w: &mut Writer<'_>,
+    until: usize,
+) -> Option<Done> {
+    let from = if let Done::Bytes(from) = done {
+        *from
+    } else {
+        w.vector_len(data.map(<[u8]>::len));
+        0
+    };
+    let data = data.unwrap_or_default();
+    let to = data.len().min(from.saturating_add(until.saturating_sub(w.len())));
+    w.raw(&data[from..to]);
+    if to < data.len() {
+        return Some(Done::Bytes(to));
+    }
+    stat.encode(w);
+    None
+}
+
 impl Pieces {
+    /// `None` if `response` is small enough to be encoded at once.
+    pub(crate) fn of_large(response: &Response) -> Option<Self> {
+        let Response::Data(Some(data), stat) = response else { return None };
+        (data.len() > SMALL_DATA).then(|| Self::single(Entry::Shared(data.clone(), *stat)))
+    }
+
     pub(super) fn single(entry: Entry) -> Self {
         Self { len: entry.sizes().1, entries: VecDeque::from([entry]), multi: false, done: Done::Nothing }
     }
@@ -166,22 +190,11 @@ impl Pieces {
     pub fn bytes_beside(&self, tree: &DataTree) -> usize {
         let outdated = |entry: &Entry| match entry {
             Entry::Data { path, node } | Entry::Children { path, node, .. } => {
-                path.len() + held_beside(node, tree.shared_node(path)) / Arc::strong_count(node)
+                path.len() + node.bytes_beside(tree.place(path))
             }
+            Entry::Shared(data, _) => data.len(),
             Entry::Error(_) => 0,
         };
         self.entries.capacity() * size_of::<Entry>() + self.entries.iter().map(outdated).sum::<usize>()
     }
-}
-
-/// An estimate of the bytes that the version `old` of a node does not share with its `current` one.
-fn held_beside(old: &Arc<Node>, current: Option<&Arc<Node>>) -> usize {
-    let current = current.filter(|current| current.stat().czxid == old.stat().czxid);
-    let data = if current.is_some_and(|current| current.mzxid() == old.mzxid()) { 0 } else { old.data_len() };
-    let deleted = current.map_or(usize::MAX, |current| {
-        let created = current.cversion().wrapping_sub(old.cversion()).cast_unsigned() as usize;
-        (old.num_children() + created).saturating_sub(current.num_children())
-    });
-    let paths = old.child_paths().take(deleted.min(SAMPLED)).map(|path| path.len() + CHILD);
-    data + paths.sum::<usize>() * deleted.min(old.num_children()).div_ceil(SAMPLED)
 }

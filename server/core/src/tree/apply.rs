@@ -202,7 +202,7 @@ impl DataTree {
             && op == OpCode::Create as i32
             && let Some(parent) = path::parent(path)
         {
-            self.change(parent, |parent| parent.lift_cversion(parent_cversion, zxid.0));
+            self.nodes.change(parent, |parent| parent.lift_cversion(parent_cversion, zxid.0));
         }
         made
     }

@@ -20,16 +20,27 @@ const EXCLUDED: &str = "/zookeeper/";
 
 /// What one node adds to the tree digest, 0 to 2^32-1. "" and "/" both name the root.
 pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> i64 {
-    if path.starts_with(EXCLUDED) {
-        return 0;
-    }
+    digest_with(path, content_checksum(path, data), stat).into()
+}
+
+/// The checksum of path and data, with which the digest of a node begins.
+pub(crate) fn content_checksum(path: &str, data: Option<&[u8]>) -> u32 {
     let mut crc = crc32fast::Hasher::new();
     if path != "/" {
         crc.update(path.as_bytes());
     }
     crc.update(data.unwrap_or_default());
+    crc.finalize()
+}
+
+/// [`node_digest`] from a [`content_checksum`].
+pub(crate) fn digest_with(path: &str, content: u32, stat: &StatPersisted) -> u32 {
+    if path.starts_with(EXCLUDED) {
+        return 0;
+    }
+    let mut crc = crc32fast::Hasher::new_with_initial(content);
     crc.update(&stat_bytes(stat));
-    i64::from(crc.finalize())
+    crc.finalize()
 }
 
 fn stat_bytes(stat: &StatPersisted) -> [u8; 60] {

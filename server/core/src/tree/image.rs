@@ -1,51 +1,19 @@
 //! Images: a clone of the tree read out as a snapshot, and a tree built from one (upstream `DataTree.serialize`,
 //! `deserialize`).
 
-use std::collections::HashMap;
+use std::borrow::Cow;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
-use zk_jute::Zxid;
 use zk_jute::image::{SnapshotSink, SnapshotSource};
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode, SnapshotTail};
 use zk_jute::txn::LoggedTxn;
+use zk_jute::{ErrorCode, Zxid};
 
 use super::acl_table::{AclId, world};
+use super::batch::{AclNumbers, NodeBatch};
 use super::digest::{AwaitedDigest, DIGEST_VERSION};
-use super::node::{ChildPaths, Node};
-use super::{DataTree, ROOT, key};
-use crate::znode::path;
-
-impl DataTree {
-    /// Visits `from` and everything below it, parents first, children in order; stops when `visit` says false.
-    /// Depth is bounded by the length of a path, so the stack is ours and not the thread's.
-    pub(super) fn walk<'a>(
-        &'a self,
-        from: &str,
-        visit: &mut dyn FnMut(&'a Arc<str>, &'a Node) -> bool,
-    ) -> bool {
-        let Some((path, node)) = self.nodes.get_key_value(key(from)) else { return true };
-        if !visit(path, node) {
-            return false;
-        }
-        let mut stack: Vec<ChildPaths<'a>> = vec![node.child_paths()];
-        while let Some(children) = stack.last_mut() {
-            let Some(path) = children.next() else {
-                stack.pop();
-                continue;
-            };
-            let Some(node) = self.nodes.get(&**path) else { continue };
-            if !visit(path, node) {
-                return false;
-            }
-            if node.num_children() > 0 {
-                stack.push(node.child_paths());
-            }
-        }
-        true
-    }
-}
+use super::{DataTree, EphemeralType, ROOT, key};
 
 impl DataTree {
     /// Accepts the tree as it is, whatever digest its image names, because no log will ever confirm that. An image that
@@ -63,14 +31,12 @@ impl SnapshotSource for DataTree {
         SnapshotHead { sessions: self.sessions().collect(), acls: self.acls.to_image() }
     }
 
-    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode) -> ControlFlow<()>) -> bool {
-        let root: Arc<str> = "".into();
-        self.walk(ROOT, &mut |path, node| {
-            let path = if &**path == ROOT { root.clone() } else { path.clone() };
+    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool {
+        self.walk(ROOT, |path, node| {
             let entry = SnapshotNode {
-                path,
-                data: node.data().cloned(),
-                acl: node.acl.to_image(),
+                path: if path == ROOT { "" } else { path }.into(),
+                data: node.data().map(Cow::from),
+                acl: node.meta().acl.to_image(),
                 stat: node.stat(),
             };
             visit(&entry).is_continue()
@@ -92,8 +58,7 @@ impl SnapshotSource for DataTree {
 #[derive(Debug)]
 pub struct TreeBuilder {
     tree: DataTree,
-    /// The image's ACL numbers in ours.
-    acls: HashMap<i64, AclId, FixedState>,
+    acls: AclNumbers,
     closed: AclId,
 }
 
@@ -108,7 +73,7 @@ impl TreeBuilder {
     pub fn new() -> Self {
         let mut tree = DataTree::bare();
         let closed = Arc::make_mut(&mut tree.acls).acquire(&world(0));
-        Self { tree, acls: HashMap::default(), closed }
+        Self { tree, acls: AclNumbers::default(), closed }
     }
 
     /// The tree at `zxid`, which is the one of the image's name (an image that upstream wrote under writes holds later
@@ -122,7 +87,7 @@ impl TreeBuilder {
         if self.tree.node(ROOT).is_none() {
             return Err("the image has no root node".into());
         }
-        for id in self.acls.into_values().chain([self.closed]) {
+        for id in self.acls.values().copied().chain([self.closed]) {
             Arc::make_mut(&mut self.tree.acls).release(id);
         }
         self.tree.last_processed = zxid;
@@ -152,6 +117,28 @@ impl TreeBuilder {
         Ok(tree)
     }
 
+    /// An empty batch with room for about `bytes`. Call this after the head.
+    pub fn batch(&self, bytes: usize) -> NodeBatch {
+        NodeBatch::new(self.acls.clone(), bytes)
+    }
+
+    /// Has the same effect as [`SnapshotSink::node`] for each node of `batch`.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn add(&mut self, mut batch: NodeBatch) -> Result<(), String> {
+        let mut next = 0;
+        for (nodes, run) in std::mem::take(&mut batch.runs) {
+            (next..nodes.start).try_for_each(|at| self.node(batch.node(at)))?;
+            next = nodes.start;
+            if batch.place(next).is_some_and(|(parent, ..)| self.tree.nodes.append(parent, run)) {
+                next = nodes.end;
+                batch.acls(nodes).for_each(|number| _ = self.acl(number));
+            }
+        }
+        (next..batch.len()).try_for_each(|at| self.node(batch.node(at)))
+    }
+
     /// The counted bytes of the nodes so far.
     pub fn footprint(&self) -> usize {
         self.tree.footprint()
@@ -159,8 +146,10 @@ impl TreeBuilder {
 
     /// Our number for the image's, with a use of its own.
     fn acl(&mut self, number: i64) -> AclId {
+        if number == -1 {
+            return AclId::OPEN;
+        }
         let id = match self.acls.get(&number) {
-            _ if number == -1 => AclId::OPEN,
             Some(id) => *id,
             // A fuzzy image of upstream can name a list that is not in it (ZOOKEEPER-4689). The transaction that set it
             // is replayed next and corrects the node. Until then no client may access the node.
@@ -180,36 +169,25 @@ impl SnapshotSink for TreeBuilder {
         for (number, acl) in head.acls {
             // One use by this map until the end, so that a list is not dropped between two nodes that have it.
             let id = Arc::make_mut(&mut self.tree.acls).acquire(&acl);
-            if let Some(older) = self.acls.insert(number, id) {
+            if let Some(older) = Arc::make_mut(&mut self.acls).insert(number, id) {
                 Arc::make_mut(&mut self.tree.acls).release(older);
             }
         }
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
-        let SnapshotNode { path, data, acl, stat } = node;
-        let path: Arc<str> = if path.is_empty() { ROOT.into() } else { path };
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
+        let (path, acl) = (key(&node.path), self.acl(node.acl));
         // These errors reach `/commands/member`, which needs no login, so they name no path.
-        let number = self.tree.nodes.len() + 1;
-        if self.tree.node(&path).is_some() {
-            return Err(format!("node number {number} is in the image twice"));
-        }
-        match path::parent(&path) {
-            // Structure only: the parent's counters come from the image, and so does its digest.
-            Some(parent) => {
-                let Some(parent) = self.tree.nodes.get_mut(parent) else {
-                    return Err(format!("node number {number} comes before its parent"));
-                };
-                let before = parent.footprint("");
-                Arc::make_mut(parent).add_child(&path);
-                self.tree.node_bytes += parent.footprint("") - before;
+        let number = self.tree.nodes.sums().nodes + 1;
+        // The counters of the parent come from the image.
+        match self.tree.nodes.insert(path, (node.stat, acl), node.data.as_deref(), |_| {}) {
+            Ok(_) => self.tree.note_owner(|| path.into(), EphemeralType::of(node.stat.ephemeral_owner)),
+            Err(ErrorCode::NodeExists) => return Err(format!("node number {number} is in the image twice")),
+            Err(_) if path.contains('/') => {
+                return Err(format!("node number {number} comes before its parent"));
             }
-            None if &*path == ROOT => {}
-            None => return Err(format!("node number {number} has no absolute path")),
+            Err(_) => return Err(format!("node number {number} has no absolute path")),
         }
-        let acl = self.acl(acl);
-        let node = Node::new(&path, data.as_deref(), acl, &stat);
-        self.tree.insert(path, node);
         Ok(())
     }
 }

@@ -41,7 +41,7 @@ impl DataTree {
     /// True if clients stored something here that outlives their sessions.
     pub fn has_data(&self) -> bool {
         self.node(ROOT).is_some_and(|root| {
-            root.mzxid() != 0 || self.children(root).any(|(_, child)| is_persistent(child))
+            root.mzxid() != 0 || !self.all_of_clients(ROOT, root, |_, child| !is_persistent(child))
         })
     }
 
@@ -51,7 +51,7 @@ impl DataTree {
         for child in ephemerals.chain(self.node(ZOOKEEPER_NODE).map(|_| ZOOKEEPER_NODE)) {
             *others.entry(path::parent(child).map_or(ROOT, super::key)).or_default() += 1;
         }
-        let traits = |path: &str, node: &Node| {
+        let traits = |path: &str, node: Node<'_>| {
             let (stat, children) = (node.stat(), node.num_children());
             let others = if children > 0 { others.get(path).copied().unwrap_or(0) } else { 0 };
             Traits {
@@ -63,10 +63,11 @@ impl DataTree {
                 persistent_children: u32::try_from(children.saturating_sub(others)).unwrap_or(u32::MAX),
             }
         };
-        let mut nodes = Vec::with_capacity(self.nodes.len());
-        nodes.extend(
-            self.nodes.iter().filter(|(path, _)| !is_local(path)).map(|(path, node)| traits(path, node)),
-        );
+        let mut nodes = Vec::with_capacity(self.node_count());
+        self.walk(ROOT, |path, node| {
+            nodes.extend((!is_local(path)).then(|| traits(path, node)));
+            true
+        });
         nodes.sort_unstable_by_key(|node| node.birth);
         Outline {
             nodes,
@@ -77,63 +78,68 @@ impl DataTree {
         }
     }
 
-    /// The children that clients created.
-    fn children<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Node)> {
-        let paths = node.child_paths().map(|path| &**path).filter(|path| *path != ZOOKEEPER_NODE);
-        paths.filter_map(|path| Some((path, self.node(path)?)))
+    /// Visits the children that clients created, until `visit` returns false.
+    fn all_of_clients(
+        &self,
+        path: &str,
+        node: Node<'_>,
+        mut visit: impl FnMut(&str, Node<'_>) -> bool,
+    ) -> bool {
+        self.all_children(path, node, |path, child| path == ZOOKEEPER_NODE || visit(path, child))
     }
 }
 
 impl Outline {
     /// True if both trees have the same session or the same node, so that their histories have the same beginning.
     pub fn shares_origin(&self, other: &DataTree) -> bool {
-        let same_root = |root: &Node| {
+        let same_root = |root: Node<'_>| {
             root.mzxid() != 0 && self.twin(ROOT, root).is_some_and(|own| own.data == last_set(root))
-                || other.children(root).any(|(path, child)| self.twin(path, child).is_some())
+                || !other.all_of_clients(ROOT, root, |path, child| self.twin(path, child).is_none())
         };
         other.node(ROOT).is_some_and(same_root)
             || self.sessions.iter().any(|session| other.session_timeout(*session).is_some())
     }
 
     /// The path of a node that proves that no transactions lead from this tree to `later`.
-    pub fn contradiction<'a>(&self, later: &'a DataTree) -> Option<&'a str> {
+    pub fn contradiction(&self, later: &DataTree) -> Option<String> {
         let mut found = None;
-        later.walk(ROOT, &mut |path, node| {
+        later.walk(ROOT, |path, node| {
             // The parent accounts for a node without a twin.
             let leads_to =
-                |own: &Traits| self.data_leads_to(own, node) && self.children_lead_to(own, later, node);
-            found = (!self.twin(path, node).is_none_or(leads_to)).then_some(&**path);
+                |own: &Traits| self.data_leads_to(own, node) && self.children_lead_to(own, later, path, node);
+            found = (!self.twin(path, node).is_none_or(leads_to)).then(|| path.to_owned());
             found.is_none()
         });
         found
     }
 
-    fn data_leads_to(&self, own: &Traits, node: &Node) -> bool {
+    fn data_leads_to(&self, own: &Traits, node: Node<'_>) -> bool {
         let theirs = node.stat();
         let changed_later =
             theirs.mzxid > self.last_processed.0 && theirs.version.wrapping_sub(own.version) > 0;
         (changed_later || own.data == last_set(node)) && theirs.aversion.wrapping_sub(own.aversion) >= 0
     }
 
-    fn children_lead_to(&self, own: &Traits, later: &DataTree, node: &Node) -> bool {
+    fn children_lead_to(&self, own: &Traits, later: &DataTree, path: &str, node: Node<'_>) -> bool {
         let end = self.last_processed.0;
         let (mut created_later, mut kept) = (0_i64, 0);
-        for (path, child) in later.children(node).filter(|(_, child)| is_persistent(child)) {
-            let is_kept = self.twin(path, child).is_some();
-            kept += u32::from(is_kept);
-            if child.stat().czxid > end {
-                created_later += 1;
-            } else if !is_kept {
-                return false;
+        let explained = later.all_of_clients(path, node, |path, child| {
+            if !is_persistent(child) {
+                return true;
             }
-        }
+            let (is_kept, is_later) = (self.twin(path, child).is_some(), child.stat().czxid > end);
+            kept += u32::from(is_kept);
+            created_later += i64::from(is_later);
+            is_kept || is_later
+        });
         // `cversion` counts the creations of children.
-        i64::from(node.cversion().wrapping_sub(own.cversion)) >= created_later
+        explained
+            && i64::from(node.cversion().wrapping_sub(own.cversion)) >= created_later
             && (node.pzxid() > end || kept >= own.persistent_children)
     }
 
     /// The node at `path` here, if the same transaction created it and `node`.
-    fn twin(&self, path: &str, node: &Node) -> Option<&Traits> {
+    fn twin(&self, path: &str, node: Node<'_>) -> Option<&Traits> {
         let at = self.nodes.binary_search_by_key(&birth(path, node), |own| own.birth).ok()?;
         self.nodes.get(at)
     }
@@ -144,14 +150,14 @@ fn is_local(path: &str) -> bool {
     path.strip_prefix(ZOOKEEPER_NODE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-fn is_persistent(node: &Node) -> bool {
+fn is_persistent(node: Node<'_>) -> bool {
     EphemeralType::client_owner(node.stat().ephemeral_owner) == 0
 }
 
-fn birth(path: &str, node: &Node) -> u64 {
+fn birth(path: &str, node: Node<'_>) -> u64 {
     FixedState::default().hash_one((path, node.stat().czxid, node.stat().ctime))
 }
 
-fn last_set(node: &Node) -> u64 {
+fn last_set(node: Node<'_>) -> u64 {
     FixedState::default().hash_one((node.mzxid(), node.stat().mtime))
 }

@@ -1,8 +1,8 @@
 //! The database (upstream `DataTree`, `ZKDatabase`): every znode, the sessions, and the digest that proves them equal
 //! across members.
 //!
-//! All of it lives in persistent maps, so a clone takes constant time and *is* a point-in-time image: a snapshot is
-//! written from it while writes go on, and only nodes that change meanwhile are copied. Only committed transactions
+//! All of it is copy-on-write, so a clone takes constant time and *is* a point-in-time image: a snapshot is
+//! written from it while writes go on, and only pages that change meanwhile are copied. Only committed transactions
 //! ever reach the shared tree (invariant 6), and each one is checked against the digest its leader predicted (invariant 13).
 //!
 //! It imports neither the protocol nor the client connections.
@@ -11,36 +11,43 @@ mod access;
 mod acl_table;
 mod answer;
 mod apply;
+mod batch;
 mod change;
 mod digest;
 mod ephemeral;
 mod footprint;
 mod image;
 mod lineage;
+mod meta;
 mod node;
+mod nodes;
+mod plain_read;
 mod quota;
 mod quota_roots;
 mod read;
+mod walk;
 
 use std::fmt;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
 use imbl::shared_ptr::DefaultSharedPtr;
-use imbl::{GenericHashMap, GenericOrdMap};
+use imbl::{GenericOrdMap, GenericOrdSet};
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Stat, StatPersisted};
 use zk_jute::{SessionId, Zxid};
 
 use acl_table::{AclId, AclTable};
 use digest::AwaitedDigest;
-use node::PathSet;
+use node::Place;
+use nodes::Nodes;
 
-use crate::znode::path;
+use crate::znode::path::ROOT;
 
 pub use answer::{Answer, Pieces};
 pub use apply::{Applied, SessionChange};
+pub use batch::NodeBatch;
 pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, node_digest};
+pub(crate) use digest::{content_checksum, digest_with};
 pub use ephemeral::{
     CONTAINER_OWNER, EphemeralType, MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID, MAX_TTL_MS,
     understand_old_ttls,
@@ -48,7 +55,8 @@ pub use ephemeral::{
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
 pub use lineage::Outline;
-pub use node::{ChildPaths, Node};
+pub use node::Node;
+pub(crate) use plain_read::PlainRead;
 pub use quota::{QuotaError, StatsTrack};
 pub(crate) use quota_roots::QuotaRoots;
 pub use read::{ReadContext, ReadReply, has_large_answer, process_read};
@@ -60,15 +68,14 @@ pub const QUOTA_NODE: &str = "/zookeeper/quota";
 /// Has a record for each chroot that an operator manages. Upstream has no such node.
 pub const CHROOTS_NODE: &str = "/zookeeper/chroots";
 const ZOOKEEPER_NODE: &str = "/zookeeper";
-const ROOT: &str = "/";
 
 type OrdMap<K, V> = GenericOrdMap<K, V, DefaultSharedPtr>;
+type PathSet = GenericOrdSet<Arc<str>, DefaultSharedPtr>;
 
 /// The database of one member. `clone` is O(1) and gives an image that never changes.
 #[derive(Clone)]
 pub struct DataTree {
-    /// By full path; the root is "/". Hashed with a fixed state: the same history gives the same memory everywhere.
-    nodes: GenericHashMap<Arc<str>, Arc<Node>, FixedState, DefaultSharedPtr>,
+    nodes: Nodes,
     /// Shared so that a tree is small to move; cloning the table itself is O(1) too.
     acls: Arc<AclTable>,
     /// Open sessions and their timeouts, milliseconds.
@@ -78,14 +85,7 @@ pub struct DataTree {
     containers: PathSet,
     ttls: PathSet,
     quotas: QuotaRoots,
-    /// Wrapping sum of every node's digest.
-    digest: u64,
     digest_log: Arc<DigestLog>,
-    /// Bytes of paths and data.
-    data_size: u64,
-    /// The part of [`Self::footprint`] that the nodes take.
-    node_bytes: usize,
-    outdated_bytes: usize,
     last_processed: Zxid,
     /// Set while the tree was loaded from a fuzzy image (written by an upstream server under writes) that the log has
     /// not proven yet.
@@ -112,7 +112,7 @@ impl fmt::Debug for DataTree {
         f.debug_struct("DataTree")
             .field("last_processed", &self.last_processed)
             .field("digest", &self.digest())
-            .field("nodes", &self.nodes.len())
+            .field("nodes", &self.nodes.sums().nodes)
             .field("sessions", &self.sessions.len())
             .finish_non_exhaustive()
     }
@@ -131,7 +131,7 @@ impl DataTree {
 
     /// The tree digest, version [`DIGEST_VERSION`]. Equal trees have equal digests on every member, upstream's included.
     pub const fn digest(&self) -> i64 {
-        self.digest as i64
+        self.nodes.sums().digest as i64
     }
 
     /// Digests at the last round zxids.
@@ -155,12 +155,12 @@ impl DataTree {
 
     /// Number of nodes as upstream reports it (`zk_znode_count`): the root counts twice.
     pub fn node_count(&self) -> usize {
-        self.nodes.len() + 1
+        self.nodes.sums().nodes + 1
     }
 
     /// Bytes of paths and data as upstream reports it (`zk_approximate_data_size`).
     pub fn approximate_data_size(&self) -> u64 {
-        self.data_size + self.node(ROOT).map_or(0, |root| root.data_len() as u64)
+        (self.nodes.sums().size + self.node(ROOT).map_or(0, |root| root.data_len())) as u64
     }
 
     /// Bytes of memory that the nodes, their ACLs and the sessions take.
@@ -170,7 +170,7 @@ impl DataTree {
 
     /// The part of [`Self::footprint`] that the guard limits.
     pub fn footprint_without_sessions(&self) -> usize {
-        self.node_bytes + self.acls.footprint()
+        self.nodes.sums().footprint + self.acls.footprint()
     }
 
     /// What a node with this ACL would add to the table of ACLs.
@@ -178,14 +178,14 @@ impl DataTree {
         if self.acls.contains(acl) { 0 } else { footprint::acl_footprint(acl) }
     }
 
-    /// Bytes of all nodes that were changed or deleted while a clone of the tree had them. A clone holds at most the
+    /// Bytes of all pages and nodes that were changed or deleted while a clone of the tree had them. A clone holds at most the
     /// difference between its own figure and that of the tree.
     pub const fn outdated_bytes(&self) -> usize {
-        self.outdated_bytes
+        self.nodes.outdated()
     }
 
     pub fn age(&self) -> crate::config::TreeAge {
-        crate::config::TreeAge { outdated: self.outdated_bytes, footprint: self.footprint() }
+        crate::config::TreeAge { outdated: self.outdated_bytes(), footprint: self.footprint() }
     }
 
     /// Number of different ACL lists in use (upstream `aclCacheSize`); the open ACL is not counted.
@@ -194,23 +194,25 @@ impl DataTree {
     }
 
     /// The node at `path`; "" is the root, as upstream has it.
-    pub fn node(&self, path: &str) -> Option<&Node> {
-        self.shared_node(path).map(|node| &**node)
+    #[inline]
+    pub fn node(&self, path: &str) -> Option<Node<'_>> {
+        self.place(path).map(Place::node)
     }
 
-    /// The same, to be kept as it is now.
-    fn shared_node(&self, path: &str) -> Option<&Arc<Node>> {
-        self.nodes.get(key(path))
+    #[inline]
+    fn place(&self, path: &str) -> Option<Place<'_>> {
+        self.nodes.place(key(path))
     }
 
     /// Metadata of `path` as clients see it.
     pub fn client_stat(&self, path: &str) -> Option<Stat> {
-        self.node(path).map(Node::client_stat)
+        self.node(path).map(|node| node.client_stat())
     }
 
     /// The ACL of `node`, which must be of this very tree or of the tree that this one is a clone of.
-    pub fn acl(&self, node: &Node) -> &Arc<[Acl]> {
-        self.acls.get(node.acl)
+    #[inline]
+    pub fn acl(&self, node: Node<'_>) -> &Arc<[Acl]> {
+        self.acls.get(node.meta().acl)
     }
 
     /// Open sessions with their timeouts in milliseconds, by id.
@@ -265,10 +267,10 @@ impl DataTree {
     /// upstream has it (`getAllChildrenNumber`).
     pub fn descendants(&self, path: &str) -> usize {
         if key(path) == ROOT {
-            return self.nodes.len() - usize::from(path == ROOT);
+            return self.nodes.sums().nodes - usize::from(path == ROOT);
         }
         let mut count = 0;
-        self.walk(path, &mut |_, _| {
+        self.walk(path, |_, _| {
             count += 1;
             true
         });
@@ -281,35 +283,31 @@ impl DataTree {
             return Some("the sessions differ".into());
         }
         let (mut seen, mut found) = (0, None);
-        self.walk(ROOT, &mut |path, node| {
+        self.walk(ROOT, |path, node| {
             seen += 1;
             let same = other.node(path).is_some_and(|twin| {
                 node.stat() == twin.stat()
                     && node.data() == twin.data()
                     && self.acl(node) == other.acl(twin)
-                    && node.child_paths().eq(twin.child_paths())
+                    && node.child_names().eq(twin.child_names())
             });
             found = (!same).then(|| format!("{path} differs or is missing in one tree"));
             same
         });
-        found.or_else(|| (other.nodes.len() != seen).then(|| "one tree has nodes out of reach".into()))
+        found.or_else(|| (other.nodes.sums().nodes != seen).then(|| "one tree has nodes out of reach".into()))
     }
 
     /// An empty map with nothing in it, not even a root.
     fn bare() -> Self {
         Self {
-            nodes: GenericHashMap::default(),
+            nodes: Nodes::default(),
             acls: Arc::default(),
             sessions: OrdMap::default(),
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),
             quotas: QuotaRoots::default(),
-            digest: 0,
             digest_log: Arc::default(),
-            data_size: 0,
-            node_bytes: 0,
-            outdated_bytes: 0,
             last_processed: Zxid::ZERO,
             awaited_digest: None,
             repaired_acls: 0,
@@ -322,7 +320,7 @@ impl DataTree {
         if self.node(CONFIG_NODE).is_none() && self.node(ZOOKEEPER_NODE).is_some() {
             self.add_config_node();
         }
-        self.change(CONFIG_NODE, |node| node.set_data(Some(text), -1, version, wall_ms));
+        self.nodes.set(CONFIG_NODE, Some(text), |meta| meta.was_set(-1, version, wall_ms));
     }
 
     /// Readable by all, writable by the superuser only (ZOOKEEPER-2014).
@@ -334,12 +332,8 @@ impl DataTree {
 
     /// A node of the initial tree: the parent's counters stay at 0.
     fn insert_initial(&mut self, path: &str, acl: AclId, stat: &StatPersisted) {
-        let path: Arc<str> = path.into();
-        if let Some(parent) = path::parent(&path) {
-            self.change(parent, |parent| parent.add_child(&path));
-        }
-        let node = Node::new(&path, Some(&[]), acl, stat);
-        self.insert(path, node);
+        let inserted = self.nodes.insert(path, (*stat, acl), Some(&[]), |_| {});
+        inserted.expect("an initial node must be new and have its parent");
     }
 }
 

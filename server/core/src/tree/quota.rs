@@ -11,7 +11,7 @@ use std::sync::Arc;
 use zk_jute::ErrorCode;
 
 use super::quota_roots::QuotaRoots;
-use super::{DataTree, Node, QUOTA_NODE};
+use super::{DataTree, QUOTA_NODE};
 use crate::znode::path;
 
 const LIMIT_NODE: &str = "zookeeper_limits";
@@ -124,7 +124,7 @@ impl DataTree {
         let Some(root) = self.quota_root(path) else { return Ok(()) };
         let track = |name: &str| {
             let node = self.node(&format!("{QUOTA_NODE}{root}/{name}"))?;
-            StatsTrack::parse(node.data().map(|data| &**data)).ok()
+            StatsTrack::parse(node.data()).ok()
         };
         let (Some(limits), Some(now)) = (track(LIMIT_NODE), track(STAT_NODE)) else { return Ok(()) };
         let passes =
@@ -137,8 +137,8 @@ impl DataTree {
         Ok(())
     }
 
-    pub(super) fn quota_after_create(&mut self, path: &str, parent: &str, bytes: usize) {
-        if let Some(root) = quota_of(parent) {
+    pub(super) fn quota_after_create(&mut self, path: &str, bytes: usize) {
+        if let Some(root) = quota_of(path) {
             match path::name(path) {
                 LIMIT_NODE => _ = Arc::make_mut(&mut self.quotas.0).insert(root.into()),
                 STAT_NODE => self.recount_quota(root),
@@ -148,8 +148,8 @@ impl DataTree {
         self.add_to_quota(path, bytes as i64, 1);
     }
 
-    pub(super) fn quota_after_delete(&mut self, path: &str, parent: &str, bytes: usize) {
-        if let Some(root) = quota_of(parent)
+    pub(super) fn quota_after_delete(&mut self, path: &str, bytes: usize) {
+        if let Some(root) = quota_of(path)
             && path::name(path) == LIMIT_NODE
         {
             Arc::make_mut(&mut self.quotas.0).remove(root);
@@ -164,9 +164,9 @@ impl DataTree {
     /// Finds every limit node of a freshly loaded tree and counts anew what it covers.
     pub(super) fn load_quotas(&mut self) {
         let mut limits = Vec::new();
-        self.walk(QUOTA_NODE, &mut |path, node| {
+        self.walk(QUOTA_NODE, |path, node| {
             if node.num_children() == 0 && path::name(path) == LIMIT_NODE {
-                limits.extend(path::parent(path).and_then(quota_of).map(str::to_owned));
+                limits.extend(quota_of(path).map(str::to_owned));
             }
             true
         });
@@ -179,33 +179,31 @@ impl DataTree {
     fn add_to_quota(&mut self, path: &str, bytes: i64, nodes: i64) {
         let Some(root) = self.quota_root(path) else { return };
         let stat = format!("{QUOTA_NODE}{root}/{STAT_NODE}");
-        self.change(&stat, |node| {
-            // What cannot be read stays as it is: a client may have written anything there.
-            if let Ok(track) = StatsTrack::parse(node.data().map(|data| &**data)) {
-                let (count, sum) = (track.count().wrapping_add(nodes), track.bytes().wrapping_add(bytes));
-                put_track(node, track.with_counts(count, sum));
-            }
-        });
+        // What cannot be read stays as it is: a client may have written anything there.
+        if let Some(Ok(track)) = self.node(&stat).map(|node| StatsTrack::parse(node.data())) {
+            let (count, sum) = (track.count().wrapping_add(nodes), track.bytes().wrapping_add(bytes));
+            self.put_track(&stat, &track.with_counts(count, sum));
+        }
     }
 
     fn recount_quota(&mut self, root: &str) {
         let (mut count, mut bytes) = (0, 0);
-        self.walk(root, &mut |_, node| {
+        self.walk(root, |_, node| {
             count += 1;
             bytes += node.data_len() as i64;
             true
         });
-        self.change(&format!("{QUOTA_NODE}{root}/{STAT_NODE}"), |node| {
-            put_track(node, StatsTrack::default().with_counts(count, bytes));
-        });
+        let track = StatsTrack::default().with_counts(count, bytes);
+        self.put_track(&format!("{QUOTA_NODE}{root}/{STAT_NODE}"), &track);
+    }
+
+    fn put_track(&mut self, path: &str, track: &StatsTrack) {
+        self.nodes.set(path, Some(track.to_string().as_bytes()), |_| {});
     }
 }
 
-fn put_track(node: &mut Node, track: StatsTrack) {
-    node.put_data(Some(track.to_string().as_bytes()));
-}
-
-/// The path that `/zookeeper/quota<path>` is about.
-fn quota_of(parent: &str) -> Option<&str> {
-    parent.strip_prefix(QUOTA_NODE).filter(|root| root.starts_with('/'))
+/// The path that a node `/zookeeper/quota<path>/NAME` is about.
+fn quota_of(node: &str) -> Option<&str> {
+    let (root, _) = node.strip_prefix(QUOTA_NODE)?.rsplit_once('/')?;
+    root.starts_with('/').then_some(root)
 }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::MutexGuard;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
@@ -12,6 +13,7 @@ use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
 use super::footprint::acl_footprint;
+use super::node::Place;
 use super::{CONFIG_NODE, DataTree, Node};
 use crate::Shared;
 use crate::config::Rules;
@@ -46,12 +48,6 @@ pub struct ReadReply {
     pub events: Vec<WatcherEvent>,
 }
 
-/// What a read has found. Names are measured when the tree is free again: writes cannot wait for a million of them.
-enum Found {
-    Answer(Answer),
-    Entry(Entry),
-}
-
 /// True if the answer to `request` may hold much memory while its client is slow.
 pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
     match request {
@@ -69,7 +65,7 @@ pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
 }
 
 /// The configuration without the part of each line from `;` on. Curator then keeps the connect string that it was given.
-fn without_client_addresses(config: &Node) -> Response {
+fn without_client_addresses(config: Node<'_>) -> Response {
     let lines = config.data().into_iter().flat_map(|text| text.split(|byte| *byte == b'\n'));
     let lines: Vec<&[u8]> = lines.filter_map(|line| line.split(|byte| *byte == b';').next()).collect();
     let (text, mut stat) = (lines.join(&b'\n'), config.client_stat());
@@ -86,7 +82,7 @@ pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request
         let found = Reader { tree, shared, context }.answer(request, &mut events);
         (tree.last_processed(), found)
     };
-    let (zxid, found) = match request {
+    let (zxid, result) = match request {
         // These may visit millions of nodes, and set no watches, so they read a clone of the tree.
         Request::GetAllChildrenNumber { .. } | Request::GetEphemerals { .. } | Request::MultiRead(_) => {
             let image = shared.tree.read().clone();
@@ -94,11 +90,11 @@ pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request
         }
         _ => read(&shared.tree.read()),
     };
-    let result = found.map(|found| match found {
-        Found::Answer(answer) => answer,
-        Found::Entry(entry) => Answer::InPieces(Pieces::single(entry)),
-    });
     ReadReply { zxid, result, events }
+}
+
+fn in_pieces(entry: Entry) -> Answer {
+    Answer::InPieces(Pieces::single(entry))
 }
 
 struct Reader<'a> {
@@ -108,13 +104,13 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn answer(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Found, ErrorCode> {
+    fn answer(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Answer, ErrorCode> {
         match request {
             Request::GetData { path, watch } => self.get_data(path, *watch),
-            Request::GetChildren { path, watch } => self.children(path, *watch, false).map(Found::Entry),
-            Request::GetChildren2 { path, watch } => self.children(path, *watch, true).map(Found::Entry),
-            Request::MultiRead(entries) => self.multi_read(entries).map(Answer::InPieces).map(Found::Answer),
-            _ => self.respond(request, events).map(Answer::Whole).map(Found::Answer),
+            Request::GetChildren { path, watch } => self.children(path, *watch, false).map(in_pieces),
+            Request::GetChildren2 { path, watch } => self.children(path, *watch, true).map(in_pieces),
+            Request::MultiRead(entries) => self.multi_read(entries).map(Answer::InPieces),
+            _ => self.respond(request, events).map(Answer::Whole),
         }
     }
 
@@ -162,10 +158,11 @@ impl Reader<'_> {
     }
 
     /// The node, if the caller has one of the bits of `perm` on it.
-    fn readable(&self, path: &str, perm: i32) -> Result<&Arc<Node>, ErrorCode> {
-        let node = self.tree.shared_node(path).ok_or(ErrorCode::NoNode)?;
+    fn readable(&self, path: &str, perm: i32) -> Result<(Place<'_>, Node<'_>), ErrorCode> {
+        let place = self.tree.place(path).ok_or(ErrorCode::NoNode)?;
+        let node = place.node();
         check_acl(self.tree.acl(node), perm, self.context.ids, self.context.rules)?;
-        Ok(node)
+        Ok((place, node))
     }
 
     /// The watch is set even if the node does not exist.
@@ -175,32 +172,32 @@ impl Reader<'_> {
         }
         let found = match self.readable(path, perms::READ) {
             Err(ErrorCode::NoNode) => None,
-            other => Some(other?),
+            other => Some(other?.1),
         };
         self.watch_if(watch, WatchSet::Data, path)?;
         found.map(|node| Response::Stat(node.client_stat())).ok_or(ErrorCode::NoNode)
     }
 
-    fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Found, ErrorCode> {
-        let node = self.readable(path, perms::READ)?;
+    fn get_data(&self, path: &Arc<str>, watch: bool) -> Result<Answer, ErrorCode> {
+        let (place, node) = self.readable(path, perms::READ)?;
         self.watch_if(watch, WatchSet::Data, path)?;
         Ok(if !self.context.sees_client_addresses && &**path == CONFIG_NODE {
-            Found::Answer(Answer::Whole(without_client_addresses(node)))
+            Answer::Whole(without_client_addresses(node))
         } else if node.data_len() > SMALL_DATA {
-            Found::Entry(Entry::Data { path: path.clone(), node: node.clone() })
+            in_pieces(Entry::Data { path: path.clone(), node: place.keep() })
         } else {
-            Found::Answer(Answer::Whole(Response::Data(node.data().cloned(), node.client_stat())))
+            Answer::Whole(Response::Data(node.data().map(Bytes::copy_from_slice), node.client_stat()))
         })
     }
 
     fn children(&self, path: &Arc<str>, watch: bool, with_stat: bool) -> Result<Entry, ErrorCode> {
-        let node = self.readable(path, perms::READ)?.clone();
+        let node = self.readable(path, perms::READ)?.0.keep();
         self.watch_if(watch, WatchSet::Child, path)?;
         Ok(Entry::Children { path: path.clone(), node, with_stat })
     }
 
     fn get_acl(&self, path: &str) -> Result<Response, ErrorCode> {
-        let node = self.readable(path, perms::READ | perms::ADMIN)?;
+        let (_, node) = self.readable(path, perms::READ | perms::ADMIN)?;
         let acl: Vec<Acl> = masked_acl(self.tree.acl(node), self.context.ids, self.context.rules);
         Ok(Response::Acl(acl, node.client_stat()))
     }
@@ -221,7 +218,7 @@ impl Reader<'_> {
             let found = match request {
                 Request::GetData { path, .. } => self
                     .readable(path, perms::READ)
-                    .map(|node| Entry::Data { path: path.clone(), node: node.clone() }),
+                    .map(|(place, _)| Entry::Data { path: path.clone(), node: place.keep() }),
                 Request::GetChildren { path, .. } => self.children(path, false, false),
                 _ => return Err(ErrorCode::MarshallingError),
             };

@@ -206,18 +206,14 @@ impl WatchManager {
     }
 
     /// Fires the watches that `change` concerns, and remembers it for sessions that move here.
-    pub(crate) fn changed(&mut self, change: impl FnOnce() -> Change, events: &mut Events) {
-        if self.is_empty() && !self.recent.keeps_any() {
-            return;
-        }
-        let change = change();
+    pub(crate) fn changed(&mut self, change: Change, path: &Arc<str>, events: &mut Events) {
         if !self.is_empty() {
-            self.fire(&change, events);
+            self.fire(&change, path, events);
         }
-        self.recent.push(change);
+        self.recent.push(change, path);
     }
 
-    fn fire(&mut self, Change { kind, path, acl, parent_acl, .. }: &Change, events: &mut Events) {
+    fn fire(&mut self, Change { kind, acl, parent_acl, .. }: &Change, path: &Arc<str>, events: &mut Events) {
         let heard = self.data.trigger(path);
         self.deliver(*kind, path, acl, &heard, &[], events);
         if *kind == EventKind::Deleted {

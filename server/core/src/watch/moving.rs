@@ -74,9 +74,9 @@ impl WatchManager {
     ) -> Result<(), ErrorCode> {
         self.admit(conn)?;
         let changes = self.recent.since(since).ok_or(ErrorCode::DataInconsistency)?;
-        for change in changes.filter(|_| !mutant!("moves_without_events")) {
+        for (change, path) in changes.filter(|_| !mutant!("moves_without_events")) {
             let mut events = Events::default();
-            watches.fire(change, &mut events);
+            watches.fire(change, &path, &mut events);
             events.into_pairs().into_iter().for_each(|(_, event)| missed(change.zxid, event));
         }
         self.add_list(conn, &watches.list(conn));

@@ -4,34 +4,36 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use zk_jute::Zxid;
-use zk_jute::records::Acl;
 
 use super::events::EventKind;
 use crate::mutants::mutant;
+use crate::znode::SharedAcl;
 
 /// One node was created, deleted or set. The ACLs are those of that moment.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub zxid: Zxid,
     pub kind: EventKind,
-    pub path: Arc<str>,
-    pub acl: Arc<[Acl]>,
+    pub acl: SharedAcl,
     /// Present if the children of the parent have changed.
-    pub parent_acl: Option<Arc<[Acl]>>,
+    pub parent_acl: Option<SharedAcl>,
 }
 
 impl Change {
-    /// The tree may have given up the path and the ACL.
-    fn bytes(&self) -> usize {
-        let entries = self.acl.iter().chain(self.parent_acl.iter().flat_map(|acl| acl.iter()));
-        size_of::<Self>() + self.path.len() + entries.map(|entry| 32 + entry.id.text_len()).sum::<usize>()
+    /// The tree may have given up the ACL.
+    fn bytes(&self, path_len: usize) -> usize {
+        let acls = self.acl.bytes() + self.parent_acl.as_ref().map_or(0, SharedAcl::bytes);
+        2 * size_of::<(Self, usize)>() + path_len + acls
     }
 }
 
 /// Bound: `limit` bytes.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChanges {
-    changes: VecDeque<Change>,
+    /// Each with the length of its path.
+    changes: VecDeque<(Change, usize)>,
+    /// One ring has all paths. With an allocation for each, every write would free memory that no cache holds.
+    paths: VecDeque<u8>,
     /// `changes` has all changes after this.
     after: Zxid,
     bytes: usize,
@@ -44,23 +46,27 @@ impl RecentChanges {
         *self = Self { after: zxid, limit, ..Self::default() };
     }
 
-    pub(super) const fn keeps_any(&self) -> bool {
-        self.limit > 0
-    }
-
-    pub(super) fn push(&mut self, change: Change) {
-        self.bytes += change.bytes();
-        self.changes.push_back(change);
+    pub(super) fn push(&mut self, change: Change, path: &str) {
+        self.bytes += change.bytes(path.len());
+        self.paths.extend(path.as_bytes());
+        self.changes.push_back((change, path.len()));
         while self.bytes > self.limit
-            && let Some(oldest) = self.changes.pop_front()
+            && let Some((oldest, path_len)) = self.changes.pop_front()
         {
-            (self.bytes, self.after) = (self.bytes - oldest.bytes(), oldest.zxid);
+            self.paths.drain(..path_len);
+            (self.bytes, self.after) = (self.bytes - oldest.bytes(path_len), oldest.zxid);
         }
     }
 
-    /// All changes after `zxid`, or `None` if some of them are no longer here.
-    pub(super) fn since(&self, zxid: Zxid) -> Option<impl Iterator<Item = &Change>> {
-        let first = self.changes.partition_point(|change| change.zxid <= zxid);
-        (self.after <= zxid || mutant!("recent_changes_with_gap")).then(|| self.changes.range(first..))
+    /// All changes after `zxid` with their paths, or `None` if some of them are no longer here.
+    pub(super) fn since(&self, zxid: Zxid) -> Option<impl Iterator<Item = (&Change, Arc<str>)>> {
+        let later = self.changes.range(self.changes.partition_point(|(change, _)| change.zxid <= zxid)..);
+        let mut at = self.paths.len() - later.clone().map(|(_, path_len)| path_len).sum::<usize>();
+        let with_paths = later.map(move |(change, path_len)| {
+            let path: Vec<u8> = self.paths.range(at..at + path_len).copied().collect();
+            at += path_len;
+            (change, String::from_utf8_lossy(&path).into())
+        });
+        (self.after <= zxid || mutant!("recent_changes_with_gap")).then_some(with_paths)
     }
 }

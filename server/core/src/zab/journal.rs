@@ -289,7 +289,13 @@ impl Journal {
 
     /// The first transaction that is logged or being logged and not yet committed.
     pub(crate) fn next_uncommitted(&self) -> Option<&Arc<LoggedTxn>> {
-        let at = self.entries.partition_point(|txn| txn.header.zxid <= self.committed);
+        let first = self.entries.front()?.header.zxid;
+        // Within one epoch, zxids have no gaps.
+        let at = if first.epoch() == self.appended.epoch() {
+            usize::try_from(self.committed.0.saturating_sub(first.0) + 1).unwrap_or(0)
+        } else {
+            self.entries.partition_point(|txn| txn.header.zxid <= self.committed)
+        };
         self.entries.get(at)
     }
 

@@ -94,6 +94,10 @@ impl ObserverMaster {
                     None
                 }
             },
+            LinkEvent::Commits { .. } => {
+                self.drop_observer(ctx, link, "unexpected Commit".to_owned());
+                None
+            }
             LinkEvent::Closed { .. } => {
                 self.handlers.remove(&link);
                 None

@@ -1,6 +1,8 @@
 //! Packets of the quorum port, as learners and those who serve them build and read them (upstream `Learner`,
 //! `LearnerHandler`).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
@@ -25,7 +27,7 @@ pub(crate) struct ForwardedRequest {
     pub cxid: i32,
     pub op: i32,
     pub body: Bytes,
-    pub auth: Vec<Id>,
+    pub auth: Arc<[Id]>,
 }
 
 impl ForwardedRequest {
@@ -36,7 +38,7 @@ impl ForwardedRequest {
         let mut head =
             || -> Result<_, zk_jute::DecodeError> { Ok((reader.i64()?, reader.i32()?, reader.i32()?)) };
         let (session, cxid, op) = head().map_err(|error| format!("REQUEST: {error}"))?;
-        let auth = packet.auth_info.clone().unwrap_or_default();
+        let auth = packet.auth_info.as_deref().unwrap_or_default().into();
         Ok(Self { session: SessionId(session), cxid, op, body: data.slice(16..), auth })
     }
 
@@ -51,7 +53,7 @@ impl ForwardedRequest {
             kind: PacketType::Request,
             zxid: Zxid(-1),
             data: Some(data.into()),
-            auth_info: Some(self.auth.clone()),
+            auth_info: Some(self.auth.to_vec()),
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, ErrorCode, OpCode, ServerId, SessionId, Zxid};
 
@@ -20,6 +21,9 @@ use crate::tree::DataTree;
 
 /// Least time between two warnings that memory is full.
 const WARNING_PAUSE_MS: u64 = 60_000;
+
+/// The transactions of one request.
+pub(crate) type Proposed = SmallVec<[Arc<LoggedTxn>; 1]>;
 
 /// Orders writes and owns the sessions.
 #[derive(Debug)]
@@ -60,7 +64,7 @@ impl Primary {
         &mut self,
         ctx: &mut Ctx<'_>,
         request: &ProposedRequest,
-    ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
+    ) -> Result<Proposed, RoleEnd> {
         let next = self.next_zxid(ctx)?;
         self.enter_epoch(ctx, next.epoch());
         if request.session == SessionId(0) {
@@ -79,7 +83,7 @@ impl Primary {
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
         }
-        let mut proposed = Vec::with_capacity(txns.len());
+        let mut proposed = Proposed::new();
         for txn in txns {
             self.last_zxid = txn.header.zxid;
             let txn = Arc::new(txn);
@@ -199,7 +203,7 @@ impl Primary {
                 cxid: 0,
                 op,
                 body: Bytes::new(),
-                auth: Vec::new(),
+                auth: Arc::default(),
                 owner,
             });
         }
@@ -262,7 +266,7 @@ impl Primary {
         ctx: &mut Ctx<'_>,
         conn: ConnId,
         command: ClientCommand,
-    ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
+    ) -> Result<Proposed, RoleEnd> {
         match command {
             ClientCommand::CreateSession { timeout_ms } => {
                 let session = self.sessions.create(timeout_ms, ctx.now, |_| false);
@@ -271,16 +275,16 @@ impl Primary {
             }
             ClientCommand::Reattach { session, timeout_ms } => {
                 self.reattach(ctx, session, PendingSession { conn, timeout_ms });
-                Ok(Vec::new())
+                Ok(Proposed::new())
             }
             ClientCommand::Request(request) => self.client_request(ctx, conn, request),
             ClientCommand::Touch { session, timeout_ms } => {
                 self.sessions.touch(session, timeout_ms, ctx.now);
-                Ok(Vec::new())
+                Ok(Proposed::new())
             }
             ClientCommand::Disconnected => {
                 ctx.base.clients.disconnected(conn);
-                Ok(Vec::new())
+                Ok(Proposed::new())
             }
         }
     }
@@ -291,11 +295,11 @@ impl Primary {
         ctx: &mut Ctx<'_>,
         session: SessionId,
         timeout_ms: i32,
-    ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
+    ) -> Result<Proposed, RoleEnd> {
         let body = Bytes::copy_from_slice(&timeout_ms.to_be_bytes());
         let owner = ctx.base.my_id();
         let op = OpCode::CreateSession as i32;
-        self.submit(ctx, &ProposedRequest { session, cxid: 0, op, body, auth: Vec::new(), owner })
+        self.submit(ctx, &ProposedRequest { session, cxid: 0, op, body, auth: Arc::default(), owner })
     }
 
     fn reattach(&mut self, ctx: &mut Ctx<'_>, session: SessionId, pending: PendingSession) {
@@ -315,20 +319,21 @@ impl Primary {
         ctx: &mut Ctx<'_>,
         conn: ConnId,
         request: ClientRequest,
-    ) -> Result<Vec<Arc<LoggedTxn>>, RoleEnd> {
+    ) -> Result<Proposed, RoleEnd> {
         if !ctx.base.clients.owns(conn, request.session) {
             Clients::tell(conn, ClientMessage::Close, ctx.out);
-            return Ok(Vec::new());
+            return Ok(Proposed::new());
         }
         if request.op == OpCode::Sync as i32 {
             let (after, applied) = (self.last_proposed(ctx), ctx.base.journal.applied());
             ctx.base.clients.syncing(conn, request, Some(after));
             ctx.base.clients.answer_in_turn(applied, ctx.out);
-            return Ok(Vec::new());
+            return Ok(Proposed::new());
         }
         let upgrade = ctx.upgrade_for(&request);
-        let ClientRequest { session, xid, op, body, auth } = request.clone();
-        let mut proposed = Vec::new();
+        let ClientRequest { session, xid, op, .. } = request;
+        let (body, auth) = (request.body.clone(), request.auth.clone());
+        let mut proposed = Proposed::new();
         match upgrade {
             SessionUpgrade::Forbidden => ctx.base.clients.waiting_for_refusal(conn, request),
             SessionUpgrade::NotNeeded => ctx.base.clients.waiting(conn, request),

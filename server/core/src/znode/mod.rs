@@ -3,6 +3,8 @@
 mod acl;
 mod ip;
 pub mod path;
+mod shared_acl;
 
 pub use acl::{check_acl, masked_acl};
 pub use ip::{ip_matches, is_valid_ip};
+pub(crate) use shared_acl::{OPEN_ACL, SharedAcl};

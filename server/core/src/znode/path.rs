@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+pub(crate) const ROOT: &str = "/";
+
 /// Why a path is not one. The texts are upstream's, positions count UTF-16 units as Java does.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PathError {
@@ -38,6 +40,13 @@ fn check(path: &str, sequential: bool) -> Result<(), PathError> {
     }
     if path.ends_with('/') && !sequential {
         return Err(PathError::TrailingSlash);
+    }
+    // Most paths have only printable ASCII, and no segment that is empty or begins with a dot.
+    let pairs = path.bytes().zip(path.bytes().skip(1));
+    let is_doubtful =
+        |(last, byte): (u8, u8)| !matches!(byte, b' '..=b'~') | (last == b'/') & (byte | 1 == b'/');
+    if !pairs.fold(false, |found, pair| found | is_doubtful(pair)) {
+        return Ok(());
     }
     match first_fault(path, suffix) {
         None => Ok(()),
@@ -83,7 +92,9 @@ pub fn parent(path: &str) -> Option<&str> {
 
 /// First segment of `path`: the node below the root that it is, or is under. `None` for the root itself.
 pub fn top(path: &str) -> Option<&str> {
-    path.split('/').nth(1).filter(|name| !name.is_empty())
+    let slash = |text: &str| text.bytes().position(|byte| byte == b'/');
+    let rest = &path[slash(path)? + 1..];
+    Some(&rest[..slash(rest).unwrap_or(rest.len())]).filter(|name| !name.is_empty())
 }
 
 /// Last segment of `path`.

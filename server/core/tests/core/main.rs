@@ -1,6 +1,7 @@
 //! The core by its public interface: elections, whole ensembles of peers, the request pipeline, the tree.
 
 mod audit;
+mod costs;
 mod dice;
 mod extreme_numbers;
 mod fast_leader_election;

@@ -116,7 +116,7 @@ impl Leader {
 struct Image {
     zxid: Zxid,
     head: SnapshotHead,
-    nodes: Vec<SnapshotNode>,
+    nodes: Vec<SnapshotNode<'static>>,
     tail: SnapshotTail,
 }
 
@@ -136,7 +136,7 @@ impl Image {
 struct Serializer<'a> {
     tree: DataTree,
     log: &'a [LoggedTxn],
-    nodes: Vec<SnapshotNode>,
+    nodes: Vec<SnapshotNode<'static>>,
 }
 
 impl Serializer<'_> {
@@ -163,13 +163,13 @@ impl Serializer<'_> {
     fn node(&mut self, path: &str, dice: &mut Dice) {
         let seen = self.go_on(dice);
         let Some(node) = seen.node(path) else { return };
-        let children: Vec<Arc<str>> = node.child_paths().cloned().collect();
+        let children: Vec<_> = node.child_names().map(|name| format!("{path}/{name}")).collect();
         // With the number of its ACL, which the map in the image's head may lack.
         seen.visit_nodes(&mut |other| {
             if *other.path != *path {
                 return ControlFlow::Continue(());
             }
-            self.nodes.push(other.clone());
+            self.nodes.push(other.clone().into_owned());
             ControlFlow::Break(())
         });
         for child in children {
@@ -190,7 +190,7 @@ fn fuzzy_image(tree: &DataTree, log: &[LoggedTxn], dice: &mut Dice) -> Image {
         let first = dice.below(nodes.len());
         for read in &mut nodes[first..] {
             if let Some(node) = beyond.node(&read.path) {
-                (read.stat, read.data) = (node.stat(), node.data().cloned());
+                (read.stat, read.data) = (node.stat(), node.data().map(|data| data.to_vec().into()));
             }
         }
     }
@@ -269,7 +269,7 @@ fn image_with(tree: &DataTree, log: &[LoggedTxn], later: usize) -> Image {
     let mut late = tree.clone();
     log[..later].iter().for_each(|txn| assert_eq!(apply(&mut late, txn), None));
     late.visit_nodes(&mut |node| {
-        nodes.push(node.clone());
+        nodes.push(node.clone().into_owned());
         ControlFlow::Continue(())
     });
     Image { zxid: tree.last_processed(), head: tree.head(), nodes, tail: tree.tail() }

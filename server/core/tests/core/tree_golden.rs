@@ -107,7 +107,7 @@ impl Run {
         let node = self.tree.node(path).unwrap();
         let text = match node.data() {
             None => "null".to_owned(),
-            Some(data) if data.is_empty() => "empty".to_owned(),
+            Some([]) => "empty".to_owned(),
             Some(data) => String::from_utf8(data.to_vec()).unwrap(),
         };
         let acl: String = self
@@ -118,7 +118,8 @@ impl Run {
             .collect();
         let below = self.tree.descendants(path);
         writeln!(self.out, "node {path} {text} [{acl}] {} below={below}", stat(&node.client_stat())).unwrap();
-        let children: Vec<Arc<str>> = node.child_paths().cloned().collect();
+        let children: Vec<_> =
+            node.child_names().map(|name| format!("{}/{name}", path.trim_end_matches('/'))).collect();
         children.iter().for_each(|child| self.dump(child));
     }
 }

@@ -68,14 +68,14 @@ fn grown() -> DataTree {
 
 struct Image {
     head: SnapshotHead,
-    nodes: Vec<SnapshotNode>,
+    nodes: Vec<SnapshotNode<'static>>,
     tail: SnapshotTail,
 }
 
 fn read_out(tree: &DataTree) -> Image {
     let mut nodes = Vec::new();
     let complete = tree.visit_nodes(&mut |node| {
-        nodes.push(node.clone());
+        nodes.push(node.clone().into_owned());
         ControlFlow::Continue(())
     });
     assert!(complete);
@@ -127,7 +127,7 @@ fn an_image_keeps_its_moment_while_the_tree_goes_on() {
     let image = tree.clone();
     let before = read_out(&image);
     let mut zxid = 402;
-    for path in image.node("/p").unwrap().child_paths().cloned().collect::<Vec<_>>() {
+    for path in image.node("/p").unwrap().child_names().map(|name| format!("/p/{name}")) {
         apply(&mut tree, &set(zxid, &path, "changed"));
         if tree.node(&path).unwrap().num_children() == 0 {
             apply(&mut tree, &delete(zxid + 1, &path));
@@ -153,7 +153,7 @@ fn the_running_digest_is_the_digest_of_what_is_there() {
 #[test]
 fn an_image_with_another_digest_than_its_nodes_is_refused() {
     let mut image = read_out(&grown());
-    image.nodes[9].data = Some(Bytes::from_static(b"rotten"));
+    image.nodes[9].data = Some(b"rotten".into());
     let error = read_in(&image, 401).unwrap().confirm(&[]).unwrap_err();
     let (_, _, digest) = image.tail.digest.unwrap();
     assert!(error.contains(&format!("{digest:#x}")) && error.contains("0x191"), "{error}");
@@ -185,7 +185,7 @@ fn a_node_with_an_acl_that_the_image_lacks_is_closed_and_counted_until_it_is_nam
     assert!(!may(copy.acl(node)));
     // A new list never takes the number that the image named.
     let path = affected[0].path.clone();
-    let again = Txn::SetAcl { path: path.clone(), acl: dangling.1.clone(), version: 1 };
+    let again = Txn::SetAcl { path: path.as_ref().into(), acl: dangling.1.clone(), version: 1 };
     assert_eq!(apply(&mut copy, &logged(402, OpCode::SetAcl, again)), 0);
     assert_eq!(**copy.acl(copy.node(&path).unwrap()), *dangling.1);
     assert!(!may(copy.acl(copy.node(&affected[1].path).unwrap())));
@@ -339,7 +339,7 @@ fn the_configuration_is_published_outside_the_digest_even_where_its_node_is_miss
     let digest = tree.digest();
     tree.init_config(b"server.1=a", 0x1_0000_0000, 5);
     let node = tree.node("/zookeeper/config").unwrap();
-    assert_eq!(&**node.data().unwrap(), b"server.1=a");
+    assert_eq!(node.data().unwrap(), b"server.1=a");
     assert_eq!((node.stat().version, node.mzxid()), (-1, 0x1_0000_0000));
     assert_eq!(tree.digest(), digest);
     assert!(tree.node("/zookeeper").unwrap().child_names().any(|name| name == "config"));

@@ -49,7 +49,7 @@ fn a_fork_is_named_by_a_node() {
         [("+/a/c", "", "/a"), ("+/a/c", "+/a/d", "/a"), ("-/a/b", "", "/a"), ("=/a/b", "=/a/b", "/a/b")]
     {
         let (own, other) = (after(&shared, 1, 2, ours), after(&shared, 2, 3, theirs));
-        assert_eq!(own.outline().contradiction(&other), Some(path), "{ours} and {theirs}");
+        assert_eq!(own.outline().contradiction(&other).as_deref(), Some(path), "{ours} and {theirs}");
     }
 }
 

@@ -136,6 +136,13 @@ impl Reader {
         Ok(Some(len))
     }
 
+    /// Steps over `bytes` if they come next.
+    pub(crate) fn skip_if(&mut self, bytes: &[u8]) -> bool {
+        let found = self.limit >= bytes.len() && self.buf[self.pos..].starts_with(bytes);
+        self.pos += if found { bytes.len() } else { 0 };
+        found
+    }
+
     /// Steps over `len` bytes.
     fn skip(&mut self, len: usize) -> Result<(), DecodeError> {
         if len > self.remaining() {
@@ -145,7 +152,7 @@ impl Reader {
         Ok(())
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let Some(bytes) = self.buf[self.pos..].first_chunk::<N>() else { return Err(self.eof(N)) };
         let array = *bytes;
         self.pos += N;

@@ -12,7 +12,7 @@ const REPLACEMENT: char = char::REPLACEMENT_CHARACTER;
 ///
 /// This differs from [`String::from_utf8_lossy`] in one point: an encoded surrogate (`ED A0..BF xx`) is one
 /// malformed sequence of up to three bytes, not three of one byte.
-pub(super) fn decode_java_utf8(bytes: &[u8]) -> Cow<'_, str> {
+pub(crate) fn decode_java_utf8(bytes: &[u8]) -> Cow<'_, str> {
     let mut rest = bytes;
     let mut out = String::new();
     loop {

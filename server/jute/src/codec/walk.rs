@@ -34,10 +34,13 @@ impl<'a> Walk<'a> {
     }
 
     pub(crate) fn i32(&mut self) -> Result<i32, DecodeError> {
+        self.array().map(i32::from_be_bytes)
+    }
+
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let at = self.pos;
-        self.skip(4)?;
-        let field = self.bytes[at..].first_chunk().expect("skip saw four bytes");
-        Ok(i32::from_be_bytes(*field))
+        self.skip(N)?;
+        Ok(*self.bytes[at..].first_chunk().expect("skip saw the bytes"))
     }
 
     /// A buffer or string; `None` is null.

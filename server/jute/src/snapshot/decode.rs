@@ -1,11 +1,13 @@
 //! Reading a database piece by piece from chunks of any size (upstream `SerializeUtils.deserializeSnapshot`), so that
 //! a file and a SNAP stream are read by the same code and neither is in memory as a whole.
 
-use bytes::{Bytes, BytesMut};
+use std::borrow::Cow;
+
+use bytes::Bytes;
 
 use super::encode::END_PATH;
 use super::{SnapshotHead, SnapshotNode};
-use crate::codec::{DecodeError, Reader, Walk, incomplete_as_none};
+use crate::codec::{DecodeError, Reader, Walk, decode_java_utf8, incomplete_as_none};
 use crate::ids::SessionId;
 use crate::records::{Acl, StatPersisted};
 
@@ -15,9 +17,9 @@ pub const MAX_RECORD_LEN: usize = 64 << 20;
 
 /// One part of a serialized database, in stream order: one head, then nodes, then the end.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SnapshotPiece {
+pub enum SnapshotPiece<'a> {
     Head(SnapshotHead),
-    Node(SnapshotNode),
+    Node(SnapshotNode<'a>),
     End,
 }
 
@@ -38,9 +40,11 @@ enum Stage {
 /// grows by what was actually received.
 #[derive(Debug)]
 pub struct SnapshotDecoder {
-    received: BytesMut,
-    /// Bytes consumed before `received`.
-    consumed: usize,
+    received: Vec<u8>,
+    /// Bytes of `received` that are decoded.
+    at: usize,
+    /// Bytes of the stream before `received`.
+    dropped: usize,
     /// Where in the stream the current record starts, for the offsets of errors.
     record_start: usize,
     stage: Stage,
@@ -63,8 +67,9 @@ impl SnapshotDecoder {
     /// A decoder that refuses single records longer than `limit` bytes.
     pub fn with_limit(limit: usize) -> Self {
         Self {
-            received: BytesMut::new(),
-            consumed: 0,
+            received: Vec::new(),
+            at: 0,
+            dropped: 0,
             record_start: 0,
             stage: Stage::SessionCount,
             head: SnapshotHead::default(),
@@ -74,6 +79,8 @@ impl SnapshotDecoder {
 
     /// Adds the next bytes of the stream.
     pub fn push(&mut self, chunk: &[u8]) {
+        self.received.drain(..self.at);
+        self.dropped += std::mem::take(&mut self.at);
         self.received.extend_from_slice(chunk);
     }
 
@@ -85,23 +92,37 @@ impl SnapshotDecoder {
         clippy::should_implement_trait,
         reason = "a None here asks for more bytes, it does not end anything"
     )]
-    pub fn next(&mut self) -> Result<Option<SnapshotPiece>, DecodeError> {
-        self.step().map_err(|error| DecodeError { offset: self.record_start + error.offset, ..error })
+    pub fn next(&mut self) -> Result<Option<SnapshotPiece<'_>>, DecodeError> {
+        if self.stage != Stage::Nodes {
+            return self
+                .step()
+                .map_err(|error| DecodeError { offset: self.record_start + error.offset, ..error });
+        }
+        let mut record = Walk::new(&self.received[self.at..], self.limit);
+        let piece = incomplete_as_none(node(&mut record))
+            .map_err(|error| DecodeError { offset: self.dropped + self.at + error.offset, ..error })?;
+        match piece {
+            Some(SnapshotPiece::End) => self.stage = Stage::Done,
+            Some(_) => {}
+            None => return Ok(None),
+        }
+        self.at += record.position();
+        Ok(piece)
     }
 
     /// Bytes after the end, which belong to whatever follows the database; before the end, what is not decoded yet.
     pub fn take_rest(&mut self) -> Vec<u8> {
-        let rest = self.received.split().to_vec();
-        self.consumed += rest.len();
-        rest
+        let from = std::mem::replace(&mut self.at, self.received.len());
+        self.received[from..].to_vec()
     }
 
     /// Bytes of the stream decoded so far; after the end, the length of the database.
     pub const fn position(&self) -> usize {
-        self.consumed
+        self.dropped + self.at
     }
 
-    fn step(&mut self) -> Result<Option<SnapshotPiece>, DecodeError> {
+    /// Decodes the head.
+    fn step(&mut self) -> Result<Option<SnapshotPiece<'static>>, DecodeError> {
         loop {
             match self.stage {
                 Stage::SessionCount => {
@@ -127,8 +148,7 @@ impl SnapshotDecoder {
                     self.head.acls.push(entry);
                     self.stage = Stage::Acls { left: left - 1 };
                 }
-                Stage::Nodes => return self.take_node(),
-                Stage::Done => return Ok(None),
+                Stage::Nodes | Stage::Done => return Ok(None),
             }
         }
     }
@@ -138,14 +158,14 @@ impl SnapshotDecoder {
         &mut self,
         walk: impl FnOnce(&mut Walk<'_>) -> Result<(), DecodeError>,
     ) -> Result<Option<Reader>, DecodeError> {
-        self.record_start = self.consumed;
-        let mut record = Walk::new(&self.received, self.limit);
+        self.record_start = self.position();
+        let mut record = Walk::new(&self.received[self.at..], self.limit);
         if incomplete_as_none(walk(&mut record))?.is_none() {
             return Ok(None);
         }
         let len = record.position();
-        let bytes = self.received.split_to(len).freeze();
-        self.consumed += len;
+        let bytes = Bytes::copy_from_slice(&self.received[self.at..self.at + len]);
+        self.at += len;
         Ok(Some(Reader::new(bytes)))
     }
 
@@ -173,29 +193,15 @@ impl SnapshotDecoder {
         let list = Acl::decode_list(&mut r)?.ok_or(DecodeError::null(8, "list in the ACL map"))?;
         Ok(Some((key, list)))
     }
+}
 
-    fn take_node(&mut self) -> Result<Option<SnapshotPiece>, DecodeError> {
-        let mut is_end = false;
-        let record = self.take_record(|walk| {
-            let path = walk.sized()?;
-            is_end = path == Some(END_PATH.as_bytes());
-            if is_end {
-                return Ok(());
-            }
-            walk.skip_sized()?;
-            walk.skip(8 + StatPersisted::ENCODED_LEN)
-        })?;
-        let Some(mut r) = record else { return Ok(None) };
-        if is_end {
-            self.stage = Stage::Done;
-            return Ok(Some(SnapshotPiece::End));
-        }
-        Ok(Some(SnapshotPiece::Node(SnapshotNode {
-            path: r.string_required("path of a node")?,
-            // A copy, because the node outlives the stream and must not keep the chunk it came in.
-            data: r.buffer()?.map(|data| Bytes::copy_from_slice(&data)),
-            acl: r.i64()?,
-            stat: StatPersisted::decode(&mut r)?,
-        })))
+fn node<'a>(record: &mut Walk<'a>) -> Result<SnapshotPiece<'a>, DecodeError> {
+    let path = record.sized()?;
+    if path == Some(END_PATH.as_bytes()) {
+        return Ok(SnapshotPiece::End);
     }
+    let data = record.sized()?.map(Cow::from);
+    let (acl, stat) = (i64::from_be_bytes(record.array()?), StatPersisted::from_bytes(&record.array()?));
+    let path = decode_java_utf8(path.ok_or(DecodeError::null(0, "path of a node"))?);
+    Ok(SnapshotPiece::Node(SnapshotNode { path, data, acl, stat }))
 }

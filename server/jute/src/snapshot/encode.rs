@@ -31,7 +31,7 @@ pub fn encode_head(head: &SnapshotHead, out: &mut Vec<u8>) {
 ///
 /// # Panics
 /// If the path is "/", which ends the nodes; the root's path is "".
-pub fn encode_node(node: &SnapshotNode, out: &mut Vec<u8>) {
+pub fn encode_node(node: &SnapshotNode<'_>, out: &mut Vec<u8>) {
     assert!(&*node.path != END_PATH, "the root's path is empty in a snapshot");
     let mut w = Writer::new(out);
     w.string(&node.path);

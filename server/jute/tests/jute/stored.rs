@@ -142,13 +142,17 @@ fn a_multi_in_a_multi_is_refused() {
 }
 
 /// Decodes `bytes` in chunks of `chunk` bytes.
-fn pieces(bytes: &[u8], chunk: usize) -> (Vec<SnapshotPiece>, Vec<u8>) {
+fn pieces(bytes: &[u8], chunk: usize) -> (Vec<SnapshotPiece<'static>>, Vec<u8>) {
     let mut decoder = SnapshotDecoder::new();
     let mut pieces = Vec::new();
     for part in bytes.chunks(chunk) {
         decoder.push(part);
         while let Some(piece) = decoder.next().expect("a snapshot") {
-            pieces.push(piece);
+            pieces.push(match piece {
+                SnapshotPiece::Head(head) => SnapshotPiece::Head(head),
+                SnapshotPiece::Node(node) => SnapshotPiece::Node(node.into_owned()),
+                SnapshotPiece::End => SnapshotPiece::End,
+            });
         }
     }
     (pieces, decoder.take_rest())
@@ -185,12 +189,12 @@ fn an_upstream_snapshot_has_the_sessions_acls_and_nodes_that_were_put_in() {
         SnapshotPiece::Node(node) => Some(node),
         SnapshotPiece::Head(_) | SnapshotPiece::End => None,
     });
-    let nodes: Vec<&SnapshotNode> = nodes.collect();
+    let nodes: Vec<&SnapshotNode<'_>> = nodes.collect();
     assert_eq!(nodes.first().map(|node| &*node.path), Some(""));
     let node = |path: &str| nodes.iter().find(|node| &*node.path == path).copied().expect("the node");
     let expected = SnapshotNode {
-        path: text("/a"),
-        data: data(),
+        path: "/a".into(),
+        data: data().map(|data| data.to_vec().into()),
         acl: key,
         stat: StatPersisted {
             czxid: 0x1_0000_0001,
@@ -205,7 +209,7 @@ fn an_upstream_snapshot_has_the_sessions_acls_and_nodes_that_were_put_in() {
     assert_eq!(node("/a"), &expected);
     assert_eq!(node("/b").data, None);
     assert_eq!(node("/b").stat.cversion, 1);
-    assert_eq!(node("/b/ż").data, Some(Bytes::from_static(b"x")));
+    assert_eq!(node("/b/ż").data.as_deref(), Some(&b"x"[..]));
     assert_eq!(whole.last(), Some(&SnapshotPiece::End));
 }
 

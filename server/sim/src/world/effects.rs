@@ -222,6 +222,7 @@ impl World {
         let line = match event {
             LinkEvent::Packet(packet) if packet.kind == PacketType::Ping => return,
             LinkEvent::Packet(packet) => format!("{from}->{id} {:?} {}", packet.kind, packet.zxid),
+            LinkEvent::Commits { first, last } => format!("{from}->{id} Commit {first} to {last}"),
             LinkEvent::History(_) => return,
             LinkEvent::Snapshot(tree) => format!("{from}->{id} image {}", tree.last_processed()),
             LinkEvent::Closed { reason } => format!("{id} link closed: {reason}"),

@@ -61,6 +61,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("moves_without_events", Some(47)),
     ("recent_changes_with_gap", Some(49)),
     ("expiry_lost", Some(1)),
+    ("reads_see_later_write", Some(1)),
     ("inquiry_trusts_answers_to_votes", None),
 ];
 

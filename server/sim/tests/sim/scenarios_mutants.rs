@@ -84,7 +84,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
 
 /// Mutants that need short epochs, small limits or every kind of node. Scenarios have none of these, so a sweep catches
 /// them.
-const SWEEP_ONLY: [&str; 7] = [
+const SWEEP_ONLY: [&str; 8] = [
+    "reads_see_later_write",
     "recent_changes_with_gap",
     "epoch_not_entered",
     "backlog_ends_role",

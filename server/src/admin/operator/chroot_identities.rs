@@ -24,26 +24,17 @@ impl Identities<'_> {
     }
 
     /// The first `most` nodes below `root` that need another ACL, with their ACL versions.
-    pub(super) fn changes<'t>(
-        &self,
-        tree: &'t DataTree,
-        root: &str,
-        most: usize,
-    ) -> Vec<(&'t str, Vec<Acl>, i32)> {
+    pub(super) fn changes(&self, tree: &DataTree, root: &str, most: usize) -> Vec<(String, Vec<Acl>, i32)> {
         let mut found = Vec::new();
         // The operator asks every few seconds, and a tree has far fewer ACLs than nodes.
         if tree.head().acls.iter().all(|(_, acl)| self.rewritten(acl).is_none()) {
             return found;
         }
-        let mut stack = Vec::from_iter(tree.node(root).map(|node| node.child_paths()));
-        while let Some(children) = stack.last_mut().filter(|_| found.len() < most) {
-            let Some((path, node)) = children.next().and_then(|path| Some((path, tree.node(path)?))) else {
-                stack.pop();
-                continue;
-            };
-            found.extend(self.rewritten(tree.acl(node)).map(|acl| (&**path, acl, node.stat().aversion)));
-            stack.push(node.child_paths());
-        }
+        tree.walk(root, |path, node| {
+            let acl = self.rewritten(tree.acl(node)).filter(|_| path != root && found.len() < most);
+            found.extend(acl.map(|acl| (path.to_owned(), acl, node.stat().aversion)));
+            found.len() < most
+        });
         found
     }
 

@@ -27,12 +27,12 @@ pub(super) fn writes(tree: &DataTree, chroot: &Chroot, rules: &Rules, state: &mu
     let folder = format!("{QUOTAS}{}", chroot.path);
     let above = successors(parent(&folder), |path| parent(path)).take_while(|path| path.starts_with(QUOTAS));
     let mut related = subtree(tree, &folder);
-    related.extend(above.filter(|path| tree.node(path).is_some()));
+    related.extend(above.filter(|path| tree.node(path).is_some()).map(str::to_owned));
     // Such a node takes no children, or vanishes with the quota.
     let ephemeral = |path: &&str| {
         tree.node(path).is_some_and(|node| matches!(node.ephemeral_type(), EphemeralType::Session(_)))
     };
-    if let Some(path) = related.iter().copied().find(ephemeral) {
+    if let Some(path) = related.iter().map(String::as_str).find(ephemeral) {
         state.unfinished = true;
         return vec![delete(path)];
     }
@@ -46,7 +46,9 @@ pub(super) fn writes(tree: &DataTree, chroot: &Chroot, rules: &Rules, state: &mu
     let mut writes: Vec<Write> = folders.filter_map(|path| set_acl_if_other(tree, path, &closed())).collect();
     let (limits, stats) = (format!("{folder}/{LIMITS}"), format!("{folder}/{STATS}"));
     if chroot.quota.is_empty() {
-        writes.extend([&limits, &stats].into_iter().flat_map(|path| subtree(tree, path)).map(delete));
+        writes.extend(
+            [&limits, &stats].into_iter().flat_map(|path| subtree(tree, path)).map(|path| delete(&path)),
+        );
     } else if state.quota_refusal.is_some() {
         writes
             .extend([&limits, &stats].into_iter().filter_map(|path| set_acl_if_other(tree, path, &closed())));
@@ -55,7 +57,7 @@ pub(super) fn writes(tree: &DataTree, chroot: &Chroot, rules: &Rules, state: &mu
         writes.extend(set_limits(tree, chroot, &limits));
         // A client may have written wrong counts. The server counts the subtree for a new node.
         if !is_closed(tree, &stats) {
-            writes.extend(subtree(tree, &stats).into_iter().map(delete));
+            writes.extend(subtree(tree, &stats).into_iter().map(|path| delete(&path)));
             writes.push(create(
                 &stats,
                 Some(StatsTrack::default().with_counts(0, 0).to_string().into()),
@@ -87,7 +89,7 @@ fn set_limits(tree: &DataTree, chroot: &Chroot, limits: &str) -> Vec<Write> {
     let wanted = chroot.quota.iter().fold(unlimited, |all, (name, value)| all.with(name, *value));
     let data = Some(Bytes::from(wanted.to_string()));
     let Some(present) = tree.node(limits) else { return vec![create(limits, data, closed())] };
-    let differs = present.data() != data.as_ref();
+    let differs = present.data() != data.as_deref();
     let change =
         differs.then(|| (OpCode::SetData, Request::SetData { path: limits.into(), data, version: -1 }));
     set_acl_if_other(tree, limits, &closed()).into_iter().chain(change).collect()

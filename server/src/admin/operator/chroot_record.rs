@@ -69,7 +69,7 @@ impl Record {
 
     /// A server without records gave a new chroot its ACL at once, and changed the ACL of a node that it took over. The
     /// first entry was the owner.
-    fn reconstructed(tree: &DataTree, path: &str, node: &Node, now_ms: i64) -> Self {
+    fn reconstructed(tree: &DataTree, path: &str, node: Node<'_>, now_ms: i64) -> Self {
         let first = tree.acl(node).first();
         let owner = first.filter(|entry| &*entry.id.scheme == "digest" && entry.perms == perms::ALL);
         let created =
@@ -120,8 +120,8 @@ impl Record {
 }
 
 /// The records of the chroots below `path`.
-pub(super) fn records_below<'a>(tree: &'a DataTree, path: &str) -> impl Iterator<Item = &'a str> {
+pub(super) fn records_below(tree: &DataTree, path: &str) -> impl Iterator<Item = String> {
     let prefix = chroot_record(&format!("{path}/"));
-    let all = tree.node(CHROOTS_NODE).into_iter().flat_map(Node::child_paths);
-    all.map(|record| &**record).filter(move |record| record.starts_with(&prefix))
+    let names = tree.node(CHROOTS_NODE).into_iter().flat_map(|records| records.child_names());
+    names.map(|name| format!("{CHROOTS_NODE}/{name}")).filter(move |record| record.starts_with(&prefix))
 }

@@ -67,11 +67,11 @@ pub(super) fn writes(
 /// The records go last, because each request for a further batch needs their proof.
 fn erase(tree: &DataTree, path: &str) -> Vec<Write> {
     if tree.node(path).is_some() {
-        return subtree(tree, path).into_iter().map(delete).collect();
+        return subtree(tree, path).into_iter().map(|path| delete(&path)).collect();
     }
     let roots = [format!("{QUOTAS}{path}"), chroot_record(path)];
     let left = roots.iter().flat_map(|root| subtree(tree, root)).chain(records_below(tree, path));
-    left.take(BATCH).map(delete).collect()
+    left.take(BATCH).map(|path| delete(&path)).collect()
 }
 
 fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Result<Writes, String> {
@@ -98,7 +98,7 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
         ..ChrootState::default()
     };
     rest.extend(chroot_quota::writes(tree, chroot, rules, &mut state));
-    let acls = below.into_iter().map(|(path, acl, version)| set_acl(path, acl, version)).collect();
+    let acls = below.into_iter().map(|(path, acl, version)| set_acl(&path, acl, version)).collect();
     Ok(Writes { record: write_record(tree, path, &record, &acl)?, rest, acls, state })
 }
 

@@ -78,7 +78,8 @@ impl Session {
             xid: self.xid,
             op: *op as i32,
             body,
-            auth: vec![id("super", "zk-operator")],
+            auth: [id("super", "zk-operator")].into(),
+            reads: Vec::new(),
         };
         self.command(ClientCommand::Request(request));
     }

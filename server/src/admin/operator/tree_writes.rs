@@ -24,7 +24,7 @@ pub(super) fn create_with_parents(tree: &DataTree, path: &str, acl: &[Acl], pare
 }
 
 pub(super) fn set_acl_if_other(tree: &DataTree, path: &str, acl: &[Acl]) -> Option<Write> {
-    tree.node(path).filter(|node| tree.acl(node)[..] != *acl).map(|_| set_acl(path, acl.to_vec(), -1))
+    tree.node(path).filter(|node| tree.acl(*node)[..] != *acl).map(|_| set_acl(path, acl.to_vec(), -1))
 }
 
 pub(super) fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> Write {
@@ -41,17 +41,20 @@ pub(super) fn delete(path: &str) -> Write {
 }
 
 /// The first [`BATCH`] nodes from `root` down, children before their parents.
-pub(super) fn subtree<'a>(tree: &'a DataTree, root: &'a str) -> Vec<&'a str> {
-    let open = |path: &'a str| tree.node(path).map(|node| (path, node.child_paths()));
-    let (mut stack, mut found) = (Vec::from_iter(open(root)), Vec::new());
-    while let Some((path, children)) = stack.last_mut().filter(|_| found.len() < BATCH) {
-        match children.next() {
-            Some(child) => stack.extend(open(child)),
-            None => {
-                found.push(*path);
-                stack.pop();
-            }
+pub(super) fn subtree(tree: &DataTree, root: &str) -> Vec<String> {
+    // The last path, and the lengths of it and of its ancestors.
+    let (mut last, mut open, mut found) = (String::new(), Vec::new(), Vec::new());
+    let complete = tree.walk(root, |path, _| {
+        let parent_len = parent(path).map_or(0, str::len);
+        while let Some(len) = open.pop_if(|len| *len > parent_len && found.len() < BATCH) {
+            found.push(last[..len].to_owned());
         }
+        path.clone_into(&mut last);
+        open.push(path.len());
+        found.len() < BATCH
+    });
+    if complete {
+        found.extend(open.into_iter().rev().take(BATCH - found.len()).map(|len| last[..len].to_owned()));
     }
     found
 }

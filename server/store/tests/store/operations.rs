@@ -263,7 +263,7 @@ fn the_limit_for_records_is_the_configurations_for_logs_and_for_snapshots() {
     store.append(zxid(1, 2), &long(zxid(1, 2)).bytes).expect("append");
     store.roll().expect("roll");
     let mut big = image("own", zxid(1, 2));
-    big.nodes[1].data = Some(bytes::Bytes::from(vec![7; 3000]));
+    big.nodes[1].data = Some(vec![7; 3000].into());
     store.write_snapshot(&big, zxid(1, 2)).expect("snapshot");
     log(&mut store, 1, 3..=3);
     let (_, found) = recovered_with(&disk, with(4000));

@@ -241,7 +241,7 @@ impl SnapshotSource for Forged {
         self.head.clone()
     }
 
-    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode) -> ControlFlow<()>) -> bool {
+    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool {
         self.tree.visit_nodes(visit)
     }
 

@@ -249,7 +249,7 @@ fn a_request_beyond_the_places_at_the_core_waits_with_everything_behind_it() {
     for xid in 1..=3 {
         rig.send(xid, &set("/a"));
     }
-    rig.send(4, &get("/", false));
+    rig.send(4, &get("/", true));
     rig.send(5, &set("/a"));
     assert_eq!(rig.sent(), [1, 2]);
     assert!(rig.conn.waits_for_place());

@@ -5,6 +5,7 @@ mod handshake;
 mod login;
 mod memory;
 mod order;
+mod pipelining;
 mod requests;
 
 use std::sync::Arc;

@@ -61,7 +61,7 @@ fn a_write_waits_for_the_reads_before_it() {
     let mut rig = Rig::connected();
     rig.create("/a");
     rig.send(1, &set("/a"));
-    rig.send(2, &get("/a", false));
+    rig.send(2, &get("/a", true));
     rig.send(3, &set("/a"));
     rig.send(4, &set("/a"));
     rig.send(5, &get("/a", false));

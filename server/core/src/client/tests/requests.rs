@@ -13,7 +13,7 @@ fn auth(scheme: &str, auth: &'static [u8]) -> Request {
 fn written_ids(rig: &mut Rig) -> Vec<Id> {
     rig.send(99, &set("/a"));
     match rig.commands().pop() {
-        Some(ClientCommand::Request(request)) => request.auth,
+        Some(ClientCommand::Request(request)) => request.auth.to_vec(),
         other => panic!("a write was expected: {other:?}"),
     }
 }
@@ -26,7 +26,7 @@ fn a_write_goes_to_the_core_unchanged_and_with_the_callers_identities() {
     let [ClientCommand::Request(request)] = &commands[..] else { panic!("one request: {commands:?}") };
     assert_eq!((request.session, request.xid, request.op), (SESSION, 1, OpCode::SetData as i32));
     assert_eq!(request.body, Writer::build(|w| set("/a").encode(w)));
-    assert_eq!(request.auth, [Id { scheme: "ip".into(), id: "10.0.0.1".into() }]);
+    assert_eq!(*request.auth, [Id { scheme: "ip".into(), id: "10.0.0.1".into() }]);
 }
 
 #[test]

@@ -20,20 +20,20 @@ mod write;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use zk_jute::records::Id;
 use zk_jute::request::Request;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest, TxnHeader};
 use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 
+pub use self::close_session::SPLIT_CXID;
+pub use self::guard::{Guard, WriteRoom};
 use self::overlay::Overlay;
 use crate::config::{Membership, Rules};
 use crate::mutants::mutant;
 use crate::session::SessionTracker;
 use crate::time::Now;
 use crate::tree::{DIGEST_VERSION, DataTree};
-
-pub use self::close_session::SPLIT_CXID;
-pub use self::guard::{Guard, WriteRoom};
 
 /// Longest transaction that is proposed, in bytes: what every member reads back from its log and from its leader with
 /// upstream's defaults (`jute.maxbuffer` + `zookeeper.jute.maxbuffer.extrasize`, which is as much again and never below
@@ -56,7 +56,7 @@ pub struct ProposedRequest {
     /// The request record as the client sent it.
     pub body: Bytes,
     /// Identities of the client's connection.
-    pub auth: Vec<Id>,
+    pub auth: Arc<[Id]>,
     /// The member that the client is connected to.
     pub owner: ServerId,
 }
@@ -144,7 +144,7 @@ impl Prep {
         now: Now,
         next_zxid: Zxid,
         request: &ProposedRequest,
-    ) -> Vec<LoggedTxn> {
+    ) -> SmallVec<[LoggedTxn; 1]> {
         self.overlay.begin(tree);
         let mut step = Step {
             rules: &self.rules,
@@ -159,7 +159,11 @@ impl Prep {
             zxid: next_zxid,
             now,
         };
-        if request.op == OpCode::CloseSession as i32 { step.close_session() } else { vec![step.single()] }
+        if request.op == OpCode::CloseSession as i32 {
+            step.close_session().into()
+        } else {
+            [step.single()].into()
+        }
     }
 }
 

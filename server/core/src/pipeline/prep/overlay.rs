@@ -8,14 +8,14 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use foldhash::fast::FixedState;
 use zk_jute::records::{Acl, StatPersisted};
 use zk_jute::{SessionId, Zxid};
 
 use super::growth::{Growth, Pending};
 use crate::config::Rules;
-use crate::tree::{DataTree, EphemeralType, node_digest, node_footprint};
+use crate::tree::{DataTree, EphemeralType, content_checksum, digest_with, node_footprint};
+use crate::znode::SharedAcl;
 
 /// Changes that the overlay keeps room for while nothing is outstanding.
 const KEPT_CAPACITY: usize = 16_384;
@@ -25,16 +25,23 @@ const KEPT_CAPACITY: usize = 16_384;
 pub(super) struct NodeRecord {
     pub stat: StatPersisted,
     pub children: usize,
-    pub acl: Arc<[Acl]>,
-    pub data: Option<Bytes>,
+    pub acl: SharedAcl,
+    pub data_len: usize,
+    /// See [`content_checksum`].
+    content: u32,
     /// Part of the tree digest; 0 if digests are off.
     digest: i64,
 }
 
 impl NodeRecord {
     /// A node about to be created.
-    pub(super) const fn new(stat: StatPersisted, acl: Arc<[Acl]>, data: Option<Bytes>) -> Self {
-        Self { stat, children: 0, acl, data, digest: 0 }
+    pub(super) fn new(path: &str, stat: StatPersisted, acl: &[Acl], data: Option<&[u8]>) -> Self {
+        Self { stat, children: 0, acl: SharedAcl::copy(acl), data_len: 0, content: 0, digest: 0 }
+            .with_data(path, data)
+    }
+
+    pub(super) fn with_data(self, path: &str, data: Option<&[u8]>) -> Self {
+        Self { data_len: data.map_or(0, <[u8]>::len), content: content_checksum(path, data), ..self }
     }
 
     pub(super) fn ephemeral_type(&self) -> EphemeralType {
@@ -43,7 +50,7 @@ impl NodeRecord {
 
     /// What the node counts in memory and in a quota.
     fn size(&self, path: &str) -> Growth {
-        let bytes = self.data.as_ref().map_or(0, Bytes::len);
+        let bytes = self.data_len;
         let memory = node_footprint(path, bytes, self.children > 0, self.ephemeral_type());
         Growth { memory: memory.cast_signed(), nodes: 1, bytes: bytes as i64 }
     }
@@ -61,7 +68,7 @@ struct Slot {
     /// Of the last change.
     zxid: Zxid,
     /// `None`: deleted.
-    record: Option<Arc<NodeRecord>>,
+    record: Option<NodeRecord>,
 }
 
 /// What a session gains (true) or loses (false), and with which transaction.
@@ -162,15 +169,15 @@ impl Overlay {
 
     pub(super) fn committed(&mut self, zxid: Zxid) {
         while let Some(change) = self.log.pop_front_if(|change| change.zxid <= zxid) {
-            if let Entry::Occupied(slot) = self.nodes.entry(change.path.clone())
-                && slot.get().zxid == change.zxid
-            {
-                slot.remove();
-            }
             if let Some(session) = change.session {
                 self.drop_owned(session, &change);
             }
             self.pending.count(&change.path, change.growth, -1);
+            if let Entry::Occupied(slot) = self.nodes.entry(change.path)
+                && slot.get().zxid == change.zxid
+            {
+                slot.remove();
+            }
         }
         if self.log.is_empty() && self.log.capacity() > 4 * KEPT_CAPACITY {
             self.undo = Vec::new();
@@ -220,21 +227,27 @@ impl Overlay {
     }
 
     /// The node at `path` after everything outstanding; "" is the root.
-    pub(super) fn get(&self, tree: &DataTree, path: &str) -> Option<Arc<NodeRecord>> {
+    pub(super) fn get(&self, tree: &DataTree, path: &str) -> Option<NodeRecord> {
         let path = if path.is_empty() { "/" } else { path };
         if let Some(slot) = self.nodes.get(path) {
             return slot.record.clone();
         }
         let node = tree.node(path)?;
-        let stat = node.stat();
-        let data = node.data().cloned();
-        Some(Arc::new(NodeRecord {
+        let (stat, content) = (node.stat(), node.content_checksum());
+        Some(NodeRecord {
             stat,
             children: node.num_children(),
-            acl: tree.acl(node).clone(),
-            digest: self.node_digest(path, data.as_ref(), &stat),
-            data,
-        }))
+            acl: SharedAcl::of(tree.acl(node)),
+            data_len: node.data_len(),
+            content,
+            digest: self.node_digest(path, content, &stat),
+        })
+    }
+
+    /// `path` as a key, where "" is the root. Many changes have the same parent, and share its text.
+    pub(super) fn key(&self, path: &str) -> Arc<str> {
+        let path = if path.is_empty() { "/" } else { path };
+        self.nodes.get_key_value(path).map_or_else(|| path.into(), |(key, _)| key.clone())
     }
 
     /// Creates or changes a node. `before` is what [`Self::get`] returned for it.
@@ -245,10 +258,10 @@ impl Overlay {
         before: Option<&NodeRecord>,
         mut after: NodeRecord,
     ) {
-        after.digest = self.node_digest(&path, after.data.as_ref(), &after.stat);
+        after.digest = self.node_digest(&path, after.content, &after.stat);
         let session = if before.is_none() { after.session() } else { None };
         self.move_digest(before.map_or(0, |record| record.digest), after.digest);
-        self.record(path, zxid, (before, Some(Arc::new(after))), session.map(|session| (session, true)));
+        self.record(path, zxid, (before, Some(after)), session.map(|session| (session, true)));
     }
 
     /// Deletes a node. `before` is what [`Self::get`] returned for it.
@@ -274,11 +287,11 @@ impl Overlay {
         &mut self,
         path: Arc<str>,
         zxid: Zxid,
-        (before, record): (Option<&NodeRecord>, Option<Arc<NodeRecord>>),
+        (before, record): (Option<&NodeRecord>, Option<NodeRecord>),
         owned: Option<(SessionId, bool)>,
     ) {
         let [old, new] =
-            [before, record.as_deref()].map(|node| node.map(|node| node.size(&path)).unwrap_or_default());
+            [before, record.as_ref()].map(|node| node.map(|node| node.size(&path)).unwrap_or_default());
         let growth = Growth {
             memory: new.memory - old.memory,
             nodes: new.nodes - old.nodes,
@@ -299,7 +312,7 @@ impl Overlay {
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
     }
 
-    fn node_digest(&self, path: &str, data: Option<&Bytes>, stat: &StatPersisted) -> i64 {
-        if self.digest_enabled { node_digest(path, data.map(|data| &**data), stat) } else { 0 }
+    fn node_digest(&self, path: &str, content: u32, stat: &StatPersisted) -> i64 {
+        if self.digest_enabled { digest_with(path, content, stat).into() } else { 0 }
     }
 }

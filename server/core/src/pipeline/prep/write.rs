@@ -14,7 +14,7 @@ use super::overlay::NodeRecord;
 use crate::pipeline::auth::fixup_acl;
 use crate::pipeline::path::{parent_for_create, parent_for_delete, validate};
 use crate::tree::{CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, chroot_record};
-use crate::znode::{check_acl, path};
+use crate::znode::{SharedAcl, check_acl, path};
 
 /// Data version of the configuration's node, which has its own version in its text.
 const UNCOUNTED: i32 = -1;
@@ -63,7 +63,7 @@ impl Step<'_> {
         if matches!(parent.ephemeral_type(), EphemeralType::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        self.check_quota(&path, create.data.as_ref(), None, 1)?;
+        self.check_quota(&path, create.data.as_ref(), 0, 1)?;
         let owner = self.owner_of(create, mode);
         self.put_child(parent_path, &parent);
         let zxid = self.zxid.0;
@@ -77,7 +77,7 @@ impl Step<'_> {
             ..StatPersisted::default()
         };
         self.carried += create.data.as_ref().map_or(0, Bytes::len);
-        let record = NodeRecord::new(stat, acl.as_slice().into(), create.data.clone());
+        let record = NodeRecord::new(&path, stat, &acl, create.data.as_deref());
         self.overlay.put(path.clone(), self.zxid, None, record);
         self.overlay.add_footprint(self.tree.footprint_of_new(&acl));
         Ok(create_txn(create, mode, path, acl, cversion.wrapping_add(1)))
@@ -118,7 +118,7 @@ impl Step<'_> {
             after.stat.cversion = cversion;
             after.stat.pzxid = self.zxid.0;
         }
-        self.overlay.put(root_or(parent_path), self.zxid, Some(parent), after);
+        self.overlay.put(self.overlay.key(parent_path), self.zxid, Some(parent), after);
     }
 
     pub(super) fn delete(&mut self, path: &Arc<str>, version: i32) -> Result<Txn, ErrorCode> {
@@ -169,9 +169,9 @@ impl Step<'_> {
 
     /// Takes a node without children out, as applying a delete does. Its parent exists, because it does.
     pub(super) fn remove(&mut self, path: &Arc<str>, node: &NodeRecord) {
-        let parent_path = root_or(path::parent(path).expect("the root must not be deleted"));
+        let parent_path = self.overlay.key(path::parent(path).expect("the root must not be deleted"));
         let parent = self.overlay.get(self.tree, &parent_path).expect("the parent of a node must exist");
-        let mut after = NodeRecord::clone(&parent);
+        let mut after = parent.clone();
         after.children = after.children.checked_sub(1).expect("a parent must count its children");
         after.stat.pzxid = after.stat.pzxid.max(self.zxid.0);
         self.overlay.put(parent_path, self.zxid, Some(&parent), after);
@@ -188,13 +188,12 @@ impl Step<'_> {
         validate(path)?;
         let node = self.node(path)?;
         self.check_acl(&node, perms::WRITE)?;
-        self.check_quota(path, data, node.data.as_ref(), 0)?;
+        self.check_quota(path, data, node.data_len, 0)?;
         let version = next_version(node.stat.version, version)?;
-        let mut after = NodeRecord::clone(&node);
+        let mut after = node.clone().with_data(path, data.map(|data| &**data));
         after.stat.version = version;
         after.stat.mtime = self.now.wall_ms;
         after.stat.mzxid = self.zxid.0;
-        after.data = data.cloned();
         self.carried += data.map_or(0, Bytes::len);
         self.overlay.put(path.clone(), self.zxid, Some(&node), after);
         Ok(Txn::SetData { path: path.clone(), data: data.cloned(), version })
@@ -212,9 +211,9 @@ impl Step<'_> {
         let node = self.node(path)?;
         self.check_acl(&node, perms::ADMIN)?;
         let version = next_version(node.stat.aversion, version)?;
-        let mut after = NodeRecord::clone(&node);
+        let mut after = node.clone();
         after.stat.aversion = version;
-        after.acl = acl.as_slice().into();
+        after.acl = SharedAcl::copy(&acl);
         self.overlay.put(path.clone(), self.zxid, Some(&node), after);
         self.overlay.add_footprint(self.tree.footprint_of_new(&acl));
         Ok(Txn::SetAcl { path: path.clone(), acl, version })
@@ -255,16 +254,15 @@ impl Step<'_> {
         }
         let (path, data, version) =
             (Arc::<str>::from(CONFIG_NODE), Some(Bytes::from(next.to_text())), UNCOUNTED);
-        let mut after = NodeRecord::clone(&node);
+        let mut after = node.clone().with_data(&path, data.as_deref());
         after.stat.version = version;
         after.stat.mtime = self.now.wall_ms;
         after.stat.mzxid = self.zxid.0;
-        after.data.clone_from(&data);
         self.overlay.put(path.clone(), self.zxid, Some(&node), after);
         Ok(Txn::SetData { path, data, version })
     }
 
-    fn node(&self, path: &str) -> Result<Arc<NodeRecord>, ErrorCode> {
+    fn node(&self, path: &str) -> Result<NodeRecord, ErrorCode> {
         self.overlay.get(self.tree, path).ok_or(ErrorCode::NoNode)
     }
 
@@ -273,13 +271,13 @@ impl Step<'_> {
         &mut self,
         path: &str,
         data: Option<&Bytes>,
-        before: Option<&Bytes>,
+        before: usize,
         nodes: i64,
     ) -> Result<(), ErrorCode> {
         if !self.rules.enforce_quota {
             return Ok(());
         }
-        let bytes = data.map_or(0, Bytes::len) as i64 - before.map_or(0, Bytes::len) as i64;
+        let bytes = data.map_or(0, Bytes::len) as i64 - before as i64;
         self.tree.check_quota(path, (nodes, bytes), self.overlay.in_quota_of(path)).inspect_err(|_| {
             *self.over_quota = path::top(path).map(Arc::from);
         })
@@ -320,9 +318,4 @@ const fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     } else {
         Err(ErrorCode::BadVersion)
     }
-}
-
-/// The root's key.
-fn root_or(path: &str) -> Arc<str> {
-    if path.is_empty() { Arc::from("/") } else { Arc::from(path) }
 }

@@ -15,7 +15,7 @@ use crate::zab::clients::Hold;
 
 impl Base {
     fn published_configuration(&self) -> Option<Bytes> {
-        self.shared.tree.read().node(CONFIG_NODE)?.data().map(|data| Bytes::copy_from_slice(data))
+        self.shared.tree.read().node(CONFIG_NODE)?.data().map(Bytes::copy_from_slice)
     }
 }
 

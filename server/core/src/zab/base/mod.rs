@@ -354,7 +354,13 @@ impl Ctx<'_> {
                 if self.base.trail.is_some() {
                     self.audit_ephemerals(&tree, txn);
                 }
+                if !mutant!("reads_see_later_write") {
+                    self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
+                }
                 let mut applied = tree.apply(&expiry_or_mutant(txn, self.base.config.my_id), &mut watches);
+                if mutant!("reads_see_later_write") {
+                    self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
+                }
                 if applied.events.has_burst() {
                     // The memory of the deleted nodes goes to their events.
                     self.base.memory.count(&tree, &mut watches, &shared.backlog);

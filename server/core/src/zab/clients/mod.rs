@@ -14,11 +14,12 @@ use zk_jute::request::{MultiResult, Request, Response};
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 
+use crate::config::Rules;
 use crate::effect::{ClientMessage, Effect, Sink};
-use crate::input::{ClientCommand, ClientRequest, ConnId};
+use crate::input::{ClientCommand, ClientRequest, ConnId, EarlierRead};
 use crate::mutants::mutant;
 use crate::time::Instant;
-use crate::tree::Applied;
+use crate::tree::{Applied, DataTree, PlainRead};
 
 /// The xid of the transaction without effect that a leader logs when a client resumes its session.
 pub(crate) const RESUMED_CXID: i32 = i32::MIN + 1;
@@ -86,6 +87,8 @@ pub(crate) struct Clients {
     pub deferred: VecDeque<(ConnId, ClientCommand)>,
     outstanding: u64,
     outstanding_bytes: usize,
+    /// A request in `waiting` may have reads.
+    has_reads: bool,
 }
 
 impl Clients {
@@ -170,6 +173,7 @@ impl Clients {
     }
 
     fn push(&mut self, waiting: Waiting) {
+        self.has_reads = self.has_reads && self.outstanding > 0 || !waiting.request.reads.is_empty();
         self.outstanding += 1;
         self.outstanding_bytes += waiting.bytes();
         self.waiting.entry(waiting.request.session).or_default().push_back(waiting);
@@ -218,6 +222,31 @@ impl Clients {
         }
         if queue.is_empty() {
             self.waiting.remove(&session);
+        }
+    }
+
+    /// `txn` is applied next: answers the reads that its client has sent before it.
+    pub(crate) fn answer_reads(
+        &mut self,
+        txn: &LoggedTxn,
+        tree: &DataTree,
+        rules: &Rules,
+        out: &mut dyn Sink,
+    ) {
+        let queue = self.has_reads.then(|| self.waiting.get_mut(&SessionId(txn.header.client_id)));
+        let head = queue.flatten().and_then(VecDeque::front_mut);
+        let Some(head) = head.filter(|head| head.request.xid == txn.header.cxid) else { return };
+        for EarlierRead { xid, op, body } in std::mem::take(&mut head.request.reads) {
+            let read = PlainRead::parse(op, &body).ok_or(ErrorCode::MarshallingError);
+            let found =
+                read.and_then(|read| Ok(read.response(read.find(tree, &head.request.auth, rules)?)));
+            let (err, response) =
+                found.map_or_else(|code| (code as i32, Response::Empty), |found| (0, found));
+            Self::tell(
+                head.conn,
+                ClientMessage::Reply { xid, zxid: tree.last_processed(), err, response },
+                out,
+            );
         }
     }
 
@@ -398,8 +427,14 @@ mod tests {
     #[test]
     fn a_sync_that_waits_for_the_creation_of_a_session_hides_no_request_behind_it() {
         let mut clients = Clients::default();
-        let request =
-            |xid| ClientRequest { session: SESSION, xid, op: 0, body: "body".into(), auth: Vec::new() };
+        let request = |xid| ClientRequest {
+            session: SESSION,
+            xid,
+            op: 0,
+            body: "body".into(),
+            auth: Arc::default(),
+            reads: Vec::new(),
+        };
         clients.syncing(CONN, request(1), Some(Zxid(4)));
         clients.waiting(CONN, request(2));
         assert_eq!(done(&mut clients, SessionId(2), 0, 4, Txn::CreateSession { timeout_ms: 1 }), [1]);

@@ -185,7 +185,7 @@ impl Leader {
 fn own_request(owner: ServerId) -> ProposedRequest {
     let request = Request::Reconfig { joining: None, leaving: None, new_members: None, config_id: -1 };
     let (op, body) = (OpCode::Reconfig as i32, Writer::build(|writer| request.encode(writer)));
-    ProposedRequest { session: SessionId(0), cxid: 0, op, body, auth: Vec::new(), owner }
+    ProposedRequest { session: SessionId(0), cxid: 0, op, body, auth: Arc::default(), owner }
 }
 
 fn judge(ctx: &Ctx<'_>, body: &Bytes, synced: &[ServerId]) -> Result<Membership, Refusal> {

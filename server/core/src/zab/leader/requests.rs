@@ -32,6 +32,7 @@ impl Leader {
         match event {
             LinkEvent::Accepted => self.accept(ctx, link),
             LinkEvent::Packet(packet) => self.packet(ctx, link, &packet)?,
+            LinkEvent::Commits { .. } => self.drop_learner(ctx, link, "unexpected Commit"),
             LinkEvent::Closed { .. } => {
                 self.remove_learner(ctx, link);
                 self.hand_over_if_settled(ctx)?;
@@ -244,10 +245,11 @@ impl Leader {
             return Ok(Ok(()));
         }
         if let Some(handler) = self.handlers.get_mut(&link).filter(|handler| handler.follower) {
+            let before = handler.acked;
             if let Err(refusal) = handler.acknowledge(zxid) {
                 return Ok(Err(refusal));
             }
-            if zxid.counter().is_multiple_of(ACKS_A_SAMPLE) {
+            if zxid.counter() / ACKS_A_SAMPLE > before.counter() / ACKS_A_SAMPLE {
                 let by = handler.sid;
                 ctx.observe(Observation::Acknowledged { by, zxid });
             }

@@ -197,6 +197,13 @@ impl Learner {
                 Ok(())
             }
             LinkEvent::Packet(packet) => self.packet(ctx, packet),
+            LinkEvent::Commits { first, last } => (first.0..=last.0).map(Zxid).try_for_each(|zxid| {
+                if self.stage == Stage::Broadcast && zxid < last {
+                    self.note_commit(ctx, zxid)
+                } else {
+                    self.packet(ctx, bare(PacketType::Commit, zxid))
+                }
+            }),
             LinkEvent::Snapshot(image) => self.install(ctx, image),
             LinkEvent::Closed { reason } => match self.stage {
                 // Only a follower accepts observers. The next attempt connects to another member.

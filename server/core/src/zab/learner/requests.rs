@@ -1,6 +1,8 @@
 //! What a learner does for clients and observers that are connected to it (upstream `FollowerRequestProcessor`,
 //! `ObserverRequestProcessor`, `LearnerZooKeeperServer`).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{OpCode, SessionId, Zxid};
@@ -54,7 +56,7 @@ impl Learner {
     fn open_session(&self, ctx: &mut Ctx<'_>, session: SessionId, timeout_ms: i32) {
         let body = Bytes::copy_from_slice(&timeout_ms.to_be_bytes());
         let op = OpCode::CreateSession as i32;
-        self.send(ctx, ForwardedRequest { session, cxid: 0, op, body, auth: Vec::new() }.encode());
+        self.send(ctx, ForwardedRequest { session, cxid: 0, op, body, auth: Arc::default() }.encode());
     }
 
     fn client_request(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, request: ClientRequest) {
@@ -63,7 +65,8 @@ impl Learner {
             return;
         }
         let upgrade = ctx.upgrade_for(&request);
-        let ClientRequest { session, xid, op, body, auth } = request.clone();
+        let ClientRequest { session, xid, op, .. } = request;
+        let (body, auth) = (request.body.clone(), request.auth.clone());
         if op == OpCode::Sync as i32 {
             self.syncs.push_back(SyncOrigin::Client(session));
             ctx.base.clients.syncing(conn, request, None);

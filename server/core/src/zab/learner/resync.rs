@@ -6,6 +6,8 @@
 //! ends in an ensemble without writes. A member that becomes leader meanwhile counts as proven, because the others
 //! compare themselves with it.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use zk_jute::{OpCode, SessionId};
 
@@ -53,7 +55,7 @@ impl Learner {
     /// Sends the leader a request that no client made.
     fn request(&self, ctx: &mut Ctx<'_>, session: SessionId, op: OpCode, body: Bytes) {
         let cxid = i32::from(op != OpCode::CreateSession);
-        let request = ForwardedRequest { session, cxid, op: op as i32, body, auth: Vec::new() };
+        let request = ForwardedRequest { session, cxid, op: op as i32, body, auth: Arc::default() };
         self.send(ctx, request.encode());
     }
 }

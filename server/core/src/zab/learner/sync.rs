@@ -244,12 +244,18 @@ impl Learner {
 
     /// COMMIT: must name the first transaction here that is not committed.
     pub(super) fn commit(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
+        self.note_commit(ctx, zxid)?;
+        self.apply(ctx);
+        Ok(())
+    }
+
+    /// The caller applies the transaction.
+    pub(super) fn note_commit(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
         let next = ctx.base.journal.next_uncommitted().map(|txn| txn.header.zxid);
         if next != Some(zxid) {
             return Err(self.stream_fault(ctx, format!("COMMIT {zxid} where {next:?} was due")));
         }
         ctx.base.journal.commit_to(zxid);
-        self.apply(ctx);
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use allocation_counter::measure;
 use bytes::Bytes;
 use zk_core::config::{Configurations, EpochSpan, Membership, MemoryBudget, PeerConfig, Rules, Timing};
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, PersistOp, Port};
@@ -47,6 +48,8 @@ struct Node {
     inputs: VecDeque<Input>,
     messages: Vec<ClientMessage>,
     halted: Option<HaltReason>,
+    /// Of the peer.
+    allocations: u64,
 }
 
 pub(crate) struct World {
@@ -145,6 +148,7 @@ impl World {
                 inputs: VecDeque::new(),
                 messages: Vec::new(),
                 halted: None,
+                allocations: 0,
             };
             world.nodes.insert(id, node);
             world.effects(id, out);
@@ -187,9 +191,9 @@ impl World {
                     assert!(inputs < MESSAGES_AT_ONCE, "members answer each other without an end: {input:?}");
                     let now = self.now();
                     let node = self.node(id);
-                    let mut out = Vec::new();
+                    let mut out = Vec::with_capacity(128);
                     if node.halted.is_none() {
-                        node.peer.handle(now, input, &mut out);
+                        node.allocations += measure(|| node.peer.handle(now, input, &mut out)).count_total;
                     }
                     self.effects(id, out);
                     self.work_disk(id);
@@ -274,7 +278,15 @@ impl World {
 
     fn deliver(&mut self, id: i64, link: LinkId, event: LinkEvent) {
         if let Some((to, theirs)) = self.links.get(&(id, link.0)).copied() {
-            self.node(to).inputs.push_back(Input::Link { link: LinkId(theirs), event });
+            let inputs = &mut self.node(to).inputs;
+            if let (Some(Input::Link { link, event: last }), LinkEvent::Packet(packet)) =
+                (inputs.back_mut(), &event)
+                && link.0 == theirs
+                && last.absorb(packet)
+            {
+                return;
+            }
+            inputs.push_back(Input::Link { link: LinkId(theirs), event });
         }
     }
 
@@ -363,7 +375,8 @@ impl World {
     /// Sends a request of `session`; the error of its answer, if there is one at once.
     pub(crate) fn ask(&mut self, id: i64, session: SessionId, xid: i32, request: &Request) -> Option<i32> {
         let body = Writer::build(|writer| request.encode(writer));
-        let request = ClientRequest { session, xid, op: request.op() as i32, body, auth: Vec::new() };
+        let request =
+            ClientRequest { session, xid, op: request.op() as i32, body, auth: [].into(), reads: Vec::new() };
         let conn = self.conn(id, session);
         self.command(id, conn, ClientCommand::Request(request));
         self.reply(id, xid)
@@ -371,6 +384,30 @@ impl World {
 
     pub(crate) fn create(&mut self, id: i64, session: SessionId, xid: i32, path: &str) -> i32 {
         self.try_create(id, session, xid, path).expect("an answer")
+    }
+
+    /// Sends the requests without waiting, and returns how many have succeeded.
+    pub(crate) fn pipeline(&mut self, id: i64, session: SessionId, requests: &[Request]) -> usize {
+        let (conn, node) = (self.conns[&(id, session.0)], self.node(id));
+        node.messages.clear();
+        for (xid, request) in (1..).zip(requests) {
+            let (op, body) = (request.op() as i32, Writer::build(|w| request.encode(w)).to_vec().into());
+            let request = ClientRequest { session, xid, op, body, auth: [].into(), reads: Vec::new() };
+            node.inputs.push_back(Input::Client { conn, command: ClientCommand::Request(request) });
+        }
+        self.settle();
+        self.messages(id)
+            .iter()
+            .filter(|message| matches!(message, ClientMessage::Reply { err: 0, .. }))
+            .count()
+    }
+
+    pub(crate) fn shared(&self, id: i64) -> Arc<Shared> {
+        self.nodes[&id].shared.clone()
+    }
+
+    pub(crate) fn allocations(&self, id: i64) -> u64 {
+        self.nodes[&id].allocations
     }
 
     pub(crate) fn reply(&self, id: i64, wanted: i32) -> Option<i32> {

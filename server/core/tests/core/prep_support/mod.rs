@@ -72,8 +72,14 @@ impl Leader {
     }
 
     pub(crate) fn ask_raw(&mut self, op: i32, body: Bytes) -> Vec<LoggedTxn> {
-        let request =
-            ProposedRequest { session: self.session, cxid: 7, op, body, auth: self.auth.clone(), owner: ME };
+        let request = ProposedRequest {
+            session: self.session,
+            cxid: 7,
+            op,
+            body,
+            auth: self.auth[..].into(),
+            owner: ME,
+        };
         let txns = self.prep.prepare(&self.tree, &mut self.sessions, self.now, self.next, &request);
         for txn in &txns {
             assert_eq!(txn.header.zxid, self.next, "zxids must be consecutive");
@@ -85,7 +91,7 @@ impl Leader {
             self.next = self.next.next_in_epoch().expect("tests stay in one epoch");
         }
         self.outstanding.extend(txns.iter().cloned());
-        txns
+        txns.into_vec()
     }
 
     /// Prepares, commits and expects success.

@@ -16,7 +16,7 @@ use zk_store::{Disk, DiskFile, MemDisk, Recovered, Store, StoreConfig, StoreErro
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Image {
     pub(crate) head: SnapshotHead,
-    pub(crate) nodes: Vec<SnapshotNode>,
+    pub(crate) nodes: Vec<SnapshotNode<'static>>,
     pub(crate) tail: SnapshotTail,
 }
 
@@ -25,8 +25,8 @@ impl SnapshotSink for Image {
         self.head = head;
     }
 
-    fn node(&mut self, node: SnapshotNode) -> Result<(), String> {
-        self.nodes.push(node);
+    fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
+        self.nodes.push(node.into_owned());
         Ok(())
     }
 }
@@ -36,7 +36,7 @@ impl SnapshotSource for Image {
         self.head.clone()
     }
 
-    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode) -> ControlFlow<()>) -> bool {
+    fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool {
         self.nodes.iter().all(|node| visit(node).is_continue())
     }
 
@@ -56,8 +56,8 @@ impl Image {
 /// A whole image whose label says whose it is and of which zxid.
 pub(crate) fn image(owner: &str, at: Zxid) -> Image {
     let node = |path: &str, data: &str| SnapshotNode {
-        path: Arc::from(path),
-        data: Some(Bytes::from(data.to_owned())),
+        path: path.to_owned().into(),
+        data: Some(data.as_bytes().to_vec().into()),
         acl: -1,
         stat: StatPersisted { mzxid: at.0, ..StatPersisted::default() },
     };
