@@ -67,7 +67,7 @@ site: ## the manual as a web site with search, in target/site
 package: build ## a Debian package and a tar archive of the server, with upstream's scripts
 	@python3 packaging/package.py --binaries $(TARGET)/release --output $(TARGET)/packages
 
-bench: setup-bench ## our server against the Java server, in the same run
+bench: setup-bench ## our server beside the floor, the Java server and etcd, with a chart
 	@python3 tests/harness/bench.py --secs $(BENCH_SECS)
 
 fmt: setup-build ## rewrite the sources in the project's format

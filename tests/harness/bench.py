@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Our server against the Java server, in the same run, on the same disk, with fsync on.
+"""Our server beside the floor, the Java server and etcd, in the same run, on the same disk, with fsync on.
 
-    bench.py [--secs S] [--passes N] [--only standalone,ensemble,start,failover,proxy] [--full]
+    bench.py [--secs S] [--passes N] [--only PARTS] [--servers floor,ours,java,etcd] [--before ZK-SERVER] [--full]
 
-Why pairs: a figure of its own says more of the machine than of the server. Passes alternate (Java, ours, Java, ours), each on
-fresh data, and a row is the medians of both and their ratio. A ratio above 1 is in our favour on every row: throughput is
-ours/Java, costs and times are Java/ours. The table is printed and written to target/bench/, with how busy the machine was otherwise.
+Why side by side: a figure of its own says more of the machine than of the server. Each pass takes the servers in turn, each on
+fresh data, and a row has their medians and ratios. The table, the figures of all passes and a chart go to target/bench/.
+bench_scale.py measures memory and large sizes.
 """
 
 import argparse
@@ -13,95 +13,65 @@ import os
 import shutil
 import statistics
 import subprocess
-import sys
-import tempfile
 import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-REPO = HERE.parents[1]
-sys.path.insert(0, str(HERE))
+from bench_chart import draw
+from bench_figures import OUT, RATE, Figures, shown
+from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, etcd_load, memory_mib, other, scratch, some_of
+from zkharness import java
+from zkharness.load import Load, Report, Target, faultless
+from zkharness.proxy import Proxy
+from zkharness.servers import JAVA, OURS, Ensemble, Member
 
-from zkharness import java  # noqa: E402
-from zkharness.load import Load  # noqa: E402
-from zkharness.places import VERSIONS  # noqa: E402
-from zkharness.proxy import Proxy  # noqa: E402
-from zkharness.servers import JAVA, OURS, Ensemble, Member, end_all  # noqa: E402
-
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
-OUT = REPO / "target" / "bench"
 # The default collector and all compilers.
 HEAP_GIB = 4
 JVM = f"-Xmx{HEAP_GIB}g -Dzookeeper.admin.enableServer=false"
-# The warm-up ends when three windows in a row are less than 5 % faster than the best one before them.
+# The warm-up of a JVM ends when three windows in a row are less than 5 % faster than the best one before them.
 WINDOW_S, STEADY_WINDOWS, STEADY_GAIN, WINDOWS_MAX = 5, 3, 1.05, 48
+# Seconds for the other servers, or those of a row if that is less.
+SHORT_WARM_UP_S = 2
 # The Java client picks its member at random. With this many sessions, nearly each run has one at the leader.
 PROBE_SESSIONS = 9
 SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
-# (operation, bytes, sessions, depth)
-QUICK = [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 100, 16, 1), ("set", 100, 16, 32), ("create", 100, 16, 32), ("mixed", 100, 16, 32)]
+# (operation, bytes, sessions, depth). Creates come last: a faster server leaves a larger tree, whose snapshots would slow its later rows.
+QUICK = [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 100, 16, 1), ("set", 100, 16, 32), ("mixed", 100, 16, 32), ("create", 100, 16, 32)]
 FULL = [(op, 100, s, d) for op in ("get", "set", "mixed") for s, d in ((1, 1), (16, 1), (128, 1), (1, 32), (16, 32), (128, 32))] + [
     (op, size, s, d) for op, size in (("set", 1024), ("create", 100)) for s, d in ((1, 1), (16, 1), (16, 32))
 ]
 THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
-IMPLS = (JAVA, OURS)
-PARTS = ("standalone", "ensemble", "start", "failover", "proxy")
-
-
-class Figures:
-    """Every measurement by row and implementation. A row's `better` says whether higher or lower is better."""
-
-    def __init__(self):
-        self.rows = {}
-
-    def add(self, row, impl, value, better):
-        self.rows.setdefault(row, {"better": better, JAVA: [], OURS: []})[impl].append(value)
-
-    def table(self):
-        lines = [f"| what | Java {VERSIONS['ZOOKEEPER_VERSION']} | ours | ratio | passes |", "|---|---|---|---|---|"]
-        for row, cells in self.rows.items():
-            if not cells[JAVA] or not cells[OURS]:
-                continue
-            theirs, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
-            top, bottom = (ours, theirs) if cells["better"] == "higher" else (theirs, ours)
-            ratio = f"{top / bottom:.2f}" if bottom else "-"
-            lines.append(f"| {row} | {shown(theirs)} | {shown(ours)} | {ratio} | {len(cells[OURS])} |")
-        return "\n".join(lines)
-
-    def behind(self):
-        """Rows on which ours is the slower one."""
-        behind = []
-        for row, cells in self.rows.items():
-            if cells[JAVA] and cells[OURS]:
-                theirs, ours = statistics.median(cells[JAVA]), statistics.median(cells[OURS])
-                if (ours < theirs) if cells["better"] == "higher" else (ours > theirs):
-                    behind.append(row)
-        return behind
-
-
-def shown(value):
-    return f"{value:,.0f}" if value >= 1000 else f"{value:.1f}" if value >= 10 else f"{value:.4f}"
+SERVERS = (FLOOR, OURS, JAVA, ETCD)
+ZOOKEEPERS = (OURS, BEFORE, JAVA)
+# The servers that each part can measure.
+PARTS = {"standalone": (*SERVERS, BEFORE), "clickhouse": ZOOKEEPERS, "ensemble": ZOOKEEPERS, "start": ZOOKEEPERS, "failover": ZOOKEEPERS, "proxy": (OURS,)}
+CPU = ": server CPU s per 1,000 ops"
 
 
 class Bench:
-    def __init__(self, arguments, root):
+    def __init__(self, arguments: argparse.Namespace, root: Path, etcd: Load | None) -> None:
         self.arguments = arguments
-        self.root = Path(root)
-        self.load = Load(TARGET / "release" / "zk-load")
-        self.classes = java.compiled(self.root / "classes")
+        self.root = root
+        self.etcd = etcd
         self.figures = Figures()
         self.points = FULL if arguments.full else QUICK
-        self.other_cores = []
-        self.proxy_rows = {}
+        self.other_cores: list[float] = []
+        self.proxy_rows: dict[str, list[list[float]]] = {}
 
-    def fresh(self, impl, members):
-        directory = self.root / f"{impl}-{members}"
+    def empty_directory(self) -> Path:
+        """Removes the data of the previous server."""
+        directory = self.root / "server"
         shutil.rmtree(directory, ignore_errors=True)
-        if members == 1:
-            return [Member(directory, impl, settings=SETTINGS)]
-        return Ensemble(directory, [impl] * members, SETTINGS).members
+        directory.mkdir()
+        return directory
 
-    def start(self, members):
+    def fresh(self, server: str, members: int) -> list[Member]:
+        impl = JAVA if server == JAVA else OURS
+        if members == 1:
+            return [Member(self.empty_directory(), impl, settings=SETTINGS)]
+        return Ensemble(self.empty_directory(), [impl] * members, SETTINGS).members
+
+    def start(self, members: list[Member]) -> float:
         """Starts all and returns the milliseconds until the last of them served."""
         began = time.monotonic()
         for member in members:
@@ -110,154 +80,182 @@ class Bench:
             member.wait_ready()
         return (time.monotonic() - began) * 1000
 
-    def throughput(self, impl, count, name):
-        members = self.fresh(impl, count)
-        started = self.start(members)
-        self.figures.add(f"{name}: start to serving, ms", impl, started, "lower")
-        self.figures.add(f"{name}: RSS of a member after start, MiB", impl, self.rss_mib(members), "lower")
-        self.figures.add(f"{name}: warm-up, s", impl, self.warm_up(members), "lower")
-        for op, size, sessions, depth in self.points:
-            report = self.load.run(members, self.arguments.secs, op, sessions, depth, size, warm=self.arguments.secs / 5)
-            self.note(f"{name} {op} {size} B, {sessions} x {depth}", impl, report)
-        self.figures.add(f"{name}: RSS of a member after the load, MiB", impl, self.rss_mib(members), "lower")
+    def standalone(self, server: str) -> None:
+        if server in ZOOKEEPERS:
+            return self.throughput(server, 1, "standalone")
+        with other(server, self.empty_directory()) as process:
+            self.rows(server, [process], "standalone", self.etcd if server == ETCD and self.etcd else LOAD)
+
+    def throughput(self, server: str, count: int, name: str) -> None:
+        members = self.fresh(server, count)
+        self.figures.add(f"{name}: start to serving, ms", server, self.start(members))
+        self.figures.add(f"{name}: RSS of a member after start, MiB", server, self.rss_mib(members))
+        self.rows(server, members, name, LOAD)
+        self.figures.add(f"{name}: RSS of a member after the load, MiB", server, self.rss_mib(members))
         self.stop(members)
 
-    def warm_up(self, members):
-        """Gives the compilers of the JVM time until the rate is steady. Returns the seconds."""
-        rates = []
+    def rows(self, server: str, members: Sequence[Target], name: str, load: Load) -> None:
+        # The floor has nothing to warm up. Writes would only use up the fresh part of its log, which costs more to sync than the used part.
+        if server != FLOOR:
+            self.warm_up(server, lambda secs: load.run(members, secs, "mixed", 16, 32, warm=0))
+        for op, size, sessions, depth in self.points:
+            report = load.run(members, self.arguments.secs, op, sessions, depth, size, warm=self.arguments.secs / 5)
+            self.note(f"{name} {op} {size} B, {sessions} x {depth}", server, report)
+
+    def clickhouse(self, server: str) -> None:
+        members, secs, nodes, rate = self.fresh(server, 1), self.arguments.secs, self.arguments.znodes, self.arguments.rate
+        self.start(members)
+        LOAD.fill(members[0], nodes, multi=100)
+        self.figures.add(f"ClickHouse-like: RSS with {nodes:,} znodes, MiB", server, self.rss_mib(members))
+        self.warm_up(server, lambda secs: LOAD.run(members, secs, "clickhouse", 64, 1, warm=0, tree=nodes))
+        self.note(f"ClickHouse-like, {rate:,} a second", server, LOAD.run(members, secs, "clickhouse", 226, 16, warm=secs / 5, tree=nodes, rate=rate))
+        self.note("ClickHouse-like, full speed", server, LOAD.run(members, secs, "clickhouse", 64, 1, warm=secs / 5, tree=nodes))
+        self.stop(members)
+
+    def warm_up(self, server: str, load: Callable[[float], Report]) -> None:
+        """Gives the compilers of a JVM time until the rate is steady."""
+        if server != JAVA:
+            load(min(SHORT_WARM_UP_S, self.arguments.secs))
+            return
+        rates: list[float] = []
         while len(rates) <= STEADY_WINDOWS or max(rates[-STEADY_WINDOWS:]) > STEADY_GAIN * max(rates[:-STEADY_WINDOWS]):
             if len(rates) == WINDOWS_MAX:
                 raise RuntimeError(f"the rate still rises: {rates}")
-            rates.append(self.load.run(members, WINDOW_S, op="mixed", sessions=16, depth=32, warm=0)["ops_per_sec"])
+            rates.append(load(min(WINDOW_S, 5 * self.arguments.secs))["ops_per_sec"])
         print(f"  warm-up: {' '.join(f'{rate:,.0f}' for rate in rates)}", flush=True)
-        return len(rates) * WINDOW_S
 
-    def note(self, row, impl, report):
-        if report["errors"] or report["lost_sessions"]:
-            raise RuntimeError(f"{impl} {row}: {report['errors']} errors, {report['lost_sessions']} lost sessions")
-        self.other_cores.append(report["other_cores"])
-        self.figures.add(f"{row}: ops/s", impl, report["ops_per_sec"], "higher")
+    def note(self, row: str, server: str, report: Report) -> None:
+        faultless(report, f"{server} {row}")
+        if server != ETCD:
+            self.other_cores.append(report["other_cores"])
+        self.figures.add(row + RATE, server, report["ops_per_sec"])
         for key in ("p50", "p99", "p999"):
-            self.figures.add(f"{row}: {key} ms", impl, report[f"{key}_ms"], "lower")
-        self.figures.add(f"{row}: server CPU s per 1,000 ops", impl, report["server_cpu_secs_per_kop"], "lower")
-        print(f"  {impl:4} {row}: {report['ops_per_sec']:,.0f}/s p50 {report['p50_ms']:.2f} p99 {report['p99_ms']:.2f} ms, CPU {report['server_cpu_secs_per_kop']:.4f}", flush=True)
+            self.figures.add(f"{row}: {key} ms", server, report[f"{key}_ms"])
+        self.figures.add(row + CPU, server, report["server_cpu_secs_per_kop"])
+        print(f"  {row}: {report['ops_per_sec']:,.0f}/s p50 {report['p50_ms']:.2f} p99 {report['p99_ms']:.2f} ms, CPU {report['server_cpu_secs_per_kop']:.4f}", flush=True)
 
-    def rss_mib(self, members, field="VmRSS:"):
-        def one(member):
-            with open(f"/proc/{member.pid}/status") as status:
-                return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
+    def compare_writes(self) -> None:
+        """Adds what a write costs three members together, as a multiple of what it costs a standalone server."""
+        for point in (f"{op} {size} B, {sessions} x {depth}" for op, size, sessions, depth in self.points if op in ("set", "create")):
+            three, one = (self.figures.rows.get(f"{name} {point}{CPU}", {}) for name in ("3 members", "standalone"))
+            for server in three.keys() & one.keys():
+                for together, alone in zip(three[server], one[server], strict=True):
+                    if alone:
+                        self.figures.add(f"CPU of 3 members / standalone, {point}", server, together / alone)
 
-        return statistics.mean(one(member) for member in members)
+    def rss_mib(self, members: Sequence[Target]) -> float:
+        return statistics.mean(memory_mib(member.pid) for member in members)
 
-    def restarts(self, impl):
+    def restarts(self, server: str) -> None:
         """From a stop to serving again, with 100,000 nodes on disk."""
-        (member,) = self.fresh(impl, 1)
+        (member,) = self.fresh(server, 1)
         member.start()
-        self.load.run([member], 0, op="create", sessions=8, depth=64, warm=0, count=100_000)
+        LOAD.run([member], 0, op="create", sessions=8, depth=64, warm=0, count=100_000)
         member.kill()
-        self.figures.add("restart after kill -9 with a log of 100,000 creates, ms", impl, self.start([member]), "lower")
+        self.figures.add("restart after kill -9 with a log of 100,000 creates, ms", server, self.start([member]))
         member.stop()
-        self.figures.add("restart with 100,000 nodes after a clean stop, ms", impl, self.start([member]), "lower")
+        self.figures.add("restart with 100,000 nodes after a clean stop, ms", server, self.start([member]))
         self.stop([member])
 
-    def failover(self, impl):
+    def failover(self, server: str) -> None:
         """The longest time without an acknowledged write when the leader ends. The Java client waits before it connects again, and zk-load does not."""
-        members = self.fresh(impl, 3)
+        members = self.fresh(server, 3)
+        classes = java.compiled(self.root / "server" / "classes")
         self.start(members)
         for how, end in (("killed", Member.kill), ("stopped (SIGTERM)", Member.stop)):
-            command = java.command(self.classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
+            command = java.command(classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
             with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
                 next(line for line in client.stdout if line == "ready\n")
-                probe = self.load.start_probe(members, secs=8)
+                probe = LOAD.start_probe(members, secs=8)
                 time.sleep(2)
                 leader = next(member for member in members if member.mode() == "leader")
                 end(leader)
-                self.figures.add(f"leader {how}: longest pause of a client that reconnects at once, ms", impl, probe.finish()["max_gap_ms"], "lower")
+                self.figures.add(f"leader {how}: longest pause of a client that reconnects at once, ms", server, probe.finish()["max_gap_ms"])
                 gaps = [int(line) for line in client.communicate(timeout=60)[0].splitlines() if line.isdecimal()]
             if len(gaps) != PROBE_SESSIONS:
-                raise RuntimeError(f"{impl}: a session of the Java client failed")
-            self.figures.add(f"leader {how}: pause of the Java client, median session, ms", impl, statistics.median(gaps), "lower")
-            self.figures.add(f"leader {how}: pause of the Java client, slowest session, ms", impl, max(gaps), "lower")
+                raise RuntimeError(f"{server}: a session of the Java client failed")
+            self.figures.add(f"leader {how}: pause of the Java client, median session, ms", server, statistics.median(gaps))
+            self.figures.add(f"leader {how}: pause of the Java client, slowest session, ms", server, max(gaps))
             leader.start()
         self.stop(members)
 
-    def proxy(self):
+    def proxy(self) -> None:
         """The same server without and with the proxy. The rows have no counterpart with Java."""
         (member,) = self.fresh(OURS, 1)
         with Proxy(self.root, member.start().address) as proxy:
             for op, size, sessions, depth in THROUGH_PROXY:
-                direct, through = (self.load.run([one], self.arguments.secs, op, sessions, depth, size) for one in (member, proxy))
+                direct, through = (LOAD.run([one], self.arguments.secs, op, sessions, depth, size) for one in (member, proxy))
                 row = f"{op} {size:,} B, {sessions} x {depth}"
-                if through["errors"] or through["lost_sessions"]:
-                    raise RuntimeError(f"proxy {row}: {through['errors']} errors, {through['lost_sessions']} lost sessions")
+                faultless(through, f"proxy {row}")
                 figures = [report[key] for key in ("ops_per_sec", "p50_ms", "p99_ms") for report in (direct, through)]
-                self.proxy_rows.setdefault(row, []).append([*figures, self.rss_mib([proxy], "VmHWM:")])
+                self.proxy_rows.setdefault(row, []).append([*figures, memory_mib(proxy.pid, "VmHWM:")])
         member.stop()
 
-    def proxy_table(self):
+    def proxy_table(self) -> str:
         lines = ["| | ops/s: direct | proxy | p50 ms: direct | proxy | p99 ms: direct | proxy | most memory of the proxy, MiB |", "|---" * 8 + "|"]
         for row, passes in self.proxy_rows.items():
             lines.append(f"| {row} | {' | '.join(shown(statistics.median(column)) for column in zip(*passes, strict=True))} |")
         return "\n" + "\n".join(lines) + "\n" if self.proxy_rows else ""
 
-    def stop(self, members):
+    def stop(self, members: list[Member]) -> None:
         for member in members:
             member.stop()
 
-    def run(self):
-        parts = {
-            "standalone": lambda impl: self.throughput(impl, 1, "standalone"),
-            "ensemble": lambda impl: self.throughput(impl, 3, "3 members"),
+    def run(self, builds: Builds) -> None:
+        parts: dict[str, Callable[[str], None]] = {
+            "standalone": self.standalone,
+            "clickhouse": self.clickhouse,
+            "ensemble": lambda server: self.throughput(server, 3, "3 members"),
             "start": self.restarts,
             "failover": self.failover,
             "proxy": lambda _: self.proxy(),
         }
         for number in range(self.arguments.passes):
-            for part in self.arguments.only.split(","):
-                for impl in (OURS,) if part == "proxy" else IMPLS:
-                    print(f"pass {number + 1}: {part}, {impl}", flush=True)
-                    parts[part](impl)
+            for part in self.arguments.only:
+                for server in (server for server in self.arguments.servers if server in PARTS[part]):
+                    print(f"pass {number + 1}: {part}, {server}", flush=True)
+                    builds.use(server)
+                    parts[part](server)
+        self.compare_writes()
 
 
-def write_report(bench, arguments):
-    OUT.mkdir(parents=True, exist_ok=True)
+def write_report(bench: Bench, arguments: argparse.Namespace) -> None:
     busy = statistics.median(bench.other_cores) if bench.other_cores else 0.0
     head = (
-        f"# Benchmark of {time.strftime('%Y-%m-%d %H:%M')}\n\n{os.cpu_count()} cores, shared by servers and load; other work used {busy:.2f} cores (median). "
+        f"{os.cpu_count()} cores, shared by servers and load; other work used {busy:.2f} cores (median). "
         f"{arguments.secs} s a row, {arguments.passes} passes, medians, fsync on, heap of the Java server {HEAP_GIB} GiB. "
-        "Rows are operation, bytes, sessions x requests in flight. A ratio above 1 is in favour of ours.\n"
+        "Rows are operation, bytes, sessions x requests in flight."
     )
-    text = f"{head}\n{bench.figures.table()}\n{bench.proxy_table()}"
-    path = OUT / f"bench-{time.strftime('%Y%m%d-%H%M%S')}.md"
-    path.write_text(text)
-    (OUT / "latest.md").write_text(text)
-    print(f"\n{text}\nwritten to {path}")
-    behind = bench.figures.behind()
-    print(f"behind Java on {len(behind)} of {len(bench.figures.rows)} rows" + "".join(f"\n  {row}" for row in behind))
+    stem = bench.figures.write("bench", head, bench.proxy_table())
+    shutil.copy(stem.with_suffix(".md"), OUT / "latest.md")
+    if chart := draw(bench.figures):
+        stem.with_suffix(".svg").write_text(chart)
+    for server in (server for server in (JAVA, BEFORE) if server in arguments.servers):
+        behind = [row for row in bench.figures.rows if (bench.figures.lead(row, OURS, server) or 1) < 1]
+        print(f"ours is behind {server} on {len(behind)} rows" + "".join(f"\n  {row}" for row in behind))
 
 
-def main():
-    parser = argparse.ArgumentParser(description="Benchmarks our server against the Java server.")
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Benchmarks our server beside the floor, the Java server and etcd.")
     parser.add_argument("--secs", type=float, default=10.0, help="seconds measured for each row")
     parser.add_argument("--passes", type=int, default=2)
-    parser.add_argument("--only", default=",".join(PARTS), help=f"parts, by comma: {', '.join(PARTS)}")
+    parser.add_argument("--only", type=some_of(PARTS), default=list(PARTS), help=f"parts, by comma: {', '.join(PARTS)}")
+    parser.add_argument("--servers", type=some_of(SERVERS), default=list(SERVERS), help=f"by comma: {', '.join(SERVERS)}")
+    parser.add_argument("--before", type=Path, help="another zk-server, as one more column")
     parser.add_argument("--full", action="store_true", help="all rows, about four times as long")
+    parser.add_argument("--znodes", type=int, default=500_000, help="size of the ClickHouse-like tree")
+    parser.add_argument("--rate", type=int, default=10_000, help="requests a second of the paced ClickHouse-like load")
     arguments = parser.parse_args()
-    unknown = set(arguments.only.split(",")) - set(PARTS)
-    if unknown:
-        parser.error(f"no such part: {', '.join(sorted(unknown))}")
-    packages = ["zk-load"] if os.environ.get("ZK_SERVER_BIN") else ["zk-load", "zk-server"]
-    subprocess.run(["cargo", "build", "--release", "--locked", *(f"-p{name}" for name in packages)], cwd=REPO, check=True)
-    os.environ.setdefault("ZK_SERVER_BIN", str(TARGET / "release" / "zk-server"))
+    builds, etcd = Builds(arguments.before), None
+    arguments.servers += [BEFORE] if arguments.before else []
+    if ETCD in arguments.servers and "standalone" in arguments.only and not (etcd := etcd_load()):
+        print("etcd or Go is missing, so the table has no column for etcd. To get both, run: tests/harness/setup.sh cluster")
+        arguments.servers.remove(ETCD)
     os.environ["ZKE_JVM_OPTS"] = JVM
-    root = tempfile.mkdtemp(prefix="bench-", dir=TARGET)
-    try:
-        bench = Bench(arguments, root)
-        bench.run()
-        write_report(bench, arguments)
-    finally:
-        end_all()
-        shutil.rmtree(root, ignore_errors=True)
+    with scratch() as root:
+        bench = Bench(arguments, root, etcd)
+        bench.run(builds)
+    write_report(bench, arguments)
 
 
 if __name__ == "__main__":

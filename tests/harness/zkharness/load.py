@@ -2,38 +2,69 @@
 
 import json
 import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Protocol
+
+Report = dict[str, Any]
+
+
+class Target(Protocol):
+    """A process that takes clients."""
+
+    @property
+    def address(self) -> str: ...
+
+    @property
+    def pid(self) -> int: ...
+
+
+class Running:
+    """A run beside what the caller does next."""
+
+    def __init__(self, command: list[str]) -> None:
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+    def finish(self, timeout_s: float = 120) -> Report:
+        """Closes the standard input, and waits for the report."""
+        with self.process:
+            try:
+                output, errors = self.process.communicate(timeout=timeout_s)
+            finally:
+                self.process.kill()
+        if self.process.returncode != 0:
+            raise RuntimeError(f"{self.process.args!r} ended with {self.process.returncode}: {errors}")
+        report: Report = json.loads(output)
+        return report
 
 
 class Load:
-    """The load generator's binary."""
+    """The load generator's binary. Keywords become its options."""
 
-    def __init__(self, binary):
+    def __init__(self, binary: str | Path) -> None:
         self.binary = str(binary)
 
-    def run(self, members, secs, op="set", sessions=16, depth=1, size=100, warm=0.5, count=0):
+    def run(
+        self, members: Sequence[Target], secs: float, op: str = "set", sessions: int = 16, depth: int = 1, size: int = 100, warm: float = 0.5, **more: object
+    ) -> Report:
         """Load on `members`, with the CPU and memory of their processes; returns the report."""
-        arguments = ["--op", op, "--sessions", sessions, "--depth", depth, "--size", size, "--secs", secs, "--warm", warm, "--count", count]
         pids = ",".join(str(m.pid) for m in members)
-        return self._json("run", members, [*arguments, "--pids", pids], timeout_s=secs + warm + 300)
+        return self.start("run", members, op=op, sessions=sessions, depth=depth, size=size, secs=secs, warm=warm, pids=pids, **more).finish(secs + warm + 300)
 
-    def start_probe(self, members, secs, sessions=3):
-        """Starts a probe beside what the caller does next; `finish` gives its report."""
-        return Probe(subprocess.Popen(self._command("probe", members, ["--secs", secs, "--sessions", sessions]), stdout=subprocess.PIPE, text=True))
+    def fill(self, member: Target, nodes: int, multi: int, first: int = 0) -> Report:
+        """Grows the ClickHouse-like tree from `first` nodes to `nodes`."""
+        return self.start("fill", [member], nodes=nodes, multi=multi, **{"from": first}).finish(3600)
 
-    def _command(self, mode, members, arguments):
-        return [self.binary, mode, "--servers", ",".join(m.address for m in members), *map(str, arguments)]
+    def start_probe(self, members: Sequence[Target], secs: float, sessions: int = 3) -> Running:
+        return self.start("probe", members, secs=secs, sessions=sessions)
 
-    def _json(self, mode, members, arguments, timeout_s):
-        done = subprocess.run(self._command(mode, members, arguments), capture_output=True, text=True, timeout=timeout_s)
-        if done.returncode != 0:
-            raise RuntimeError(f"zk-load ended with {done.returncode}: {done.stderr}")
-        return json.loads(done.stdout)
+    def start(self, mode: str, members: Sequence[Target], **options: object) -> Running:
+        arguments = [f"--{key.replace('_', '-')}{'' if value is True else f'={value}'}" for key, value in options.items()]
+        return Running([self.binary, mode, "--servers", ",".join(m.address for m in members), *arguments])
 
 
-class Probe:
-    def __init__(self, process):
-        self.process = process
-
-    def finish(self, timeout_s=120):
-        output, _ = self.process.communicate(timeout=timeout_s)
-        return json.loads(output)
+def faultless(report: Report, what: str) -> Report:
+    """The report, unless requests failed: their speed says nothing."""
+    if report["errors"] or report["lost_sessions"]:
+        raise RuntimeError(f"{what}: {report['errors']} errors, {report['lost_sessions']} lost sessions")
+    return report

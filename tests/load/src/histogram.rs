@@ -1,6 +1,6 @@
 //! Latency counts in buckets of at most 1.6 % width, so that a quantile costs no memory per operation.
 //!
-//! Values below 64 have a bucket each; above, every power of two is cut into 64. 64 powers of 64 buckets of 8 bytes: 32 KiB.
+//! Values below 64 have a bucket each; above, every power of two is cut into 64. Buckets end at the largest value: 8 KiB for a second.
 
 const STEPS: u64 = 64;
 const STEPS_BITS: u32 = STEPS.trailing_zeros();
@@ -15,17 +15,27 @@ pub(crate) struct Histogram {
 
 impl Histogram {
     pub(crate) fn new() -> Self {
-        Self { buckets: vec![0; (STEPS * STEPS) as usize], count: 0, max: 0 }
+        Self { buckets: Vec::new(), count: 0, max: 0 }
     }
 
     pub(crate) fn add(&mut self, micros: u64) {
-        self.buckets[Self::index(micros)] += 1;
+        let index = Self::index(micros);
+        if index >= self.buckets.len() {
+            self.buckets.resize(index + 1, 0);
+        }
+        self.buckets[index] += 1;
         self.count += 1;
         self.max = self.max.max(micros);
     }
 
     pub(crate) fn count(&self) -> u64 {
         self.count
+    }
+
+    /// Microseconds and count of each bucket that is not empty.
+    pub(crate) fn counts(&self) -> Vec<(u64, u64)> {
+        let used = self.buckets.iter().enumerate().filter(|(_, count)| **count > 0);
+        used.map(|(index, count)| (Self::value(index), *count)).collect()
     }
 
     /// The largest value added, in milliseconds.

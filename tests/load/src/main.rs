@@ -1,16 +1,24 @@
 //! `zk-load`: drives a ZooKeeper server of this machine, and says how it did as one line of JSON.
 //!
-//! Two modes. `run` keeps a number of requests in flight on each of many sessions and measures throughput, latency and the
-//! server's CPU and memory. `probe` does one operation at a time on each session, moves on when a server goes away, and
-//! measures the gap that a client sees in a failover. It speaks the wire protocol itself, with no client library, so that its own cost
-//! stays far below that of what it measures. One invariant: targets are loopback addresses only.
+//! `run` keeps requests in flight on many sessions and measures throughput, latency and the server's CPU and memory. `fill`
+//! creates a tree like that of ClickHouse. `probe` does one operation at a time on each session, moves on when a server goes
+//! away, and measures the gap that a client sees in a failover. `floor` is a server that does only the unavoidable work.
+//! The tool speaks the wire protocol itself, with no client library, so that its own cost stays far below that of what it
+//! measures. One invariant: it uses loopback addresses only.
 
+mod clickhouse;
+mod drive;
+mod fill;
+mod floor;
 mod histogram;
+mod link;
 mod probe;
 mod process;
 mod rng;
 mod run;
 mod session;
+mod shape;
+mod tally;
 mod wire;
 
 use anyhow::{Result, ensure};
@@ -30,6 +38,10 @@ enum Mode {
     Run(run::Options),
     /// One request at a time with reconnects: failed operations and gaps.
     Probe(probe::Options),
+    /// Create a tree like that of ClickHouse.
+    Fill(fill::Options),
+    /// Serve gets, sets and creates with the least possible work, until a signal ends the process.
+    Floor(floor::Options),
 }
 
 fn main() -> Result<()> {
@@ -42,6 +54,11 @@ fn main() -> Result<()> {
             only_loopback(&options.servers)?;
             serde_json::to_string(&probe::probe(&options)?)?
         }
+        Mode::Fill(options) => {
+            only_loopback(&options.servers)?;
+            serde_json::to_string(&fill::fill(&options)?)?
+        }
+        Mode::Floor(options) => return floor::serve(&options),
     };
     println!("{line}");
     Ok(())

@@ -1,25 +1,25 @@
-//! `run`: a closed loop. Every session keeps `depth` requests in flight; a reply is followed by the next request.
-//!
-//! One thread and one poll over all sessions, so that the tool takes little of the machine it measures on.
-//! Latency is from the moment a request is queued to the moment its reply has been read.
+//! `run`: prepares nodes, sessions and watches, and chooses the requests of a load.
 
-use crate::histogram::Histogram;
-use crate::process;
+use crate::clickhouse::{self, Kind, Mix, Workload};
+use crate::drive::{Plan, drive};
 use crate::rng::Rng;
 use crate::session::Session;
-use crate::wire;
+use crate::shape;
+use crate::tally::Figures;
+use crate::wire::{self, Expect};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use mio::net::TcpStream;
-use mio::{Events, Interest, Poll, Token};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
-use std::collections::VecDeque;
-use std::io::{ErrorKind, Read, Write};
+use std::fmt::Write;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
-/// Bytes taken from a socket at once.
-const CHUNK_LEN: usize = 64 << 10;
+/// Sessions send no pings until all are open, so they ask for a long timeout. The server may give less.
+const SESSION_MS: i32 = 600_000;
+const WATCHES_OF_A_SESSION: u64 = 10_000;
+/// Requests of the preparation that are in flight together.
+const BATCH: u64 = 1000;
+const ROOT: &str = "/zkload";
 
 /// The operation that a run measures.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -30,6 +30,8 @@ pub(crate) enum Operation {
     Create,
     /// Reads and writes by `--read-percent`.
     Mixed,
+    /// Gets, lists, creates, sets, deletes and multis on `--tree`. With `--rate`, a third of the reads are lists.
+    Clickhouse,
 }
 
 #[derive(Args)]
@@ -41,29 +43,25 @@ pub(crate) struct Options {
     op: Operation,
     #[arg(long, default_value_t = 16)]
     sessions: usize,
-    /// Requests in flight on each session.
-    #[arg(long, default_value_t = 1)]
-    depth: usize,
+    /// Sessions that send requests; all by default. The others send only pings.
+    #[arg(long)]
+    active: Option<usize>,
     /// Bytes of data of a node.
     #[arg(long, default_value_t = 100)]
     size: usize,
-    /// Nodes that reads and writes are spread over.
+    /// Nodes that reads and writes are spread over. They are the children of one node.
     #[arg(long, default_value_t = 1000)]
     keys: u64,
-    /// Seconds measured.
-    #[arg(long, default_value_t = 5.0)]
-    secs: f64,
-    /// Seconds of load before measuring.
-    #[arg(long, default_value_t = 1.0)]
-    warm: f64,
-    /// Stop after so many operations instead of by time; 0 means by time.
+    /// Use so many nodes of the tree that `fill` has made, with their own sizes, instead of `--keys` and `--size`.
+    #[arg(long, required_if_eq("op", "clickhouse"), value_parser = clap::value_parser!(u64).range(shape::NODES_MIN..))]
+    tree: Option<u64>,
+    /// Watches that further sessions set beforehand, each on a path of its own. The load triggers none.
     #[arg(long, default_value_t = 0)]
-    count: u64,
+    watches: u64,
     #[arg(long, default_value_t = 90)]
     read_percent: u64,
-    /// The servers' process ids, by comma, for CPU and memory.
-    #[arg(long, value_delimiter = ',')]
-    pids: Vec<u32>,
+    #[command(flatten)]
+    plan: Plan,
 }
 
 /// The result, printed as JSON.
@@ -73,20 +71,8 @@ pub(crate) struct Report {
     size: usize,
     sessions: usize,
     depth: usize,
-    secs: f64,
-    ops: u64,
-    errors: u64,
-    lost_sessions: usize,
-    ops_per_sec: f64,
-    p50_ms: f64,
-    p99_ms: f64,
-    p999_ms: f64,
-    max_ms: f64,
-    server_cpu_secs_per_kop: f64,
-    own_cpu_secs_per_kop: f64,
-    /// Cores that neither the servers nor this tool used: how quiet the machine was.
-    other_cores: f64,
-    rss_kib: Vec<u64>,
+    #[serde(flatten)]
+    figures: Figures,
 }
 
 /// Runs the load.
@@ -94,309 +80,126 @@ pub(crate) struct Report {
 /// # Errors
 /// When a server cannot be reached at the start, or all sessions are lost.
 pub(crate) fn run(options: &Options) -> Result<Report> {
-    ensure!(
-        options.sessions > 0 && options.depth > 0 && options.keys > 0,
-        "sessions, depth and keys are at least 1"
-    );
-    let data: Vec<u8> = {
-        let mut rng = Rng::new(88_172_645_463_325_252);
-        (0..options.size).map(|_| b'a' + rng.below(26) as u8).collect()
+    let Options { op, size, sessions, .. } = *options;
+    let active = options.active.unwrap_or(sessions);
+    ensure!(sessions > 0 && options.keys > 0, "--sessions and --keys are at least 1");
+    ensure!((1..=sessions).contains(&active), "--active is between 1 and --sessions");
+    let figures = if let Some(nodes) = options.tree {
+        let mut workload = Workload::new(mix(options)?, nodes, active);
+        drive(&options.plan, open(options)?, active, |session, out, xid| workload.queue(session, out, xid))?
+    } else {
+        let data = Rng::new(88_172_645_463_325_252).letters(size);
+        prepare(options, active, &data)?;
+        drive(&options.plan, open(options)?, active, on_keys(options, active, data))?
     };
-    prepare(options, &data)?;
-    Load::open(options, data)?.drive()
+    Ok(Report { op, size, sessions, depth: options.plan.depth, figures })
+}
+
+fn mix(options: &Options) -> Result<Mix> {
+    Ok(match options.op {
+        Operation::Get => &[(Kind::Get, 1)],
+        Operation::Set => &[(Kind::Set, 1)],
+        Operation::Create => &[(Kind::Keep, 1)],
+        Operation::Clickhouse if options.plan.rate > 0 => clickhouse::PACED,
+        Operation::Clickhouse => clickhouse::FULL_SPEED,
+        Operation::Mixed => anyhow::bail!("--op mixed does not work with --tree; use --op clickhouse"),
+    })
+}
+
+/// The requests of a load without a tree.
+fn on_keys(
+    options: &Options,
+    active: usize,
+    data: Vec<u8>,
+) -> impl FnMut(usize, &mut Vec<u8>, i32) -> Expect {
+    let (mut rng, mut path) = (Rng::new(0x9E37_79B9_7F4A_7C15), String::new());
+    let mut parents: Vec<_> = (0..active).map(|session| (create_parent(session), 0_u64)).collect();
+    move |session, out, xid| {
+        if options.op == Operation::Create {
+            let (parent, created) = &mut parents[session];
+            *created += 1;
+            path.clear();
+            let _infallible = write!(path, "{parent}/n{created}");
+            wire::create(out, xid, &path, &data);
+            return Expect::Header;
+        }
+        let path = key_path(&mut path, rng.below(options.keys));
+        if options.op == Operation::Get
+            || options.op == Operation::Mixed && rng.below(100) < options.read_percent
+        {
+            wire::get_data(out, xid, path);
+            return Expect::Data(data.len());
+        }
+        wire::set_data(out, xid, path, &data);
+        Expect::Header
+    }
+}
+
+fn key_path(path: &mut String, key: u64) -> &str {
+    path.clear();
+    let _infallible = write!(path, "/zkload/k{key}");
+    path
+}
+
+/// Each run creates below its own parents, so runs do not collide.
+fn create_parent(session: usize) -> String {
+    format!("{ROOT}/c/{}-{session}", std::process::id())
 }
 
 /// Makes the nodes that the load reads and writes.
-fn prepare(options: &Options, data: &[u8]) -> Result<()> {
+fn prepare(options: &Options, active: usize, data: &[u8]) -> Result<()> {
     let mut session = Session::open(options.servers[0])?;
-    for parent in ["/zkload", "/zkload/c"] {
+    for parent in [ROOT, "/zkload/c"] {
         session.call(|out, xid| wire::create(out, xid, parent, b""))?;
     }
+    // The data of the root say which keys the last complete preparation has left.
+    let note = format!("{} keys of {} bytes", options.keys, options.size);
     if options.op == Operation::Create {
-        for i in 0..options.sessions {
-            let parent = create_parent(i);
-            session.call(|out, xid| wire::create(out, xid, &parent, b""))?;
+        for i in 0..active {
+            session.call(|out, xid| wire::create(out, xid, &create_parent(i), b""))?;
         }
-    } else {
-        let keys: Vec<u64> = (0..options.keys).collect();
-        for batch in keys.chunks(100) {
-            session
-                .call_many(batch.len(), |out, xid, i| wire::create(out, xid, &key_path(batch[i]), data))?;
-            session
-                .call_many(batch.len(), |out, xid, i| wire::set_data(out, xid, &key_path(batch[i]), data))?;
+    } else if !session.has(ROOT, note.as_bytes())? {
+        session.call(|out, xid| wire::set_data(out, xid, ROOT, b""))?;
+        let batch = if data.len() > 1000 { BATCH / 10 } else { BATCH };
+        let (mut path, mut complete) = (String::new(), true);
+        for first in (0..options.keys).step_by(batch as usize) {
+            let count = batch.min(options.keys - first) as usize;
+            let mut send = |write: fn(&mut Vec<u8>, i32, &str, &[u8])| {
+                session.call_many(count, |out, xid, i| {
+                    write(out, xid, key_path(&mut path, first + i as u64), data)
+                })
+            };
+            let created = send(wire::create)?;
+            let errors = if created.contains(&wire::NODE_EXISTS) { send(wire::set_data)? } else { created };
+            complete &= errors.iter().all(|error| *error == 0);
+        }
+        if complete {
+            session.call(|out, xid| wire::set_data(out, xid, ROOT, note.as_bytes()))?;
         }
     }
     session.close();
     Ok(())
 }
 
-fn key_path(key: u64) -> String {
-    format!("/zkload/k{key}")
-}
-
-/// Each run creates below its own parents, so runs do not collide.
-fn create_parent(session: usize) -> String {
-    format!("/zkload/c/{}-{session}", std::process::id())
-}
-
-/// One session of the load.
-struct Lane {
-    stream: TcpStream,
-    out: Vec<u8>,
-    sent: usize,
-    input: Vec<u8>,
-    /// When each request in flight was queued and whether it is a read, oldest first: at most `depth`.
-    flight: VecDeque<(Instant, bool)>,
-    xid: i32,
-    created: u64,
-    wants_write: bool,
-    open: bool,
-}
-
-struct Load<'a> {
-    options: &'a Options,
-    data: Vec<u8>,
-    poll: Poll,
-    lanes: Vec<Lane>,
-    /// Where sockets are read into.
-    chunk: Vec<u8>,
-    rng: Rng,
-    issued: u64,
-    tally: Tally,
-}
-
-/// What is counted between the start of measuring and its end.
-struct Tally {
-    latency: Histogram,
-    errors: u64,
-    since: Instant,
-    server_cpu: f64,
-    own_cpu: f64,
-    busy: f64,
-}
-
-impl Tally {
-    fn start(pids: &[u32]) -> Result<Self> {
-        Ok(Self {
-            latency: Histogram::new(),
-            errors: 0,
-            since: Instant::now(),
-            server_cpu: process::cpu_seconds(pids)?,
-            own_cpu: process::cpu_seconds(&[std::process::id()])?,
-            busy: process::machine_busy_seconds()?,
-        })
+/// The sessions of the load, and behind them those that hold the watches.
+fn open(options: &Options) -> Result<Vec<Session>> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    let watchers = options.watches.div_ceil(WATCHES_OF_A_SESSION) as usize;
+    let one = |(i, server): (usize, &SocketAddr)| {
+        Session::open_for(*server, SESSION_MS).with_context(|| format!("cannot open session {}", i + 1))
+    };
+    let servers = options.servers.iter().cycle().take(options.sessions + watchers);
+    let mut sessions: Vec<_> = servers.enumerate().map(one).collect::<Result<_>>()?;
+    for first in (0..options.watches).step_by(BATCH as usize) {
+        let session = &mut sessions[options.sessions + (first / WATCHES_OF_A_SESSION) as usize];
+        let errors = session.call_many(BATCH.min(options.watches - first) as usize, |out, xid, i| {
+            wire::read(out, xid, wire::op::EXISTS, &format!("{ROOT}/w{}", first + i as u64), true);
+        })?;
+        ensure!(
+            errors.iter().all(|error| *error == wire::NO_NODE),
+            "the server refused a watch after {first}; give it more memory"
+        );
     }
-}
-
-impl<'a> Load<'a> {
-    fn open(options: &'a Options, data: Vec<u8>) -> Result<Self> {
-        let poll = Poll::new()?;
-        let mut lanes = Vec::with_capacity(options.sessions);
-        for i in 0..options.sessions {
-            let session = Session::open(options.servers[i % options.servers.len()])?;
-            let socket = session.into_stream();
-            socket.set_nonblocking(true)?;
-            let mut stream = TcpStream::from_std(socket);
-            poll.registry().register(&mut stream, Token(i), Interest::READABLE | Interest::WRITABLE)?;
-            lanes.push(Lane {
-                stream,
-                out: Vec::new(),
-                sent: 0,
-                input: Vec::new(),
-                flight: VecDeque::with_capacity(options.depth),
-                xid: 0,
-                created: 0,
-                wants_write: false,
-                open: true,
-            });
-        }
-        let tally = Tally::start(&options.pids)?;
-        Ok(Self {
-            options,
-            data,
-            poll,
-            lanes,
-            chunk: vec![0; CHUNK_LEN],
-            rng: Rng::new(0x9E37_79B9_7F4A_7C15),
-            issued: 0,
-            tally,
-        })
-    }
-
-    fn drive(mut self) -> Result<Report> {
-        let warm_until = Instant::now() + Duration::from_secs_f64(self.options.warm);
-        let end = warm_until + Duration::from_secs_f64(self.options.secs);
-        let mut measuring = self.options.count > 0;
-        for i in 0..self.lanes.len() {
-            self.issue(i)?;
-        }
-        let mut events = Events::with_capacity(1024);
-        loop {
-            match self.poll.poll(&mut events, Some(Duration::from_millis(50))) {
-                Err(e) if e.kind() == ErrorKind::Interrupted => continue,
-                other => other?,
-            }
-            let now = Instant::now();
-            if !measuring && now >= warm_until {
-                measuring = true;
-                self.tally = Tally::start(&self.options.pids)?;
-            }
-            for event in &events {
-                self.serve(event.token().0)?;
-            }
-            if self.is_over(now, end) {
-                return self.report();
-            }
-            ensure!(self.lanes.iter().any(|lane| lane.open), "the servers closed all sessions");
-        }
-    }
-
-    fn is_over(&self, now: Instant, end: Instant) -> bool {
-        if self.options.count == 0 {
-            return now >= end;
-        }
-        self.issued >= self.options.count
-            && self.lanes.iter().all(|lane| !lane.open || lane.flight.is_empty())
-    }
-
-    /// Fills session `i` up to its depth and sends.
-    fn issue(&mut self, i: usize) -> Result<()> {
-        let now = Instant::now();
-        while self.lanes[i].flight.len() < self.options.depth {
-            if self.options.count > 0 && self.issued >= self.options.count {
-                break;
-            }
-            self.issued += 1;
-            let read = self.queue_request(i);
-            self.lanes[i].flight.push_back((now, read));
-        }
-        self.lanes[i].flush()
-    }
-
-    /// Queues the next request of session `i`; returns whether it is a read.
-    fn queue_request(&mut self, i: usize) -> bool {
-        let key = self.rng.below(self.options.keys);
-        let read = match self.options.op {
-            Operation::Get => true,
-            Operation::Set | Operation::Create => false,
-            Operation::Mixed => self.rng.below(100) < self.options.read_percent,
-        };
-        let lane = &mut self.lanes[i];
-        lane.xid = lane.xid.checked_add(1).unwrap_or(1);
-        if read {
-            wire::get_data(&mut lane.out, lane.xid, &key_path(key));
-        } else if self.options.op == Operation::Create {
-            lane.created += 1;
-            let path = format!("{}/n{}", create_parent(i), lane.created);
-            wire::create(&mut lane.out, lane.xid, &path, &self.data);
-        } else {
-            wire::set_data(&mut lane.out, lane.xid, &key_path(key), &self.data);
-        }
-        read
-    }
-
-    /// Reads all that session `i` has, files the replies, and sends what follows.
-    fn serve(&mut self, i: usize) -> Result<()> {
-        let lane = &mut self.lanes[i];
-        if !lane.open {
-            return Ok(());
-        }
-        lane.fill(&mut self.chunk)?;
-        let now = Instant::now();
-        let mut at = 0;
-        while let Some(length) = wire::whole_frame(&lane.input[at..]) {
-            let body = &lane.input[at + 4..at + 4 + length];
-            at += 4 + length;
-            let reply = wire::reply(body).context("a reply without its header")?;
-            if reply.xid < 0 {
-                continue;
-            }
-            let (queued, read) = lane.flight.pop_front().context("a reply to no request")?;
-            // A server that answers without the data would look fast.
-            let short = read && length != wire::get_data_reply_len(self.options.size);
-            self.tally.latency.add(now.duration_since(queued).as_micros() as u64);
-            self.tally.errors += u64::from(reply.error != 0 || short);
-        }
-        lane.input.drain(..at);
-        if self.lanes[i].open { self.issue(i) } else { Ok(()) }
-    }
-
-    fn report(&self) -> Result<Report> {
-        let (tally, options) = (&self.tally, self.options);
-        let secs = tally.since.elapsed().as_secs_f64();
-        let ops = tally.latency.count();
-        let server_cpu = process::cpu_seconds(&options.pids)? - tally.server_cpu;
-        let own_cpu = process::cpu_seconds(&[std::process::id()])? - tally.own_cpu;
-        let busy = process::machine_busy_seconds()? - tally.busy;
-        let per_kop = 1000.0 / ops.max(1) as f64;
-        Ok(Report {
-            op: options.op,
-            size: options.size,
-            sessions: options.sessions,
-            depth: options.depth,
-            secs,
-            ops,
-            errors: tally.errors,
-            lost_sessions: self.lanes.iter().filter(|lane| !lane.open).count(),
-            ops_per_sec: ops as f64 / secs,
-            p50_ms: tally.latency.quantile_ms(0.5),
-            p99_ms: tally.latency.quantile_ms(0.99),
-            p999_ms: tally.latency.quantile_ms(0.999),
-            max_ms: tally.latency.max_ms(),
-            server_cpu_secs_per_kop: server_cpu * per_kop,
-            own_cpu_secs_per_kop: own_cpu * per_kop,
-            other_cores: ((busy - server_cpu - own_cpu) / secs).max(0.0),
-            rss_kib: process::resident_kib(&options.pids)?,
-        })
-    }
-}
-
-impl Lane {
-    /// Reads until the socket is empty: the poll is edge-triggered.
-    fn fill(&mut self, chunk: &mut [u8]) -> Result<()> {
-        if self.wants_write {
-            self.flush()?;
-        }
-        loop {
-            match self.stream.read(chunk) {
-                Ok(0) => {
-                    self.open = false;
-                    return Ok(());
-                }
-                Ok(n) => {
-                    self.input.extend_from_slice(&chunk[..n]);
-                    if n < chunk.len() {
-                        return Ok(()); // a short read emptied the socket, and what comes later is a new edge
-                    }
-                }
-                Err(e) if e.kind() == ErrorKind::WouldBlock => return Ok(()),
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(_) => {
-                    self.open = false;
-                    return Ok(());
-                }
-            }
-        }
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        while self.sent < self.out.len() {
-            match self.stream.write(&self.out[self.sent..]) {
-                Ok(n) => self.sent += n,
-                Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                    self.wants_write = true;
-                    return Ok(());
-                }
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(_) => {
-                    self.open = false;
-                    return Ok(());
-                }
-            }
-        }
-        self.out.clear();
-        self.sent = 0;
-        self.wants_write = false;
-        Ok(())
-    }
+    Ok(sessions)
 }

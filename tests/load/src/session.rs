@@ -1,13 +1,11 @@
 //! One session over a blocking connection: used to prepare nodes, to hand a connected socket to the event loop, and by the probe.
 
-use crate::wire;
+use crate::wire::{self, FRAME_MAX};
 use anyhow::{Context, Result, bail};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// A reply larger than this is a broken frame: load reads nothing above a node's 1 MiB.
-const FRAME_MAX: usize = 16 << 20;
 /// A server that neither answers nor closes within this long is taken for gone.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -38,6 +36,8 @@ pub(crate) enum Connected {
 pub(crate) struct Session {
     stream: TcpStream,
     pub(crate) identity: Identity,
+    /// The timeout that the server gave.
+    pub(crate) timeout: Duration,
     xid: i32,
 }
 
@@ -63,12 +63,18 @@ impl Session {
             return Ok(Connected::Expired);
         }
         let identity = Identity { id, password: password.to_vec(), last_zxid: from.last_zxid };
-        Ok(Connected::Session(Self { stream, identity, xid: 0 }))
+        let timeout = Duration::from_millis(wire::int_at(&body, 4).unwrap_or(0).max(1) as u64);
+        Ok(Connected::Session(Self { stream, identity, timeout, xid: 0 }))
     }
 
     /// A new session, of 30 s.
     pub(crate) fn open(server: SocketAddr) -> Result<Self> {
-        match Self::connect(server, 30_000, &Identity::new())? {
+        Self::open_for(server, 30_000)
+    }
+
+    /// A new session that proposes this timeout.
+    pub(crate) fn open_for(server: SocketAddr, timeout_ms: i32) -> Result<Self> {
+        match Self::connect(server, timeout_ms, &Identity::new())? {
             Connected::Session(session) => Ok(session),
             Connected::Expired => bail!("{server} refused a new session"),
         }
@@ -102,6 +108,14 @@ impl Session {
             errors.push(reply.error);
         }
         Ok(errors)
+    }
+
+    /// Whether the node at `path` has exactly this data.
+    pub(crate) fn has(&mut self, path: &str, data: &[u8]) -> Result<bool> {
+        let mut out = Vec::new();
+        wire::get_data(&mut out, 1, path);
+        self.stream.write_all(&out)?;
+        Ok(wire::buffer_at(&read_frame(&mut self.stream)?, wire::REPLY_LEN) == Some(data))
     }
 
     /// Ends the session at the server; how that goes is of no interest, since a session left over expires.

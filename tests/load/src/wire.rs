@@ -1,33 +1,44 @@
 //! The few requests that load needs, as frames: a length, the request header (xid, type), the record. Big-endian.
 
 /// Request types of `ZooDefs.OpCode`.
-mod op {
-    pub(super) const CREATE: i32 = 1;
-    pub(super) const GET_DATA: i32 = 4;
-    pub(super) const SET_DATA: i32 = 5;
-    pub(super) const CLOSE_SESSION: i32 = -11;
+pub(crate) mod op {
+    pub(crate) const CREATE: i32 = 1;
+    pub(crate) const DELETE: i32 = 2;
+    pub(crate) const EXISTS: i32 = 3;
+    pub(crate) const GET_DATA: i32 = 4;
+    pub(crate) const SET_DATA: i32 = 5;
+    pub(crate) const GET_CHILDREN: i32 = 8;
+    pub(crate) const PING: i32 = 11;
+    pub(crate) const MULTI: i32 = 14;
+    pub(crate) const CLOSE_SESSION: i32 = -11;
+    /// In a multi: the end, or a failed operation.
+    pub(crate) const NONE: i32 = -1;
 }
 
+pub(crate) const NO_NODE: i32 = -101;
+pub(crate) const NODE_EXISTS: i32 = -110;
+/// A frame larger than this is broken: a node has at most 1 MiB.
+pub(crate) const FRAME_MAX: usize = 16 << 20;
 /// `Perms.ALL`.
 const PERMS_ALL: i32 = 31;
 /// Length of a session's password.
 pub(crate) const PASSWORD_LEN: usize = 16;
 
-fn put_i32(out: &mut Vec<u8>, value: i32) {
+pub(crate) fn put_i32(out: &mut Vec<u8>, value: i32) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
-fn put_i64(out: &mut Vec<u8>, value: i64) {
+pub(crate) fn put_i64(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
-fn put_buffer(out: &mut Vec<u8>, value: &[u8]) {
+pub(crate) fn put_buffer(out: &mut Vec<u8>, value: &[u8]) {
     put_i32(out, i32::try_from(value.len()).expect("a buffer of the load tool is small"));
     out.extend_from_slice(value);
 }
 
 /// Appends one frame whose body `fill` writes.
-fn frame(out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
+pub(crate) fn frame(out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
     let at = out.len();
     put_i32(out, 0);
     fill(out);
@@ -47,52 +58,126 @@ pub(crate) fn connect(out: &mut Vec<u8>, timeout_ms: i32, session: i64, password
     });
 }
 
+/// `ConnectResponse`.
+pub(crate) fn connected(out: &mut Vec<u8>, timeout_ms: i32, session: i64) {
+    frame(out, |b| {
+        put_i32(b, 0);
+        put_i32(b, timeout_ms);
+        put_i64(b, session);
+        put_buffer(b, &[0; PASSWORD_LEN]);
+        b.push(0); // not read-only
+    });
+}
+
+/// Appends a request whose record `fill` writes.
+fn request(out: &mut Vec<u8>, xid: i32, op: i32, fill: impl FnOnce(&mut Vec<u8>)) {
+    frame(out, |b| {
+        put_i32(b, xid);
+        put_i32(b, op);
+        fill(b);
+    });
+}
+
+/// `getData`, `getChildren` or `exists`.
+pub(crate) fn read(out: &mut Vec<u8>, xid: i32, op: i32, path: &str, watch: bool) {
+    request(out, xid, op, |b| {
+        put_buffer(b, path.as_bytes());
+        b.push(watch.into());
+    });
+}
+
 pub(crate) fn get_data(out: &mut Vec<u8>, xid: i32, path: &str) {
-    frame(out, |b| {
-        put_i32(b, xid);
-        put_i32(b, op::GET_DATA);
+    read(out, xid, op::GET_DATA, path, false);
+}
+
+/// A write of any version. A created node is persistent, and everyone may use it.
+#[derive(Clone, Copy)]
+pub(crate) enum Change<'a> {
+    Create(&'a str, &'a [u8]),
+    Set(&'a str, &'a [u8]),
+    Delete(&'a str),
+}
+
+impl Change<'_> {
+    /// Appends this change as a request of its own.
+    pub(crate) fn alone(self, out: &mut Vec<u8>, xid: i32) {
+        request(out, xid, self.op(), |b| self.record(b));
+    }
+
+    /// Appends this change within [`multi`].
+    pub(crate) fn in_multi(self, out: &mut Vec<u8>) {
+        multi_header(out, self.op());
+        self.record(out);
+    }
+
+    fn op(self) -> i32 {
+        match self {
+            Self::Create(..) => op::CREATE,
+            Self::Set(..) => op::SET_DATA,
+            Self::Delete(_) => op::DELETE,
+        }
+    }
+
+    fn record(self, b: &mut Vec<u8>) {
+        let (Self::Create(path, _) | Self::Set(path, _) | Self::Delete(path)) = self;
         put_buffer(b, path.as_bytes());
-        b.push(0); // no watch
+        if let Self::Create(_, data) | Self::Set(_, data) = self {
+            put_buffer(b, data);
+        }
+        if let Self::Create(..) = self {
+            put_i32(b, 1); // one ACL entry
+            put_i32(b, PERMS_ALL);
+            put_buffer(b, b"world");
+            put_buffer(b, b"anyone");
+            put_i32(b, 0); // flags: persistent
+        } else {
+            put_i32(b, -1); // any version
+        }
+    }
+}
+
+fn multi_header(out: &mut Vec<u8>, op: i32) {
+    put_i32(out, op);
+    out.push((op == op::NONE).into());
+    put_i32(out, -1);
+}
+
+/// A multi whose operations `fill` appends with [`Change::in_multi`].
+pub(crate) fn multi(out: &mut Vec<u8>, xid: i32, fill: impl FnOnce(&mut Vec<u8>)) {
+    request(out, xid, op::MULTI, |b| {
+        fill(b);
+        multi_header(b, op::NONE);
     });
 }
 
-/// `setData` of any version.
 pub(crate) fn set_data(out: &mut Vec<u8>, xid: i32, path: &str, data: &[u8]) {
-    frame(out, |b| {
-        put_i32(b, xid);
-        put_i32(b, op::SET_DATA);
-        put_buffer(b, path.as_bytes());
-        put_buffer(b, data);
-        put_i32(b, -1);
-    });
+    Change::Set(path, data).alone(out, xid);
 }
 
-/// `create` of a persistent node that everyone may use.
 pub(crate) fn create(out: &mut Vec<u8>, xid: i32, path: &str, data: &[u8]) {
-    frame(out, |b| {
-        put_i32(b, xid);
-        put_i32(b, op::CREATE);
-        put_buffer(b, path.as_bytes());
-        put_buffer(b, data);
-        put_i32(b, 1); // one ACL entry
-        put_i32(b, PERMS_ALL);
-        put_buffer(b, b"world");
-        put_buffer(b, b"anyone");
-        put_i32(b, 0); // flags: persistent
-    });
+    Change::Create(path, data).alone(out, xid);
+}
+
+pub(crate) fn ping(out: &mut Vec<u8>) {
+    request(out, -2, op::PING, |_| ());
 }
 
 pub(crate) fn close_session(out: &mut Vec<u8>, xid: i32) {
-    frame(out, |b| {
-        put_i32(b, xid);
-        put_i32(b, op::CLOSE_SESSION);
-    });
+    request(out, xid, op::CLOSE_SESSION, |_| ());
+}
+
+pub(crate) fn int_at(bytes: &[u8], at: usize) -> Option<i32> {
+    Some(i32::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
+pub(crate) fn buffer_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
+    bytes.get(at + 4..)?.get(..usize::try_from(int_at(bytes, at)?).ok()?)
 }
 
 /// Length of the first whole frame's body in `bytes`, or none while it is still incomplete.
 pub(crate) fn whole_frame(bytes: &[u8]) -> Option<usize> {
     let header: [u8; 4] = bytes.get(..4)?.try_into().ok()?;
-    let length = i32::from_be_bytes(header) as usize;
+    let length = u32::from_be_bytes(header) as usize;
     (bytes.len() >= 4 + length).then_some(length)
 }
 
@@ -112,12 +197,32 @@ pub(crate) fn reply(body: &[u8]) -> Option<Reply> {
     })
 }
 
+/// Length of a `ReplyHeader`.
+pub(crate) const REPLY_LEN: usize = 16;
 /// Length of a `Stat`: six longs and five ints.
-const STAT_LEN: usize = 6 * 8 + 5 * 4;
+pub(crate) const STAT_LEN: usize = 6 * 8 + 5 * 4;
 
-/// Length of the whole body of a successful reply to [`get_data`] for a node of `size` bytes.
-pub(crate) const fn get_data_reply_len(size: usize) -> usize {
-    16 + 4 + size + STAT_LEN
+/// What a reply must have beside a header without an error. A server that leaves out work would look fast.
+#[derive(Clone, Copy)]
+pub(crate) enum Expect {
+    Header,
+    /// So many bytes of data, and a stat.
+    Data(usize),
+    /// At least so many names.
+    Children(i32),
+    /// A multi reports its failure in its results, and not in the header.
+    Multi,
+}
+
+impl Expect {
+    pub(crate) fn is_met_by(self, body: &[u8]) -> bool {
+        match self {
+            Self::Header => true,
+            Self::Data(size) => body.len() == REPLY_LEN + 4 + size + STAT_LEN,
+            Self::Children(least) => int_at(body, REPLY_LEN).is_some_and(|count| count >= least),
+            Self::Multi => int_at(body, REPLY_LEN).is_some_and(|first| first != op::NONE),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,110 @@
+"""The programs that the benchmarks compare: two builds of our server, the floor, and etcd."""
+
+import argparse
+import contextlib
+import hashlib
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable, Collection, Iterator
+from pathlib import Path
+
+from zkharness.load import Load
+from zkharness.places import CACHE, REPO, VERSIONS, kubernetes
+from zkharness.ports import free_port
+from zkharness.servers import OURS, end_all, listens, wait_until
+
+FLOOR, BEFORE, ETCD = "floor", "before", "etcd"
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target")).absolute()
+LOAD = Load(TARGET / "release" / "zk-load")
+
+
+def some_of(names: Collection[str]) -> Callable[[str], list[str]]:
+    """The type of an option that takes some of these names, by comma."""
+
+    def parse(text: str) -> list[str]:
+        if unknown := set(text.split(",")) - set(names):
+            raise argparse.ArgumentTypeError(f"{', '.join(sorted(unknown))}: choose from {', '.join(names)}")
+        return list(dict.fromkeys(text.split(",")))
+
+    return parse
+
+
+class Builds:
+    """Builds what is out of date. `before` is a further zk-server."""
+
+    def __init__(self, before: Path | None) -> None:
+        if before and not os.access(before, os.X_OK):
+            raise SystemExit(f"--before {before}: give the path of a zk-server")
+        given = os.environ.get("ZK_SERVER_BIN")
+        subprocess.run(["cargo", "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
+        self.paths = ({BEFORE: before} if before else {}) | {OURS: Path(given or TARGET / "release" / "zk-server")}
+
+    def use(self, server: str) -> None:
+        """Members that start from now on run this build."""
+        os.environ["ZK_SERVER_BIN"] = str(self.paths.get(server, self.paths[OURS]).absolute())
+
+
+@contextlib.contextmanager
+def scratch() -> Iterator[Path]:
+    """A directory on the disk of the build, since /tmp may be in memory. Its members end with it."""
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=TARGET) as root:
+        try:
+            yield Path(root)
+        finally:
+            end_all()
+
+
+def memory_mib(pid: int, field: str = "VmRSS:") -> float:
+    with open(f"/proc/{pid}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
+
+
+class Other:
+    """A process that is no ZooKeeper member."""
+
+    def __init__(self, pid: int, port: int) -> None:
+        self.pid, self.address = pid, f"127.0.0.1:{port}"
+
+
+@contextlib.contextmanager
+def other(server: str, directory: Path) -> Iterator[Other]:
+    """Runs the floor or etcd. Both sync each write before they answer."""
+    port, log = free_port(), directory / "output"
+    if server == FLOOR:
+        command = [LOAD.binary, "floor", f"--port={port}", f"--log={directory / 'log'}"]
+    else:
+        client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{free_port()}"
+        command = [str(kubernetes() / "bin/etcd"), f"--data-dir={directory / 'data'}", f"--quota-backend-bytes={8 << 30}", "--log-level=error"]
+        command += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
+        command += [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
+    with open(log, "wb") as output, subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process:
+        try:
+            wait_until(lambda: process.poll() is not None or listens(port), 60, f"{server} listens")
+            if process.poll() is not None:
+                raise RuntimeError(f"{server} ended with {process.returncode}: {log.read_text()}")
+            yield Other(process.pid, port)
+        finally:
+            process.kill()
+
+
+def etcd_load() -> Load | None:
+    """The load generator for etcd, built once. None if etcd or Go is missing."""
+    module, source = REPO / "tests/cluster/modules/etcd", REPO / "tests/load/etcd.go"
+    version = (module / "go.mod").read_text().split("/server/v3 v")[1].split()[0]
+    program = CACHE / f"etcd-load-{version}-{hashlib.sha256(source.read_bytes()).hexdigest()[:8]}" / "etcd-load"
+    go = shutil.which("go", path=f"{CACHE}/go-{VERSIONS['GO_VERSION']}/bin:{os.environ['PATH']}")
+    if not (kubernetes() / "bin/etcd").exists() or not go:
+        return None
+    if not program.exists():
+        print(f"building the load generator for etcd {version} (once)", flush=True)
+        with tempfile.TemporaryDirectory(dir=CACHE) as partial:
+            built = Path(partial) / program.name
+            # Go adds the client to a copy of the module, which requires it only through the server.
+            for file in (module / "go.mod", module / "go.sum", source):
+                shutil.copy(file, partial)
+            subprocess.run([go, "build", "-mod=mod", "-trimpath", "-o", built, source.name], cwd=partial, env=os.environ | {"CGO_ENABLED": "0"}, check=True)
+            program.parent.mkdir(exist_ok=True)
+            built.rename(program)
+    return Load(program)
