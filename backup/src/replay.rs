@@ -336,12 +336,13 @@ impl Reader<'_> {
 
 /// The time at which a znode was last created or written. Deletions leave no time.
 fn newest_change(tree: &DataTree) -> Option<Time> {
-    let (mut stack, mut newest) = (vec!["/"], 0);
-    while let Some(path) = stack.pop() {
+    let mut newest = 0;
+    tree.walk("/", |path, node| {
         // Members write these nodes by their own clocks.
-        let Some(node) = tree.node(path).filter(|_| path != "/zookeeper") else { continue };
-        newest = newest.max(node.stat().mtime);
-        stack.extend(node.child_paths().map(|child| &**child));
-    }
+        if zk_core::znode::path::top(path) != Some("zookeeper") {
+            newest = newest.max(node.stat().mtime);
+        }
+        true
+    });
     (newest > 0).then_some(Time(newest))
 }
