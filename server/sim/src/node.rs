@@ -48,6 +48,8 @@ pub struct Proc {
     pub applied: Option<Zxid>,
     /// The epoch that this process leads. Its appends in that epoch are its proposals.
     pub leading: Option<Epoch>,
+    /// The epoch that it led, until it has its next role. Appends that waited for space reach the disk in that time.
+    pub led: Option<Epoch>,
     /// When the tick on the agenda is due.
     pub tick_at: Option<Nanos>,
     /// Connections whose inbox was filled.
@@ -133,6 +135,7 @@ impl Proc {
             snap_zxid: BTreeMap::new(),
             applied: None,
             leading: None,
+            led: None,
             tick_at: None,
             waken: BTreeSet::new(),
         }

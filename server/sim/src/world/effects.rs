@@ -102,7 +102,7 @@ impl World {
         // A standalone server goes on in later epochs by itself.
         let alone = self.options.standalone;
         let leads = |process: &crate::node::Proc, epoch| {
-            process.leading == Some(epoch) || alone && process.leading.is_some()
+            process.leading.or(process.led) == Some(epoch) || alone && process.leading.is_some()
         };
         if let zk_core::effect::PersistOp::Append { zxid, bytes } = &op
             && self.node(id).proc.as_ref().is_some_and(|process| leads(process, zxid.epoch()))
@@ -155,9 +155,13 @@ impl World {
                 }
                 self.step_taken(Step::Synchronizing, id, Some(peer.0));
             }
+            Observation::RoleChanged { .. } => {
+                self.node_mut(id).proc.iter_mut().for_each(|process| process.led = None);
+                self.step_taken(Step::RoleChanged, id, None);
+            }
             Observation::LeftRole { .. } => {
                 if let Some(process) = &mut self.node_mut(id).proc {
-                    process.leading = None;
+                    process.led = process.leading.take();
                 }
             }
             Observation::SnapshotStarted { .. } => {
@@ -165,7 +169,6 @@ impl World {
                 self.step_taken(Step::SnapshotStarted, id, None);
             }
             Observation::SessionExpired(_) => self.counters.expired += 1,
-            Observation::RoleChanged { .. } => self.step_taken(Step::RoleChanged, id, None),
             Observation::EpochAccepted(_) => self.step_taken(Step::EpochAccepted, id, None),
             Observation::EpochCurrent(_) => self.step_taken(Step::EpochCurrent, id, None),
             Observation::Configured { members } => {
