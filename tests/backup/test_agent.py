@@ -165,10 +165,18 @@ def test_the_two_volumes_of_a_killed_java_server_are_read(tmp_path):
         pass
     before = tree_at(java)
     java.kill()
+    # A kill during a snapshot leaves a part of it. The server begins a new log with each snapshot.
+    newest = max(int(log.suffix[1:], 16) for log in tmp_path.glob("logs/version-2/log.*"))
+    (tmp_path / f"java/data/version-2/snapshot.{newest - 1:x}").write_bytes(b"")
+    beyond = tmp_path / f"java/data/version-2/snapshot.{newest + 1000:x}"
+    beyond.write_bytes(b"")
     volume = {"number": 0, "claim": "data-old-0", "data_dir": "java/data", "log_dir": "logs", "owner": 0}
     with empty(tmp_path) as new:
         with new.agent(adopt={"volume": volume | {"log_dir": "java/data"}, "install": True}) as agent:
             assert "has no transaction log: correct preset" in agent.wait("problem")
+        with new.agent(adopt={"volume": volume, "install": True}) as agent:
+            assert beyond.name in agent.wait("problem")
+        beyond.unlink()
         with new.agent(adopt={"volume": volume, "install": True}) as agent:
             agent.wait("tree")
             assert tree_at(new.leader()) == before
