@@ -6,6 +6,7 @@ use super::World;
 use crate::clock::{MS, Nanos};
 use crate::disk::{Planned, Tear};
 use crate::event::{Event, Repair};
+use crate::history::Outcome;
 use crate::options::FaultKind;
 
 /// Operations of a disk that can be made to fail, apart from syncs.
@@ -326,7 +327,9 @@ impl World {
         // A lone voter that loses its disk has lost the history: nothing could be asserted.
         let few = self.oracles.committed.fewest_voters() < 3;
         // A joining member may have no data yet. It counts as a lost copy until it takes part.
-        let asked = self.operator.is_some_and(|client| !self.clients[client].pending.is_empty());
+        // A request that the operator has abandoned may still wait at a leader that stands still.
+        let last = self.history.operations().iter().rfind(|asked| Some(asked.client) == self.operator);
+        let asked = last.is_some_and(|asked| !matches!(asked.outcome, Outcome::Answered { .. }));
         let changing = asked || self.oracles.committed.is_changing();
         let new = self.oracles.committed.voters().iter().any(|voter| !self.node(*voter).has_served);
         if unsynced || few || changing || new || self.oracles.committed.last() == zk_jute::Zxid::ZERO {
