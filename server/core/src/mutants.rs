@@ -24,6 +24,7 @@ pub const ALL: &[(&str, &str)] = &[
         "logged but uncommitted transactions enter the tree and its snapshots (ZOOKEEPER-1549)",
     ),
     ("inquiry_trusts_answers_to_votes", "a member that looks for a leader resyncs during a reconfiguration"),
+    ("logs_backlog_at_once", "a learner logs all writes of a long synchronization before its first snapshot"),
     ("reads_see_later_write", "a read between two writes of its session is answered after the second"),
     ("replay_is_committed", "the older part of a long log counts as committed at a start (invariant 20)"),
     (

@@ -8,8 +8,10 @@
 
 use super::handover_pause::HandoverPause;
 use super::{CtxParts, Peer, RoleState};
+use crate::mutants::mutant;
 use crate::space::{Room, Space};
 use crate::zab::leader::Phase;
+use crate::zab::learner::Stage;
 
 impl Peer {
     /// The adapter has looked at the disk.
@@ -45,8 +47,16 @@ impl Peer {
             return;
         }
         let serves = self.serves() == Some(true) && self.drain.is_none();
+        if serves {
+            parts.ctx(&mut self.base).snapshot_if_due();
+        }
+        // All writes of a long synchronization follow its NEWLEADER at once. UPTODATE needs none of them on disk.
+        let joins = matches!(&self.role, RoleState::Learning(learner)
+            if matches!(learner.stage, Stage::EnteringEpoch | Stage::AwaitingUpToDate))
+            && self.drain.is_none()
+            && !mutant!("logs_backlog_at_once");
         let reads_links = self.accepted_inputs().links;
-        parts.ctx(&mut self.base).release_appends(serves, reads_links);
+        parts.ctx(&mut self.base).release_appends(serves || joins, reads_links);
     }
 
     /// Hands over if this member leads, its disk is nearly full, and another member could lead.

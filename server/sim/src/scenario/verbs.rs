@@ -4,7 +4,7 @@
 //!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
 //!   `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
-//!   `set S PATH`, `delete S PATH`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
+//!   `set S PATH [BYTES]`, `delete S PATH`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
 //!   if it does not vote)
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
@@ -141,6 +141,10 @@ impl Player {
             ("create", [name, path]) => (name, create(path, 0)),
             ("create", [name, path, "ephemeral"]) => (name, create(path, EPHEMERAL)),
             ("set", [name, at]) => (name, Request::SetData { path: path(at), data: None, version }),
+            ("set", [name, at, bytes]) => {
+                let data = Some(vec![b'x'; number(Some(bytes))? as usize].into());
+                (name, Request::SetData { path: path(at), data, version })
+            }
             ("delete", [name, at]) => (name, Request::Delete { path: path(at), version }),
             ("read", [name, at]) => (name, Request::GetData { path: path(at), watch: false }),
             ("watch", [name, at]) => (name, Request::GetData { path: path(at), watch: true }),

@@ -25,6 +25,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("empty_voter_votes", Some(3)),
     ("resyncing_votes", Some(16)),
     ("epoch_after_image", None),
+    ("logs_backlog_at_once", None),
     ("guard_of_leader_only", Some(145)),
     ("guard_ignores_outstanding", Some(961)),
     ("divergence_not_admitted", None),

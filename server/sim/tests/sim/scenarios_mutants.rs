@@ -36,6 +36,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("apply_tail_at_load", "zk1549_leader_with_tail_sends_snap", "CommittedOnQuorum"),
     ("apply_tail_at_load", "snap_and_its_tail_are_one_step", "CommittedOnQuorum"),
     ("inquiry_trusts_answers_to_votes", "resync_after_late_votes", "expect-never 2"),
+    ("logs_backlog_at_once", "backlog_of_a_long_synchronization", "VolumeHasRoom"),
     ("replay_is_committed", "long_log_is_cut_below_its_end", "CommittedOnQuorum"),
     ("tentative_image_to_all", "long_log_of_a_leader_and_learners_far_behind", "CommittedSnapshot"),
     ("keep_memory_after_failed_sync", "zk5094_interrupted_snap", "DurableBeforeAck"),

@@ -63,12 +63,9 @@ impl Ctx<'_> {
     }
 
     /// Hands held appends to the disk as far as the budget allows. A wait needs a snapshot that ends it. Another one can
-    /// begin only while the role `serves` and `reads_links`, which bring commits and acknowledgements.
-    pub(crate) fn release_appends(&mut self, serves: bool, reads_links: bool) {
-        if serves {
-            self.snapshot_if_due();
-        }
-        let in_vain = !serves || !reads_links && !self.base.snapshots.is_in_flight();
+    /// begin only if the role `will_serve` and `reads_links`, which bring commits and acknowledgements.
+    pub(crate) fn release_appends(&mut self, will_serve: bool, reads_links: bool) {
+        let in_vain = !will_serve || !reads_links && !self.base.snapshots.is_in_flight();
         while let Some(deadline) = self.base.hold_deadline()
             && (in_vain || deadline <= self.now.mono || self.base.log_may_grow(0))
         {
