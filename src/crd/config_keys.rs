@@ -102,6 +102,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     flag("jvm.pause.monitor"),
     number("jvm.pause.sleep.time.ms", 1, BILLION),
     number("jvm.pause.warn-threshold.ms", 1, BILLION),
+    flag("keeper.extensions"),
     flag("kerberos.removeHostFromPrincipal"),
     flag("kerberos.removeRealmFromPrincipal"),
     number("largeRequestMaxBytes", 1, BILLION),

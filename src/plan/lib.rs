@@ -41,7 +41,7 @@ pub use crate::concerns::gate::Closed;
 pub use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
-use crate::concerns::{agenda, reload, rollout, scaling, storage};
+use crate::concerns::{agenda, nodes, reload, rollout, scaling, storage};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
@@ -184,6 +184,8 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let decision = agenda::decide(&scene);
     let mut steps = storage::upkeep(&scene);
     steps.extend(decision.steps.iter().cloned());
+    // Last, so that a member that is slow to answer delays no other step.
+    steps.extend(nodes::zones(&scene));
     let fixed = observed.migrates(ensemble) || observed.first_members.is_some();
     let guests = if fixed { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
     if let Some(concern) = decision.concern {

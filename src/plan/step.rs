@@ -44,6 +44,8 @@ pub enum Step {
     Move { member: MemberId, uid: String },
     /// Ask a member to remove the logs and snapshots that it does not need.
     Purge { member: MemberId, reason: String },
+    /// Tell a member the zone of its node, for clients that prefer their own zone.
+    Zone { member: MemberId, zone: String },
     /// Grow a member's volume to `bytes`.
     Expand { member: MemberId, bytes: u64, reason: String },
 }
@@ -96,6 +98,7 @@ impl Step {
             Self::Replace { .. } => "replace",
             Self::Move { .. } => "move",
             Self::Purge { .. } => "purge",
+            Self::Zone { .. } => "zone",
             Self::Expand { .. } => "expand",
         }
     }
@@ -118,6 +121,7 @@ impl Step {
             | Self::Replace { member, .. }
             | Self::Move { member, .. }
             | Self::Purge { member, .. }
+            | Self::Zone { member, .. }
             | Self::Expand { member, .. } => Some(*member),
         }
     }
@@ -156,6 +160,7 @@ impl std::fmt::Display for Step {
                 write!(f, "move member {member} to a new volume: a user asked for it")
             }
             Self::Purge { member, reason } => write!(f, "purge member {member}: {reason}"),
+            Self::Zone { member, zone } => write!(f, "tell member {member} that it runs in zone {zone}"),
             Self::Expand { member, bytes, reason } => {
                 write!(f, "grow the volume of member {member} to {} MiB: {reason}", bytes >> 20)
             }

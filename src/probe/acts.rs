@@ -35,6 +35,7 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
             (*member, Act::Promote { members: members.clone(), version: *version })
         }
         Step::Purge { member, .. } => (*member, Act::Purge { quarantine: None }),
+        Step::Zone { member, zone } => (*member, Act::Zone { name: zone.clone() }),
         Step::Record { .. }
         | Step::Start { .. }
         | Step::Restart { .. }
@@ -48,9 +49,11 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
 /// How long to wait for the result. The member continues its work even if the operator stops waiting.
 fn limit(act: &Act) -> Duration {
     match act {
-        Act::Initialize { beside: None } | Act::Fence { .. } | Act::Unfence { .. } | Act::Purge { .. } => {
-            Duration::from_secs(5)
-        }
+        Act::Initialize { beside: None }
+        | Act::Fence { .. }
+        | Act::Unfence { .. }
+        | Act::Purge { .. }
+        | Act::Zone { .. } => Duration::from_secs(5),
         // These may take longer: a successor may have to catch up, a quorum has to log a change, a disk has to be
         // measured, or the member waits for others that are gone.
         Act::Initialize { beside: Some(_) }

@@ -36,11 +36,20 @@ fetch_patroni() {
       "patroni[zookeeper]==$PATRONI_VERSION" "kazoo==$KAZOO_VERSION" "psycopg2-binary==$PSYCOPG2_VERSION"
 }
 
+# ClickHouse as a library. Its dependencies are for data frames, which the tests do not use.
+fetch_chdb() {
+  say "fetching chdb-core $CHDB_VERSION"
+  "$VENV_DIR/bin/pip" install -q --disable-pip-version-check --no-deps --target "$1" "chdb-core==$CHDB_VERSION"
+}
+
+setup_chdb() { fill "$ZKE_CACHE/chdb-$CHDB_VERSION" fetch_chdb || die "chdb-core could not be fetched"; }
+
 setup_applications() {
   have ss || apt_install iproute2
   [ -x /usr/bin/python3 ] || apt_install python3
   [ -d /usr/share/zoneinfo ] || apt_install tzdata
   apt_has postgresql || apt_update
+  setup_chdb
   application_jars flink "$FLINK_VERSION"
   application_jars hbase "$HBASE_VERSION"
   application_jars bookkeeper "$BOOKKEEPER_VERSION"

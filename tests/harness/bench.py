@@ -21,6 +21,7 @@ from bench_chart import draw
 from bench_figures import OUT, RATE, Figures, shown
 from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, etcd_load, memory_mib, other, scratch, some_of
 from zkharness import java
+from zkharness.chdb import Chdb
 from zkharness.load import Load, Report, Target, faultless
 from zkharness.proxy import Proxy
 from zkharness.servers import JAVA, OURS, Ensemble, Member
@@ -44,7 +45,7 @@ THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), (
 SERVERS = (FLOOR, OURS, JAVA, ETCD)
 ZOOKEEPERS = (OURS, BEFORE, JAVA)
 # The servers that each part can measure.
-PARTS = {"standalone": (*SERVERS, BEFORE), "clickhouse": ZOOKEEPERS, "ensemble": ZOOKEEPERS, "start": ZOOKEEPERS, "failover": ZOOKEEPERS, "proxy": (OURS,)}
+PARTS = {"standalone": (*SERVERS, BEFORE), "clickhouse": ZOOKEEPERS, "keepermap": ZOOKEEPERS, "ensemble": ZOOKEEPERS, "start": ZOOKEEPERS, "failover": ZOOKEEPERS, "proxy": (OURS,)}
 CPU = ": server CPU s per 1,000 ops"
 
 
@@ -111,6 +112,23 @@ class Bench:
         self.note(f"ClickHouse-like, {rate:,} a second", server, LOAD.run(members, secs, "clickhouse", 226, 16, warm=secs / 5, tree=nodes, rate=rate))
         self.note("ClickHouse-like, full speed", server, LOAD.run(members, secs, "clickhouse", 64, 1, warm=secs / 5, tree=nodes))
         self.stop(members)
+
+    def keeper_map(self, server: str) -> None:
+        """The real ClickHouse creates, fills, reads and drops a table."""
+        (member,) = self.fresh(server, 1)
+        with Chdb(self.root / "server" / "chdb", member.start().address) as database:
+
+            def runs(secs: float) -> list[float]:
+                end, times = time.monotonic() + secs, []
+                while not times or time.monotonic() < end:
+                    times.append(database.keeper_map()[1])
+                return times
+
+            runs(0)
+            self.figures.add("KeeperMap of 500 rows: requests, with those of a new session", server, int(member.metrics()["zk_packets_received"]))
+            self.warm_up(server, lambda secs: {"ops_per_sec": 1 / statistics.mean(runs(secs))})
+            self.figures.add("KeeperMap of 500 rows: create, insert, select and drop, ms", server, 1000 * statistics.median(runs(self.arguments.secs)))
+        member.stop()
 
     def warm_up(self, server: str, load: Callable[[float], Report]) -> None:
         """Gives the compilers of a JVM time until the rate is steady."""
@@ -205,6 +223,7 @@ class Bench:
         parts: dict[str, Callable[[str], None]] = {
             "standalone": self.standalone,
             "clickhouse": self.clickhouse,
+            "keepermap": self.keeper_map,
             "ensemble": lambda server: self.throughput(server, 3, "3 members"),
             "start": self.restarts,
             "failover": self.failover,

@@ -2,7 +2,7 @@
 # Installs what the two commands need and a fresh Debian-like machine lacks. Safe to run again: what is there is left alone.
 #
 #   setup.sh build     Rust toolchain and C linker                                            (make quickstart, make check)
-#   setup.sh bench     the above, JDK 17, Maven, the Java oracle's jars                       (make bench)
+#   setup.sh bench     the above, JDK 17, Maven, the Java oracle's jars, chdb-core            (make bench)
 #   setup.sh test      the above, a Python venv with kazoo, Helm                              (make test)
 #   setup.sh full      the above and all that follows                                         (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
@@ -330,7 +330,7 @@ setup_full() {
 
 case "${1:-test}" in
 build) setup_build ;;
-bench) setup_build && setup_java ;;
+bench) setup_build && setup_java && setup_python && setup_chdb ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny ;;

@@ -81,3 +81,12 @@ fn the_lead_moves_once_and_only_to_a_voter_that_can_keep_it() {
     }
     assert_eq!(fake.acts(), ["hand over from member 1 to member 2"]);
 }
+
+#[test]
+fn a_member_that_gives_zones_to_clients_is_told_its_own_once() {
+    let mut fake = cluster(3, 1);
+    fake.member(2).zone = Some(String::new());
+    fake.run(3);
+    assert_eq!(fake.member(2).zone.as_deref(), Some("zone-2"));
+    assert_eq!(fake.log.iter().filter(|line| line.starts_with("tell member")).count(), 1, "{:?}", fake.log);
+}

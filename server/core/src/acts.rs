@@ -47,6 +47,10 @@ pub enum Act {
     Restore { image: Image, keep_sessions: bool, caller: Option<Vec<Id>> },
     /// Write a snapshot now (upstream's admin command `snapshot` without streaming).
     Snapshot,
+    /// Begin a snapshot, and do not wait for its end.
+    BeginSnapshot,
+    /// Ask the leader to hand over to this member.
+    Lead,
     /// Change the members, as a client's `reconfig` does. Only the leader can.
     Reconfig(MembersChange),
 }
@@ -80,6 +84,10 @@ pub enum Done {
     Restored(Zxid),
     /// The snapshot of this zxid is durable.
     Snapshot(Zxid),
+    /// The snapshot of this zxid is being written.
+    SnapshotBegun(Zxid),
+    /// This member leads, or has asked its leader for that.
+    AskedToLead,
     Fenced,
     Unfenced,
     Initialized,

@@ -25,6 +25,11 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("inquiry_trusts_answers_to_votes", "a member that looks for a leader resyncs during a reconfiguration"),
     ("logs_backlog_at_once", "a learner logs all writes of a long synchronization before its first snapshot"),
+    ("announces_beside_plain_voters", "a member announces Keeper's extensions although a voter lacks them"),
+    ("extensions_to_any_leader", "a follower sends a write in Keeper's dialect to a leader that lacks it"),
+    ("removal_ignores_outstanding", "a recursive removal misses nodes that are proposed and not applied"),
+    ("multi_read_without_watches", "a multiRead in Keeper's dialect sets no watches"),
+    ("dialect_stays_behind", "a session that a proxy moves loses Keeper's dialect"),
     ("reads_see_later_write", "a read between two writes of its session is answered after the second"),
     ("replay_is_committed", "the older part of a long log counts as committed at a start (invariant 20)"),
     (

@@ -25,12 +25,37 @@ pub enum Service {
     Holding = 3,
 }
 
+/// How far the ensemble supports the extensions of ClickHouse Keeper.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[repr(u8)]
+pub enum Extensions {
+    /// This member or its leader lacks them.
+    Absent = 0,
+    /// Connections may go on using them. Another voter may lack them, so new connections do not learn of them.
+    Served = 1,
+    Announced = 2,
+}
+
+impl Extensions {
+    pub(crate) const fn from_number(number: usize) -> Self {
+        match number {
+            0 => Self::Absent,
+            1 => Self::Served,
+            _ => Self::Announced,
+        }
+    }
+}
+
 /// Shared between the core and every client connection.
 #[derive(Debug, Default)]
 pub struct Shared {
     pub tree: RwLock<DataTree>,
     pub watches: Mutex<WatchManager>,
     pub backlog: Arc<Backlog>,
+    /// The availability zone of this member. Empty if it is unknown.
+    pub zone: RwLock<Arc<str>>,
+    /// An [`Extensions`].
+    extensions: AtomicU8,
     /// A [`Service`].
     service: AtomicU8,
     /// See [`Self::confirmed`].
@@ -51,6 +76,14 @@ impl Shared {
             2 => Service::Everything,
             _ => Service::Holding,
         }
+    }
+
+    pub fn extensions(&self) -> Extensions {
+        Extensions::from_number(self.extensions.load(Ordering::Acquire).into())
+    }
+
+    pub(crate) fn set_extensions(&self, extensions: Extensions) {
+        self.extensions.store(extensions as u8, Ordering::Release);
     }
 
     /// True while the role allows clients everything.

@@ -41,6 +41,9 @@ pub enum DecodeErrorKind {
     /// A field holds a value that the protocol does not define.
     #[error("{what} {value} is not valid")]
     BadValue { what: &'static str, value: i64 },
+    /// The record asks for something that this server does not have.
+    #[error("{what} is not supported")]
+    Unsupported { what: &'static str },
 }
 
 impl DecodeError {

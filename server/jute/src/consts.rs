@@ -1,6 +1,6 @@
 //! Numbers of the protocol: operation codes, error codes, permissions (upstream: `ZooDefs`, `KeeperException`).
 
-/// Operation codes (upstream `ZooDefs.OpCode`).
+/// Operation codes (upstream `ZooDefs.OpCode`). Those from 500 on belong to [`crate::keeper`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[repr(i32)]
 pub enum OpCode {
@@ -34,13 +34,24 @@ pub enum OpCode {
     SetWatches2 = 105,
     AddWatch = 106,
     WhoAmI = 107,
+    FilteredList = 500,
+    CheckNotExists = 501,
+    CreateIfNotExists = 502,
+    RemoveRecursive = 503,
+    CheckStat = 504,
+    TryRemove = 505,
+    ListWithData = 506,
+    ListRecursive = 507,
+    /// A `multi` and a `multiRead` that may have those operations. Only members use these two codes.
+    KeeperMulti = 0x7a6c,
+    KeeperMultiRead = 0x7a6d,
     CreateSession = -10,
     CloseSession = -11,
     Error = -1,
 }
 
 impl OpCode {
-    /// The code of `raw`, or `None` for a number upstream does not define.
+    /// The code of `raw`, or `None` for a number that is not defined.
     pub const fn from_i32(raw: i32) -> Option<Self> {
         Some(match raw {
             0 => Self::Notification,
@@ -73,11 +84,26 @@ impl OpCode {
             105 => Self::SetWatches2,
             106 => Self::AddWatch,
             107 => Self::WhoAmI,
+            500 => Self::FilteredList,
+            501 => Self::CheckNotExists,
+            502 => Self::CreateIfNotExists,
+            503 => Self::RemoveRecursive,
+            504 => Self::CheckStat,
+            505 => Self::TryRemove,
+            506 => Self::ListWithData,
+            507 => Self::ListRecursive,
+            0x7a6c => Self::KeeperMulti,
+            0x7a6d => Self::KeeperMultiRead,
             -10 => Self::CreateSession,
             -11 => Self::CloseSession,
             -1 => Self::Error,
             _ => return None,
         })
+    }
+
+    /// True if the Java server does not know the operation.
+    pub const fn is_keepers(self) -> bool {
+        self as i32 >= Self::FilteredList as i32
     }
 }
 

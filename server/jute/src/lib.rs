@@ -9,6 +9,7 @@ pub mod consts;
 pub mod election;
 pub mod ids;
 pub mod image;
+pub mod keeper;
 pub mod proxy;
 pub mod quorum;
 pub mod records;

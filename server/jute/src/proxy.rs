@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::ids::Zxid;
+use crate::keeper::Xids;
 use crate::request::ReplyHeader;
 
 pub const MARK: [u8; 4] = *b"zkp1";
@@ -41,13 +42,16 @@ pub struct Farewell {
 }
 
 impl Farewell {
-    pub fn encode(&self, w: &mut Writer<'_>) {
-        ReplyHeader { xid: FAREWELL_XID, zxid: self.zxid.0, err: 0 }.encode(w);
+    pub fn encode(&self, xids: Xids, w: &mut Writer<'_>) {
+        ReplyHeader { xid: xids.begin_header(FAREWELL_XID.into(), w), zxid: self.zxid.0, err: 0 }.encode(w);
         w.i32(self.lease_ms);
         w.raw(&self.watches);
     }
 
-    pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
+    pub fn decode(xids: Xids, r: &mut Reader) -> Result<Self, DecodeError> {
+        if xids == Xids::Wide {
+            r.i32()?;
+        }
         Ok(Self { zxid: Zxid(ReplyHeader::decode(r)?.zxid), lease_ms: r.i32()?, watches: r.rest() })
     }
 }
@@ -61,6 +65,11 @@ pub struct Watch {
 }
 
 impl Watch {
+    /// No watch. As the first of a list, it says that the connection speaks the dialect of [`crate::keeper`].
+    pub fn keeper_dialect() -> Self {
+        Self { path: Arc::default(), kinds: 0 }
+    }
+
     /// Each path omits the start that it shares with the one before it, so sorted lists are short. `None` if the list
     /// takes more than `most` bytes, or is too large for a reader.
     pub fn encode_list(watches: &[Self], most: usize) -> Option<Bytes> {

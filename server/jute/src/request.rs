@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::multi::next_part;
 use crate::consts::OpCode;
+use crate::keeper::{DetailedList, KeeperRequest};
 use crate::records::{Acl, Stat};
 
 /// First packet of a client. `read_only` is `None` when the client (3.4 and older) did not send that byte; the
@@ -69,8 +71,8 @@ pub mod xid {
     pub const SET_WATCHES: i32 = -8;
 }
 
-/// The body of one `create`, `create2`, `createContainer` or `createTTL`. `op` tells which; `flags` is upstream's
-/// `CreateMode` number, kept raw because an invalid one has its own error.
+/// The body of one `create`, `create2`, `createContainer`, `createTTL` or `createIfNotExists`. `op` tells which; `flags`
+/// is upstream's `CreateMode` number, kept raw because an invalid one has its own error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CreateRequest {
     pub op: OpCode,
@@ -186,6 +188,7 @@ pub enum Request {
         timeout_ms: i32,
     },
     CloseSession,
+    Keeper(KeeperRequest),
 }
 
 /// The body of a successful reply.
@@ -200,6 +203,7 @@ pub enum Response {
     Acl(Vec<Acl>, Stat),
     Children(Vec<Arc<str>>),
     ChildrenStat(Vec<Arc<str>>, Stat),
+    DetailedList(Box<DetailedList>),
     Ephemerals(Vec<Arc<str>>),
     Number(i32),
     WhoAmI(Vec<ClientInfo>),

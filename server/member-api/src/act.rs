@@ -50,6 +50,8 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quarantine: Option<String>,
     },
+    /// Give this availability zone to clients that ask, until the process ends.
+    Zone { name: String },
     /// Change the members. Only the leader accepts this, and it answers when the change is in force there. The fields
     /// are those of the `reconfig` request of a client.
     Reconfig {
@@ -82,6 +84,7 @@ impl Act {
             Self::Resign { .. } => "resign",
             Self::Resync { .. } => "resync",
             Self::Purge { .. } => "purge",
+            Self::Zone { .. } => "zone",
             Self::Reconfig { .. } => "reconfig",
         }
     }

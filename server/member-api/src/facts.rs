@@ -94,6 +94,8 @@ pub struct MemberFacts<Id = i64> {
     pub config: Option<String>,
     /// The settings that it has reloaded. None for a server that reloads none.
     pub reload: Option<ReloadFacts>,
+    /// The availability zone that it gives to clients, or empty. None for a server that gives none.
+    pub zone: Option<String>,
     /// The zxid of the last clean stop, if nothing was written since.
     pub clean_marker: Option<String>,
     /// Milliseconds since the process started.

@@ -4,10 +4,14 @@ use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use zk_core::proxy::Relay;
+use zk_jute::keeper::Xids;
 use zk_jute::request::{ConnectRequest, ReplyHeader, Request, RequestHeader};
-use zk_jute::{SessionId, Writer, Zxid};
+use zk_jute::{Reader, SessionId, Writer, Zxid};
 
 use crate::clock::Nanos;
+
+/// What a client with 64-bit xids adds to each. The lower half alone is negative then.
+const WIDE_START: i64 = 3 << 31;
 
 /// Where the connection stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,6 +80,9 @@ pub struct SimClient {
     /// Each of its connections gets a `proxy`. `node` and `connection` are those of the proxy then.
     pub proxied: bool,
     pub proxy: Option<Proxy>,
+    /// This connection has been told of the extensions of ClickHouse Keeper.
+    pub speaks_keeper: bool,
+    pub xids: Xids,
 }
 
 impl SimClient {
@@ -105,6 +112,8 @@ impl SimClient {
             scripted: false,
             proxied: false,
             proxy: None,
+            speaks_keeper: false,
+            xids: Xids::Narrow,
         }
     }
 
@@ -114,9 +123,10 @@ impl SimClient {
         self.connection += 1;
         self.link = Link::Connecting;
         self.input.clear();
-        frame(|w| {
+        self.speaks_keeper = false;
+        frame(self.xids.uncounted(), |w| {
             ConnectRequest {
-                protocol_version: 0,
+                protocol_version: self.xids.version(),
                 last_zxid_seen: self.last_zxid,
                 timeout_ms: self.timeout_ms,
                 session_id: self.session.0,
@@ -131,7 +141,30 @@ impl SimClient {
     pub fn request(&mut self, request: &Request) -> (i32, Bytes) {
         let xid = self.next_xid;
         self.next_xid += 1;
-        (xid, request_frame(xid, request))
+        (xid, self.request_frame(xid, request))
+    }
+
+    /// The bytes of a request with a reserved or given xid.
+    pub fn request_frame(&self, xid: i32, request: &Request) -> Bytes {
+        let wide = i64::from(xid) + if xid > 0 && self.xids == Xids::Wide { WIDE_START } else { 0 };
+        frame(0, |w| {
+            RequestHeader { xid: self.xids.begin_header(wide, w), op: request.op() as i32 }.encode(w);
+            request.encode(w);
+        })
+    }
+
+    /// Splits a reply into its header and the body's reader.
+    pub fn reply_header(&self, frame: Bytes) -> Result<(ReplyHeader, Reader), String> {
+        let mut reader = Reader::new(frame);
+        let high = if self.xids == Xids::Wide { reader.i32().ok() } else { None };
+        let mut header =
+            ReplyHeader::decode(&mut reader).map_err(|error| format!("a reply's header: {error}"))?;
+        if let Some(high) = high.filter(|high| *high != -1) {
+            let wide = i64::from(high) << 32 | i64::from(header.xid.cast_unsigned());
+            header.xid =
+                i32::try_from(wide - WIDE_START).map_err(|_| format!("a reply with the xid {wide}"))?;
+        }
+        Ok((header, reader))
     }
 
     /// The next whole frame received.
@@ -154,24 +187,9 @@ impl SimClient {
     }
 }
 
-/// The bytes of a request with a reserved or given xid.
-pub fn request_frame(xid: i32, request: &Request) -> Bytes {
-    frame(|w| {
-        RequestHeader { xid, op: request.op() as i32 }.encode(w);
-        request.encode(w);
-    })
-}
-
-/// Splits a reply into its header and the body's reader.
-pub fn reply_header(frame: Bytes) -> Result<(ReplyHeader, zk_jute::Reader), String> {
-    let mut reader = zk_jute::Reader::new(frame);
-    let header = ReplyHeader::decode(&mut reader).map_err(|error| format!("a reply's header: {error}"))?;
-    Ok((header, reader))
-}
-
-fn frame(encode: impl FnOnce(&mut Writer<'_>)) -> Bytes {
+fn frame(uncounted: usize, encode: impl FnOnce(&mut Writer<'_>)) -> Bytes {
     let body = Writer::build(encode);
-    let len = i32::try_from(body.len()).expect("a client's frames are small");
+    let len = i32::try_from(body.len() - uncounted).expect("a client's frames are small");
     let mut framed = Vec::with_capacity(4 + body.len());
     framed.extend_from_slice(&len.to_be_bytes());
     framed.extend_from_slice(&body);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use zk_core::client::{ClientConfig, ClientConn, Inbox};
+use zk_core::config::Rules;
 use zk_core::config::{Configurations, Membership, PeerConfig, SyncLimits};
 use zk_core::effect::HaltReason;
 use zk_core::input::{ConnId, LinkId};
@@ -212,6 +213,6 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         memory: options.memory(id),
         intake: options.intake,
         seed: options.seed ^ ((id as u64) << 32) ^ boot,
-        rules: options.rules.clone(),
+        rules: Rules { keeper_extensions: options.plain_member != Some(id), ..options.rules.clone() },
     }
 }

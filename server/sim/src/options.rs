@@ -168,6 +168,10 @@ pub struct Options {
     pub little_memory: bool,
     /// Clients reach the members through a proxy.
     pub proxied: bool,
+    /// Clients ask for the extensions of ClickHouse Keeper, and use them.
+    pub keeper: bool,
+    /// The machine that runs with `keeper.extensions=false`.
+    pub plain_member: Option<i64>,
     pub rules: Rules,
 }
 
@@ -234,6 +238,8 @@ impl Options {
             replay_bytes: choose_replay_bytes(seed),
             little_memory: seed % 16 == 1,
             proxied,
+            keeper: seed % 7 == 3,
+            plain_member: (seed % 21 == 3 && !standalone).then_some(1 + (seed / 21 % voters) as i64),
             rules,
         };
         options.completed(calm)

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_jute::OpCode;
-use zk_jute::records::{Acl, Id};
+use zk_jute::keeper::{Details, Filter, KeeperRequest};
+use zk_jute::records::{Acl, Id, Stat};
 use zk_jute::request::{CreateRequest, Request};
 
 use crate::prng::Prng;
@@ -59,6 +60,65 @@ impl Workload {
                 Request::Delete { path: format!("/seq-{:010}", self.prng.below(20)).into(), version: -1 }
             }
             _ => Request::CloseSession,
+        }
+    }
+
+    /// As [`Self::next`]. If the client `speaks_keeper`, many requests are those of ClickHouse Keeper.
+    pub fn next_in_dialect(&mut self, client: usize, speaks_keeper: bool) -> Request {
+        if !speaks_keeper {
+            return self.next(client);
+        }
+        let parts = self.prng.between(1, 4);
+        match self.prng.below(10) {
+            0..2 => self.keeper_write(),
+            2..4 => Request::Multi((0..parts).map(|_| self.keeper_write()).collect()),
+            4 => self.keeper_list(),
+            5 => Request::MultiRead((0..parts).map(|_| self.keeper_read()).collect()),
+            _ => self.next(client),
+        }
+    }
+
+    fn keeper_write(&mut self) -> Request {
+        let (path, version) = (self.path(), self.version());
+        let absent = |path, data, flags| {
+            let acl = Some(vec![Acl::open()]);
+            Request::Create(CreateRequest { op: OpCode::CreateIfNotExists, path, data, acl, flags, ttl: 0 })
+        };
+        Request::Keeper(match self.prng.below(12) {
+            0..4 => return absent(path, self.value(), 0),
+            4 => return absent(format!("{path}/d").into(), self.value(), 0),
+            5 => return absent(format!("{path}/e").into(), self.value(), EPHEMERAL),
+            6 => KeeperRequest::CheckNotExists { path, version },
+            7 => KeeperRequest::CheckStat { path, version, stat: Box::new(with_children(self.version())) },
+            8 => KeeperRequest::TryRemove { path, version },
+            _ => KeeperRequest::RemoveRecursive {
+                path,
+                limit: *self.prng.pick(&[1, 2, 100, 100]).unwrap_or(&1),
+            },
+        })
+    }
+
+    fn keeper_list(&mut self) -> Request {
+        let (path, watch) = (self.path(), self.prng.chance(300));
+        if self.prng.chance(250) {
+            return Request::Keeper(KeeperRequest::ListRecursive { path, limit: self.prng.below(6) as u32 });
+        }
+        let filter =
+            *self.prng.pick(&[Filter::All, Filter::Persistent, Filter::Ephemeral]).unwrap_or(&Filter::All);
+        let details = self
+            .prng
+            .chance(500)
+            .then(|| Details { stat: self.prng.chance(500), data: self.prng.chance(500) });
+        Request::Keeper(KeeperRequest::List { path, watch, filter, details })
+    }
+
+    fn keeper_read(&mut self) -> Request {
+        let (path, watch) = (self.path(), self.prng.chance(300));
+        match self.prng.below(5) {
+            0 => Request::GetData { path, watch },
+            1 => Request::Exists { path, watch },
+            2 => Request::GetChildren2 { path, watch },
+            _ => self.keeper_list(),
         }
     }
 
@@ -148,5 +208,22 @@ impl Workload {
     fn value(&mut self) -> Option<Bytes> {
         self.values += 1;
         Some(Bytes::from(format!("v{}", self.values)))
+    }
+}
+
+/// A `Stat` whose other fields match any node.
+const fn with_children(num_children: i32) -> Stat {
+    Stat {
+        czxid: -1,
+        mzxid: -1,
+        ctime: -1,
+        mtime: -1,
+        version: -1,
+        cversion: -1,
+        aversion: -1,
+        ephemeral_owner: -1,
+        data_length: -1,
+        num_children,
+        pzxid: -1,
     }
 }

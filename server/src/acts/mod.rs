@@ -8,6 +8,7 @@ pub mod client;
 mod promote;
 pub mod socket;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -15,9 +16,9 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 use tracing::{info, warn};
-use zk_core::Input;
 use zk_core::acts::{Act as CoreAct, Done, MembersChange, Refusal};
 use zk_core::effect::HaltReason;
+use zk_core::{Input, Shared};
 use zk_jute::{ErrorCode, ServerId};
 pub use zk_member_api::{Act, DrainReport, TextOrList, Version};
 use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_for_resync};
@@ -111,6 +112,7 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
 pub struct Acts {
     driver: Handle,
     storage: StorageHandle,
+    shared: Arc<Shared>,
     store: StoreConfig,
     following: Option<Following>,
     lifecycle: Lifecycle,
@@ -118,9 +120,16 @@ pub struct Acts {
 }
 
 impl Acts {
-    pub fn new(driver: Handle, storage: StorageHandle, config: &Config, lifecycle: Lifecycle) -> Self {
+    pub fn new(
+        driver: Handle,
+        storage: StorageHandle,
+        shared: Arc<Shared>,
+        config: &Config,
+        lifecycle: Lifecycle,
+    ) -> Self {
+        *shared.zone.write() = config.client.zone.as_str().into();
         let (store, following) = (store_config(&config.storage), config.following.clone());
-        Self { driver, storage, store, following, lifecycle, turn: Semaphore::new(1) }
+        Self { driver, storage, shared, store, following, lifecycle, turn: Semaphore::new(1) }
     }
 
     /// Delays the exit of the process, so that the answer being written can be sent.
@@ -163,6 +172,10 @@ impl Acts {
     async fn one(&self, act: Act) -> Result<Value, Failure> {
         let act = match act {
             Act::Drain {} => return Ok(self.drain().await),
+            Act::Zone { name } => {
+                *self.shared.zone.write() = name.as_str().into();
+                return Ok(json!({ "zone": name }));
+            }
             Act::Purge { quarantine: None } => return self.purge().await,
             Act::Purge { quarantine: Some(name) } => return self.remove_quarantine(name).await,
             Act::Promote { members, version } => return self.promote(&members, version.0).await,
@@ -257,7 +270,10 @@ fn answer(done: Done) -> Value {
         Done::Reconfigured(members) => {
             json!({ "config": members.to_text(), "config_version": format!("{:#x}", members.version) })
         }
-        Done::Restored(zxid) | Done::Snapshot(zxid) => json!({ "zxid": zxid.to_string() }),
+        Done::AskedToLead => json!({ "asked": true }),
+        Done::Restored(zxid) | Done::Snapshot(zxid) | Done::SnapshotBegun(zxid) => {
+            json!({ "zxid": zxid.to_string() })
+        }
         Done::LedBy(leader) => json!({ "initialized": false, "leader": leader.0 }),
     }
 }

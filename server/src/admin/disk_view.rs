@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use zk_store::{FileDisk, epoch_in};
+use zk_jute::Zxid;
+use zk_store::{FileDisk, epoch_in, first_log_and_last_snapshot};
 
 use crate::config::StorageConfig;
 use crate::disk::status::{StorageStatus, Usage};
+use crate::disk::store_config::store_config;
 
 /// How long a report waits for the disk before it shows the last state. With this limit, an answer comes within the
 /// time that the operator gives a member.
@@ -33,6 +35,8 @@ pub(super) struct DiskPicture {
     /// Bytes of the files in the two directories.
     pub snap_dir_size: u64,
     pub log_dir_size: u64,
+    pub first_log: Zxid,
+    pub last_snapshot: Zxid,
 }
 
 /// The two epoch files.
@@ -83,7 +87,10 @@ impl DiskPicture {
     /// Asks the file systems, and reads the small files of `config`. Blocks as long as the disk does.
     pub(super) fn read(config: &StorageConfig) -> Self {
         let (snap_dir, log_dir) = (config.data_dir.join("version-2"), config.data_log_dir.join("version-2"));
+        let (first_log, last_snapshot) = first_log_and_last_snapshot(&FileDisk, &store_config(config));
         Self {
+            first_log,
+            last_snapshot,
             stale: false,
             usage: StorageStatus::usage(config),
             epochs: EpochFiles::read(&snap_dir),

@@ -92,6 +92,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
         reload: Some(admin.config.live.get().facts.clone()),
+        zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         clean_marker: disk.clean_marker,
         uptime_ms: admin.clock.uptime_ms(),
         client_port: admin.members.client_address().map_or(0, |address| address.port),

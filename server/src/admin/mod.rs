@@ -19,6 +19,7 @@ pub(crate) mod http;
 mod image_room;
 mod java_text;
 mod json;
+mod keeper_words;
 mod member;
 mod monitor;
 mod operator;

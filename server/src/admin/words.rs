@@ -12,7 +12,9 @@ use zk_core::watch::{by_path, by_session};
 
 use super::environment::environment;
 use super::viewer::Viewer;
-use super::{Admin, FULL_VERSION, NOT_SERVING, disk_view, expiry, java_double, monitor, trace_mask};
+use super::{
+    Admin, FULL_VERSION, NOT_SERVING, disk_view, expiry, java_double, keeper_words, monitor, trace_mask,
+};
 use crate::net::connections::ConnView;
 use crate::net::stream::is_tls;
 use zk_plain::Plain;
@@ -86,6 +88,9 @@ pub async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: I
         }
         "envi" => return envi(),
         _ => {}
+    }
+    if let Some(answer) = keeper_words::answer(admin, word).await {
+        return answer;
     }
     let facts = match word {
         "conf" | "dirs" => admin.picture_with_disk().await.facts,

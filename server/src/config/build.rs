@@ -315,6 +315,7 @@ fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bo
         address,
         backlog: u32::try_from(backlog).ok(),
         max_buffer: read_max_buffer(settings),
+        zone: settings.text("keeper.availabilityZone").unwrap_or_default(),
         outstanding_limit: size_of(settings.at_least(
             "globalOutstandingLimit",
             1000,

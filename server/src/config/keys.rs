@@ -101,6 +101,8 @@ const USED: &[&str] = &[
     "jvm.pause.monitor",
     "jvm.pause.sleep.time.ms",
     "jvm.pause.warn-threshold.ms",
+    "keeper.availabilityZone",
+    "keeper.extensions",
     "kerberos.removeHostFromPrincipal",
     "kerberos.removeRealmFromPrincipal",
     "largeRequestMaxBytes",

@@ -21,6 +21,7 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         extended_types,
         old_ttls,
         announce_client_addresses: settings.flag("announceClientAddresses", true),
+        keeper_extensions: settings.flag("keeper.extensions", true),
         enforce_quota: settings.flag("enforceQuota", false),
         reconfig_enabled: settings.flag("reconfigEnabled", false),
         standalone_enabled: settings.flag("standaloneEnabled", true),

@@ -107,6 +107,8 @@ pub struct ClientPortConfig {
     pub backlog: Option<u32>,
     /// `jute.maxbuffer`, bytes.
     pub max_buffer: usize,
+    /// `keeper.availabilityZone`; empty if it is not set.
+    pub zone: String,
     /// `globalOutstandingLimit`: requests in flight at which connections stop reading.
     pub outstanding_limit: usize,
     /// `nio.sessionlessCnxnTimeout`, 10,000 by default: milliseconds after which a connection without a session is

@@ -52,8 +52,15 @@ const PARSED: &[&str] = &[
 ];
 
 /// Keys that upstream does not have.
-const OWN: &[&str] =
-    &["admin.restore.sessions", "client.forceTls", "data.unusable", "disk.", "holdConnections", "selfCheck."];
+const OWN: &[&str] = &[
+    "admin.restore.sessions",
+    "client.forceTls",
+    "data.unusable",
+    "disk.",
+    "holdConnections",
+    "keeper.",
+    "selfCheck.",
+];
 
 /// Keys that ask for encryption or authentication.
 const PROTECTION: &[&str] = &[

@@ -12,7 +12,9 @@ use zk_jute::records::Acl;
 
 /// Name of a transaction's type (upstream `Request.op2String`).
 pub(super) fn op_name(op: i32) -> Cow<'static, str> {
-    let Some(known) = OpCode::from_i32(op) else { return format!("unknown {op}").into() };
+    let Some(known) = OpCode::from_i32(op).filter(|op| !op.is_keepers()) else {
+        return format!("unknown {op}").into();
+    };
     Cow::Borrowed(match known {
         OpCode::Create => "create",
         OpCode::Create2 => "create2",
@@ -29,25 +31,7 @@ pub(super) fn op_name(op: i32) -> Cow<'static, str> {
         OpCode::CloseSession => "closeSession",
         OpCode::Error => "error",
         // These requests are never logged.
-        OpCode::Notification
-        | OpCode::Exists
-        | OpCode::GetData
-        | OpCode::GetAcl
-        | OpCode::GetChildren
-        | OpCode::GetChildren2
-        | OpCode::Sync
-        | OpCode::Ping
-        | OpCode::CheckWatches
-        | OpCode::RemoveWatches
-        | OpCode::MultiRead
-        | OpCode::Auth
-        | OpCode::SetWatches
-        | OpCode::SetWatches2
-        | OpCode::Sasl
-        | OpCode::GetEphemerals
-        | OpCode::GetAllChildrenNumber
-        | OpCode::AddWatch
-        | OpCode::WhoAmI => return format!("unlogged {known:?}").into(),
+        _ => return format!("unlogged {known:?}").into(),
     })
 }
 

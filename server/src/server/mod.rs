@@ -299,7 +299,8 @@ impl Server {
         let election = distributed.then(|| {
             ElectionPort::new(members.clone(), &config.net, transport(), driver.clone(), runtime.clone())
         });
-        let acts = Acts::new(driver.clone(), storage_handle.clone(), &config, lifecycle.clone());
+        let acts =
+            Acts::new(driver.clone(), storage_handle.clone(), shared.clone(), &config, lifecycle.clone());
         let (ports, for_sink) = ((election.clone(), quorum.clone()), members.clone());
         let sink = DriverSink::new(storage_handle, ports, for_sink, metrics.clone());
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
@@ -417,6 +418,7 @@ fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
         outstanding_max: config.client.outstanding_limit,
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
         request_allowance: request_budget::ALLOWANCE,
+        keeper_read_max: config.peer.memory.requests,
         output_max: CLIENT_OUTPUT_MAX,
         timing: config.ensemble.as_ref().map(|_| config.peer.timing),
         rules: config.peer.rules.clone(),

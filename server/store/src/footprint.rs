@@ -1,4 +1,6 @@
-//! How much space the logs and snapshots take.
+//! How much space the logs and snapshots take, and how far they reach.
+
+use zk_jute::Zxid;
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
@@ -29,4 +31,14 @@ pub fn footprint<D: Disk>(disk: &D, cfg: &StoreConfig) -> Footprint {
         newest_snapshot: snapshots.first().map_or(0, length),
         snapshot_count: snapshots.len() as u64,
     }
+}
+
+/// The zxids in the names of the oldest log and of the newest snapshot. Zero if there is no such file.
+pub fn first_log_and_last_snapshot<D: Disk>(disk: &D, cfg: &StoreConfig) -> (Zxid, Zxid) {
+    let layout = Layout::new(cfg);
+    let first = |files: Vec<Named>| files.first().map_or(Zxid::ZERO, |named| named.zxid);
+    (
+        files::list_logs(disk, &layout).map_or(Zxid::ZERO, first),
+        files::list_snapshots(disk, &layout).map_or(Zxid::ZERO, first),
+    )
 }

@@ -51,7 +51,7 @@ pub use config::{DEFAULT_MAX_RECORD, LONGEST_RECORD, MAX_UNSYNCED, StoreConfig};
 pub use disk::{Disk, DiskFile, DiskUsage, is_no_space};
 pub use error::StoreError;
 pub use file_disk::FileDisk;
-pub use footprint::{Footprint, footprint};
+pub use footprint::{Footprint, first_log_and_last_snapshot, footprint};
 pub use history::read_history;
 pub use keep::kept_histories;
 pub use mem_disk::MemDisk;

@@ -5,12 +5,14 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
+use zk_jute::keeper::Xids;
+
 use crate::common::client::Client;
 use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{Member, eventually};
 use crate::flood::conversation;
 use crate::mutator::{Random, mutate};
-use crate::targets::{corpus, hex, number, upstream_records};
+use crate::targets::{corpus, hex, keeper_requests, number, upstream_records};
 
 /// Conversations with each port, unless `ZK_FUZZ_ROUNDS` is set: a hundredth of the rounds in memory.
 const ROUNDS: usize = 20_000;
@@ -47,6 +49,18 @@ fn batter(target: &str, port: u16, mut seeds: Vec<Vec<u8>>, check: impl Fn(&[u8]
     }
 }
 
+/// A handshake and [`keeper_requests`].
+fn in_keeper_dialect(xids: Xids) -> Vec<u8> {
+    let hello =
+        [&45_i32.to_be_bytes()[..], &xids.version().to_be_bytes(), &vec![0; xids.uncounted() + 8]].concat();
+    let rest = [&4_000_i32.to_be_bytes()[..], &[0; 8], &16_i32.to_be_bytes(), &[0; 17]].concat();
+    let framed = |request: Vec<u8>| {
+        [&((request.len() + xids.extra()) as u32).to_be_bytes()[..], &vec![1; xids.extra()], &request]
+            .concat()
+    };
+    [hello, rest].into_iter().chain(keeper_requests().into_iter().map(framed)).flatten().collect()
+}
+
 /// The quorum and election ports of a member, from its configuration.
 fn own_ports(member: &Member) -> [u16; 2] {
     let text = std::fs::read_to_string(&member.config).expect("configuration");
@@ -77,6 +91,9 @@ fn damaged_conversations_with_every_port_end_and_harm_no_member() {
     let records = || upstream_records().into_iter().map(|(_, bytes)| bytes).collect::<Vec<_>>();
     batter("words", member.client_port, Vec::new(), |_| true);
     batter("sessions", member.client_port, vec![conversation()], |_| true);
+    batter("sessions", member.client_port, [Xids::Narrow, Xids::Wide].map(in_keeper_dialect).into(), |_| {
+        true
+    });
     batter("http", member.admin_port, Vec::new(), is_http);
     client.set("/kept", b"after").expect("the leader has heard nothing from members yet, and still leads");
     batter("elections", election, records(), |_| true);

@@ -9,9 +9,11 @@ use zk_core::config::Membership;
 use zk_core::proxy::{Budget, Relay};
 use zk_core::tree::TreeBuilder;
 use zk_jute::election::{InitialMessage, Notification, try_unframe};
+use zk_jute::keeper::{Details, FEATURE_FLAGS, Filter, KeeperRequest, Xids};
 use zk_jute::proxy::{Farewell, MARK, Watch};
 use zk_jute::quorum::{LearnerInfo, QuorumPacket};
-use zk_jute::request::{ConnectRequest, Request, RequestHeader};
+use zk_jute::records::Acl;
+use zk_jute::request::{ConnectRequest, CreateRequest, Request, RequestHeader};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{OpCode, Reader, Writer, Zxid};
 use zk_server::admin::words::classify;
@@ -70,9 +72,39 @@ pub(crate) fn hex(input: &[u8]) -> String {
     input.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// A read of the flags, and each operation of ClickHouse Keeper alone and in a multi.
+pub(crate) fn keeper_requests() -> Vec<Vec<u8>> {
+    let path = || "/fuzzed".into();
+    let details = Some(Details { stat: true, data: true });
+    let reads = [
+        KeeperRequest::List { path: path(), watch: true, filter: Filter::Ephemeral, details: None },
+        KeeperRequest::List { path: "/".into(), watch: false, filter: Filter::All, details },
+        KeeperRequest::ListRecursive { path: "/".into(), limit: 9 },
+    ];
+    let writes = [
+        KeeperRequest::CheckStat { path: path(), version: -1, stat: Box::default() },
+        KeeperRequest::CheckNotExists { path: path(), version: 1 },
+        KeeperRequest::TryRemove { path: path(), version: 1 },
+        KeeperRequest::RemoveRecursive { path: path(), limit: 9 },
+    ];
+    let (op, acl) = (OpCode::CreateIfNotExists, Some(vec![Acl::open()]));
+    let create = Request::Create(CreateRequest { op, path: path(), data: None, acl, flags: 0, ttl: 0 });
+    let reads: Vec<Request> = reads.into_iter().map(Request::Keeper).collect();
+    let writes: Vec<Request> = [create].into_iter().chain(writes.into_iter().map(Request::Keeper)).collect();
+    let flags = Request::GetData { path: FEATURE_FLAGS.into(), watch: false };
+    let multis = [flags, Request::MultiRead(reads.clone()), Request::Multi(writes.clone())];
+    let encoded = |request: Request| {
+        Writer::build(|w| {
+            RequestHeader { xid: 1, op: request.op() as i32 }.encode(w);
+            request.encode(w);
+        })
+    };
+    multis.into_iter().chain(writes).chain(reads).map(|request| encoded(request).to_vec()).collect()
+}
+
 #[test]
 fn requests() {
-    let seeds = upstream_records().into_iter().map(|(_, bytes)| bytes).collect();
+    let seeds = upstream_records().into_iter().map(|(_, bytes)| bytes).chain(keeper_requests()).collect();
     fuzz("requests", seeds, number("ZK_FUZZ_ROUNDS", ROUNDS), |input| {
         let reader = || Reader::new(Bytes::copy_from_slice(input));
         let _ = ConnectRequest::decode(&mut reader());
@@ -80,9 +112,11 @@ fn requests() {
         if let Ok(header) = RequestHeader::decode(&mut framed)
             && let Some(op) = OpCode::from_i32(header.op)
         {
-            let _ = Request::decode(op, &mut framed);
+            let _ = Request::decode(op, &mut framed.clone());
+            let _ = Request::decode(OpCode::KeeperMulti, &mut framed.clone());
+            let _ = Request::decode(OpCode::KeeperMultiRead, &mut framed);
         }
-        for op in (-11..=107).filter_map(OpCode::from_i32) {
+        for op in (-11..=507).filter_map(OpCode::from_i32) {
             let _ = Request::decode(op, &mut reader());
         }
     });
@@ -98,7 +132,7 @@ fn proxied() {
     let watches = Watch::encode_list(&["/a", "/ab"].map(|path| Watch { path: path.into(), kinds: 5 }), 99)
         .expect("short");
     let farewell = framed(&Writer::build(|w| {
-        Farewell { zxid: Zxid(1), lease_ms: 900, watches: watches.clone() }.encode(w)
+        Farewell { zxid: Zxid(1), lease_ms: 900, watches: watches.clone() }.encode(Xids::Narrow, w)
     }));
     let (login, answer) = (framed(&[0, 0, 0, 0, 0, 0, 0, 100, 7]), framed(&[0; 16]));
     let members = [&granted[..], &answer, &farewell, &granted, &answer, &answer, &answer].concat();

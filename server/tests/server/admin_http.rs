@@ -47,7 +47,7 @@ fn member_tells_every_field_with_the_epochs_and_the_disk_read_anew() {
                   current_epoch current_epoch_disk data_error digest_mismatches digests disk_free_bytes disk_full disk_reserve disk_slow disk_stale \
                   disk_state disk_total_bytes draining epoch_files_error error fence_reason fenced following inodes_free leader_id memory \
                   my_id no_history observers outstanding reload resync role self_check sessions \
-                  sync_queue_depth synced synced_observers synced_voters uptime_ms version voters zxid_applied \
+                  sync_queue_depth synced synced_observers synced_voters uptime_ms version voters zone zxid_applied \
                   zxid_committed zxid_logged";
     let found: Vec<&str> = facts.as_object().expect("object").keys().map(String::as_str).collect();
     assert_eq!(found, fields.split_whitespace().collect::<Vec<_>>());

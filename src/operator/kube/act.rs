@@ -38,6 +38,7 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Replace { .. } => "MemberReplaced",
         Step::Move { .. } => "MemberMoving",
         Step::Purge { .. } => "MemberPurged",
+        Step::Zone { .. } => "MemberZoneSet",
         Step::Expand { .. } => "VolumeGrowing",
     }
 }

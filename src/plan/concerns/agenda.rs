@@ -5,8 +5,8 @@
 //! those after it. Otherwise a member that never comes back would block the new template that could repair it. The
 //! gates keep apart what must not happen at the same time: every step that stops a live member has to pass them.
 //!
-//! The operator grows volumes and purges old logs (`storage`) in every pass, whatever the agenda decides. These steps
-//! stop no member and wait for none, and other concerns may depend on them.
+//! The operator grows volumes and purges old logs (`storage`) in every pass, whatever the agenda decides, and it tells
+//! members their zones (`nodes`). These steps stop no member and wait for none, and other concerns may depend on them.
 
 use super::rollout_state::Rollout;
 use super::scene::Scene;

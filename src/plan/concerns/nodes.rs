@@ -1,4 +1,4 @@
-//! Moves the leader away from a node that members may soon have to leave, while it can still hand over.
+//! What follows from the nodes of members: they learn their zones, and the leader leaves a failing node while it can.
 //!
 //! A kubelet that runs out of memory or disk evicts pods without time to drain. A node is cordoned before it is
 //! drained.
@@ -9,6 +9,8 @@ use super::fencing::leader_first;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;
+use crate::observation::view::Seat;
+use crate::step::Step;
 
 /// Why members may soon have to leave the node of `id`.
 fn trouble(scene: &Scene<'_>, id: MemberId) -> Option<&'static str> {
@@ -29,4 +31,14 @@ pub(crate) fn leader_leaves(scene: &Scene<'_>) -> Turn {
         return Turn::Idle;
     }
     leader_first(scene, leader, &format!("on a node that {why}"), stays)
+}
+
+/// Tells each member the zone of its node. A member forgets it when its process ends.
+pub(crate) fn zones(scene: &Scene<'_>) -> Vec<Step> {
+    let step = |seat: &Seat<'_>| {
+        let (zone, facts) = (seat.observed?.node.as_ref()?.zone.as_ref()?, seat.facts()?);
+        let is_due = facts.zone.as_ref()? != zone && !facts.draining;
+        is_due.then(|| Step::Zone { member: seat.id, zone: zone.clone() })
+    };
+    scene.view.all().filter(|_| !scene.ensemble.reconciliation_paused()).filter_map(step).collect()
 }

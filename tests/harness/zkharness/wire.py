@@ -12,6 +12,8 @@ OP = {
     "ping": 11, "getChildren2": 12, "check": 13, "multi": 14, "create2": 15, "reconfig": 16, "checkWatches": 17, "removeWatches": 18,
     "createContainer": 19, "deleteContainer": 20, "createTTL": 21, "multiRead": 22, "auth": 100, "setWatches": 101, "sasl": 102,
     "getEphemerals": 103, "getAllChildrenNumber": 104, "setWatches2": 105, "addWatch": 106, "whoAmI": 107, "closeSession": -11,
+    "filteredList": 500, "checkNotExists": 501, "createIfNotExists": 502, "removeRecursive": 503, "checkStat": 504, "tryRemove": 505,
+    "listWithData": 506, "listRecursive": 507,
 }  # fmt: skip
 XID_EVENT, XID_PING, XID_AUTH, XID_SET_WATCHES = -1, -2, -4, -8
 OPEN_ACL = ((31, "world", "anyone"),)
@@ -142,7 +144,8 @@ def _multi_results(r):
             results.append(("error", error, r.int()))
         else:
             name = next(k for k, v in OP.items() if v == kind)
-            results.append((name, error, DECODERS[name](r)))
+            # Only ClickHouse Keeper gives a part that has failed its own type. It has no body.
+            results.append((name, error, None if error else DECODERS[name](r)))
 
 
 # What a successful reply to each request holds after its header.
@@ -174,6 +177,11 @@ DECODERS = {
     "removeWatches": lambda r: None,
     "checkWatches": lambda r: None,
     "closeSession": lambda r: None,
+    "filteredList": lambda r: (r.strings(), r.stat()),
+    "listWithData": lambda r: (r.strings(), r.stat(), [r.stat() for _ in range(r.int())], [r.buffer() for _ in range(r.int())]),
+    "listRecursive": lambda r: r.strings(),
+    "createIfNotExists": lambda r: r.string(),
+    **dict.fromkeys(("checkNotExists", "checkStat", "tryRemove", "removeRecursive"), lambda r: None),
 }
 
 
@@ -216,7 +224,7 @@ class Connection:
         self.socket = socket.create_connection(("127.0.0.1", port), reply_timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.settimeout(reply_timeout_s)
-        self.input = b""
+        self.input = bytearray()
         self.events = []
         self.xid = 0
         self.send_frame(struct.pack(">iqiq", 0, last_zxid, timeout_ms, session) + buffer(password) + b"\0")
@@ -242,7 +250,7 @@ class Connection:
         need(4)
         (length,) = struct.unpack_from(">i", self.input)
         need(4 + length)
-        frame, self.input = self.input[4 : 4 + length], self.input[4 + length :]
+        frame, self.input = bytes(self.input[4 : 4 + length]), self.input[4 + length :]
         return frame
 
     def send(self, operation, body=b"", xid=None):

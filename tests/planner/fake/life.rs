@@ -40,6 +40,7 @@ impl Fake {
         let member = FakeMember {
             uid: self.uids,
             boot: self.uids,
+            zone: None,
             memory_limit: self.memory_limits.get(&revision).copied(),
             revision,
             state: if store.stranded { State::Dead(u32::MAX) } else { State::Booting(2) },

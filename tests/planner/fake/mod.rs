@@ -128,6 +128,8 @@ pub(crate) struct FakeMember {
     pub(crate) refuses: bool,
     /// Whether it is stopped for good.
     pub(crate) leaving: bool,
+    /// The zone that it gives to clients. None for a server that gives none.
+    pub(crate) zone: Option<String>,
     /// Falsifies the facts that it reports.
     pub(crate) lie: Option<fn(&mut MemberFacts)>,
 }

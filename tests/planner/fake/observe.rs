@@ -156,6 +156,7 @@ impl Fake {
             fenced: store.fenced.is_some(),
             fence_reason: store.fenced.clone(),
             no_history: store.no_history,
+            zone: member.zone.clone(),
             reload: self.reloads.then(|| member.reload_facts()),
             data_error: store.unusable.then(|| "history has a gap after 0x100000007".to_owned()),
             ..MemberFacts::default()

@@ -32,6 +32,7 @@ impl Fake {
                 panic!("oracle: {step}: the ensemble has begun")
             }
             Step::Purge { member, .. } => self.member(member.0).store.disk_low = false,
+            Step::Zone { member, zone } => self.member(member.0).zone = Some(zone.clone()),
             Step::Expand { member, bytes, .. } => {
                 let volume = self.volumes.get_mut(member).expect("only a volume that exists grows");
                 assert!(*bytes > volume.capacity, "Kubernetes refuses anything less");

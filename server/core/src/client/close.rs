@@ -12,6 +12,10 @@ pub enum CloseReason {
     NotServing,
     #[error("packet length {len} is negative or exceeds jute.maxbuffer ({limit} bytes)")]
     BadLength { len: i32, limit: usize },
+    #[error(
+        "packet length {len} exceeds /keeper/max_request_size ({limit} bytes): lower max_block_size in ClickHouse, or raise jute.maxbuffer"
+    )]
+    BeyondMaxRequestSize { len: i32, limit: usize },
     #[error("connect request is malformed: {0}")]
     BadConnectRequest(DecodeError),
     #[error("request header is malformed: {0}")]
@@ -52,6 +56,10 @@ pub enum CloseReason {
         "session {0} cannot move here, because minSessionTimeout or maxSessionTimeout excludes its timeout"
     )]
     OtherTimeout(SessionId),
+    #[error("the client uses the extensions of ClickHouse Keeper, and the new leader lacks them")]
+    LeaderLacksExtensions,
+    #[error("the client asks for 64-bit xids (use_xid_64), and keeper.extensions is false")]
+    WideXids,
     #[error("closed by the server")]
     ByServer,
     #[error("no session within {0} ms")]

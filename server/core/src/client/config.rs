@@ -26,6 +26,9 @@ pub struct ClientConfig {
     pub outstanding_bytes_max: usize,
     /// Bytes of waiting requests that need no credit: see [`super::ClientConn::credit_wanted`].
     pub request_allowance: usize,
+    /// Bytes of a `multiRead` in the dialect of ClickHouse Keeper, unless `jute.maxbuffer` is more. ClickHouse puts all
+    /// reads of a query into one request.
+    pub keeper_read_max: usize,
     /// Bytes of replies waiting for the socket at which no further request of the connection is carried out.
     pub output_max: usize,
     /// `None` on a standalone server, whose connections need no lease.
@@ -47,6 +50,7 @@ impl ClientConfig {
             outstanding_max: 1000,
             outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
             request_allowance: usize::MAX,
+            keeper_read_max: 0,
             output_max: 1 << 20,
             timing: None,
             limits: Arc::default(),

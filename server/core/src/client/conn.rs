@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use zk_jute::SessionId;
+use zk_jute::keeper::Xids;
 use zk_jute::records::Id;
 use zk_jute::request::ConnectRequest;
 
@@ -15,6 +16,7 @@ use super::limits::LimitShare;
 use super::output::Output;
 use super::stats::{ConnStats, Latencies, Tally};
 use super::unwritten::Unwritten;
+use super::xids::OpenXids;
 use super::{ClientConfig, CloseReason, ConnInfo, Inbox};
 use crate::Shared;
 use crate::input::{ClientCommand, ConnId};
@@ -110,6 +112,9 @@ pub struct ClientConn {
     /// The server had no leader when the session began, and serves only reads.
     pub(super) read_only: bool,
     pub(super) mobility: Mobility,
+    /// The client has been told of the extensions of ClickHouse Keeper.
+    pub(super) speaks_keeper: bool,
+    pub(super) xids: OpenXids,
     /// The core was told of this connection and must be told of its end.
     pub(super) core_knows: bool,
     /// Highest zxid in a reply so far. A reply never shows less: a client that reconnects asks for what came after the last
@@ -154,6 +159,8 @@ impl ClientConn {
             closing: None,
             read_only: false,
             mobility: Mobility::Fixed,
+            speaks_keeper: false,
+            xids: OpenXids::default(),
             core_knows: false,
             last_zxid: 0,
             last_touch: now.mono,
@@ -170,6 +177,7 @@ impl ClientConn {
     /// Handles messages and `input` as far as the limits allow. The rest stays in `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
         self.output.begin_round(self.config.output_max);
+        self.check_dialect();
         self.check_lease(now);
         self.connect_if_due(now);
         loop {
@@ -182,7 +190,9 @@ impl ClientConn {
             if self.read_quickly(now, input) {
                 continue;
             }
-            match take_frame(input, self.config.rules.max_buffer) {
+            let uncounted =
+                if self.phase == Phase::Handshake { Xids::of_handshake(input).uncounted() } else { 0 };
+            match take_frame(input, self.packet_max(), uncounted) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
                     self.packet_received(now);
@@ -191,6 +201,9 @@ impl ClientConn {
                         Phase::Established => self.on_request(now, frame),
                         Phase::Connecting { .. } => unreachable!("no input is wanted while connecting"),
                     }
+                }
+                Err(CloseReason::BadLength { len, limit }) if self.speaks_keeper => {
+                    self.close(CloseReason::BeyondMaxRequestSize { len, limit });
                 }
                 Err(reason) => self.close(reason),
             }
@@ -211,7 +224,7 @@ impl ClientConn {
 
     /// False if the next request has to wait for credit.
     fn admits(&mut self, input: &[u8]) -> bool {
-        let Some((len, arrived)) = announced(input, self.config.rules.max_buffer) else { return true };
+        let Some((len, arrived)) = announced(input, self.packet_max()) else { return true };
         let admitted = self.credit.admits(len, arrived, self.fifo.bytes());
         // A client without a session must not take the memory of those that have one.
         if !admitted && self.phase == Phase::Handshake {

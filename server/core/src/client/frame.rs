@@ -11,10 +11,10 @@ const LENGTH: usize = 4;
 /// A packet of this size takes its buffer along.
 const OWN_BUFFER: usize = 64 << 10;
 
-/// Words that a fresh connection may send instead of a packet.
-pub const FOUR_LETTER_WORDS: [&str; 18] = [
+/// Words that a fresh connection may send instead of a packet. The last five are those of ClickHouse Keeper.
+pub const FOUR_LETTER_WORDS: [&str; 23] = [
     "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst", "srvr",
-    "stat", "stmk", "wchc", "wchp", "wchs",
+    "stat", "stmk", "wchc", "wchp", "wchs", "apiv", "csnp", "ftfl", "lgif", "rqld",
 ];
 
 /// The four-letter word that a connection begins with, if it is one. As a length it would exceed 1.6 GB.
@@ -24,15 +24,19 @@ pub fn is_four_letter_word(first: &[u8; 4]) -> Option<&'static str> {
 
 /// Takes the next packet out of `input`, without its length; `None` if it is not complete yet. The reader of the socket
 /// allocates memory as bytes come: thousands of clients that announce a megabyte and send nothing must not use a
-/// megabyte each.
-pub(super) fn take_frame(input: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, CloseReason> {
+/// megabyte each. The packet has `uncounted` bytes more than its length says.
+pub(super) fn take_frame(
+    input: &mut BytesMut,
+    limit: usize,
+    uncounted: usize,
+) -> Result<Option<Bytes>, CloseReason> {
     let Some(length) = input.first_chunk::<LENGTH>() else { return Ok(None) };
     let length = i32::from_be_bytes(*length);
     let Some(len) = usize::try_from(length).ok().filter(|len| *len <= limit) else {
         return Err(CloseReason::BadLength { len: length, limit });
     };
-    let total = LENGTH + len;
-    if input.len() < total {
+    let len = len + uncounted;
+    if input.len() < LENGTH + len {
         return Ok(None);
     }
     input.advance(LENGTH);

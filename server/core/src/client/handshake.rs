@@ -2,6 +2,7 @@
 //! `finishSessionInit`).
 
 use bytes::Bytes;
+use zk_jute::keeper::Xids;
 use zk_jute::proxy::{MARK, MOVE_MARK};
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
@@ -24,7 +25,11 @@ impl ClientConn {
     pub(super) fn on_connect_request(&mut self, now: Now, frame: Bytes) {
         let mut reader = Reader::new(frame);
         match ConnectRequest::decode(&mut reader) {
+            Ok(request) if request.xids() == Xids::Wide && !self.config.rules.keeper_extensions => {
+                self.close(CloseReason::WideXids);
+            }
             Ok(request) => {
+                self.xids.width = request.xids();
                 let mark = reader.rest();
                 if mark == MARK[..] || mark == MOVE_MARK[..] {
                     self.mobility = Mobility::Movable;
@@ -139,7 +144,7 @@ impl ClientConn {
 
     fn respond(&mut self, timeout_ms: i32, session: SessionId, password: Bytes, read_only: Option<bool>) {
         let response = ConnectResponse {
-            protocol_version: 0,
+            protocol_version: self.xids.width.version(),
             timeout_ms,
             session_id: session.0,
             password,

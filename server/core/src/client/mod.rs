@@ -15,6 +15,7 @@ mod close;
 mod config;
 mod conn;
 mod credit;
+mod dialect;
 mod eager;
 mod fifo;
 mod frame;
@@ -30,11 +31,13 @@ mod replies;
 mod requests;
 mod stats;
 mod unwritten;
+mod xids;
 
 pub use close::CloseReason;
 pub use config::{ClientConfig, OUTSTANDING_BYTES_MAX};
 pub use conn::{ClientConn, Outstanding};
 pub use credit::CREDIT_LEAST;
+pub use dialect::keeper_features;
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{

@@ -9,6 +9,8 @@ use super::conn::{Mobility, Phase, Wait};
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
+use crate::mutants::mutant;
+use crate::shared::Extensions;
 use crate::time::{Instant, Now};
 use crate::tree::Answer;
 use crate::watch::Arriving;
@@ -30,9 +32,12 @@ impl ClientConn {
     pub(super) fn say_farewell(&mut self, now: Now, zxid: Zxid) {
         let tree = self.shared.tree.read();
         let is_exact = self.mobility != Mobility::Fixed && tree.last_processed() == zxid;
-        let list = is_exact.then(|| self.shared.watches.lock().list(self.conn));
+        let mut list = is_exact.then(|| self.shared.watches.lock().list(self.conn));
         drop(tree);
-        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD);
+        if let Some(list) = list.as_mut().filter(|_| self.speaks_keeper && !mutant!("dialect_stays_behind")) {
+            list.insert(0, Watch::keeper_dialect());
+        }
+        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.xids.width.extra());
         let Some(watches) = list.and_then(|list| Watch::encode_list(&list, most)) else {
             return self.close(CloseReason::NotServing);
         };
@@ -40,7 +45,7 @@ impl ClientConn {
         let lease = self.lease_end().zip(self.config.timing);
         let left_ms = lease.map(|(end, timing)| end.plus_ms(timing.renewal_ms()).ms_since(now.mono));
         let lease_ms = left_ms.and_then(|ms| i32::try_from(ms).ok()).unwrap_or(self.timeout_ms / 3);
-        self.output.put_frame(0, |w| Farewell { zxid, lease_ms, watches }.encode(w));
+        self.output.put_frame(0, |w| Farewell { zxid, lease_ms, watches }.encode(self.xids.width, w));
         self.close(CloseReason::Farewell);
     }
 
@@ -48,11 +53,20 @@ impl ClientConn {
         let mut reader = Reader::new(body);
         let arriving = reader.i64().and_then(|left_at| {
             let list = Watch::decode_list(&mut reader)?;
-            Ok((Zxid(left_at), Arriving::new(self.conn, self.session, &self.ids, &self.config.rules, &list)))
+            let watches = list.strip_prefix(&[Watch::keeper_dialect()]);
+            self.speaks_keeper |= watches.is_some();
+            let watches = watches.unwrap_or(&list);
+            Ok((
+                Zxid(left_at),
+                Arriving::new(self.conn, self.session, &self.ids, &self.config.rules, watches),
+            ))
         });
         let tree = self.shared.tree.read();
         let zxid = tree.last_processed();
         let result = match arriving {
+            Ok(_) if self.speaks_keeper && self.shared.extensions() == Extensions::Absent => {
+                Err(ErrorCode::Unimplemented)
+            }
             // The member may have released its tree since the handshake.
             Ok((left_at, _)) if left_at > zxid => Err(ErrorCode::DataInconsistency),
             Ok((left_at, arriving)) => {

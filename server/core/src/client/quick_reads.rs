@@ -2,6 +2,7 @@
 
 use bytes::{Buf as _, BytesMut};
 use zk_jute::Zxid;
+use zk_jute::keeper::Xids;
 
 use super::ClientConn;
 use super::conn::Phase;
@@ -25,7 +26,11 @@ impl ClientConn {
     /// False if the next packet has to take the usual way.
     pub(super) fn read_quickly(&mut self, now: Now, input: &mut BytesMut) -> bool {
         let is_idle = self.phase == Phase::Established && self.wait.is_none() && self.fifo.is_empty();
-        if !is_idle || self.first_read(input).is_none() || !suffices(&self.ids, &self.config.rules) {
+        if !is_idle
+            || self.xids.width == Xids::Wide
+            || self.first_read(input).is_none()
+            || !suffices(&self.ids, &self.config.rules)
+        {
             return false;
         }
         let (shared, before) = (self.shared.clone(), input.len());

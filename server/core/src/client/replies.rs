@@ -1,6 +1,7 @@
 //! Replies and events of an established session, in the order that clients rely on (upstream `FinalRequestProcessor`,
 //! `CommitProcessor` as far as one session sees it).
 
+use bytes::Bytes;
 use zk_jute::request::{MultiResult, ReplyHeader, Request, Response, WatcherEvent, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
@@ -14,12 +15,16 @@ use crate::effect::ClientMessage;
 use crate::input::ClientCommand;
 use crate::shared::Service;
 use crate::time::{Instant, Now};
-use crate::tree::{Answer, Pieces, PlainRead, ReadContext, has_large_answer, process_read};
+use crate::tree::{
+    Answer, Pieces, PlainRead, ReadContext, ReadReply, has_large_answer, process_keeper_read, process_read,
+};
 
 /// A large read that waits for room in the backlog tries again after this time.
 const RETRY_MS: u64 = 20;
+/// A longer `multiRead` in the dialect of ClickHouse Keeper counts as large, and is not decoded for that question.
+const SHORT_MULTI_READ: usize = 4 << 10;
 /// The longest body that a packet can have.
-const BODY_MAX: usize = i32::MAX as usize - 16;
+const BODY_MAX: usize = i32::MAX as usize - 20;
 
 impl ClientConn {
     /// Carries out requests in order, until a write is next or the output is full.
@@ -92,8 +97,12 @@ impl ClientConn {
         let Some(read) = self.fifo.next_read().filter(|_| self.shared.backlog.is_full()) else {
             return false;
         };
-        let request = read.body.clone().and_then(|body| decode(read.op, body));
-        let waits = request.is_ok_and(|request| has_large_answer(&self.shared.tree.read(), &request));
+        let is_large = |body: &Bytes| {
+            read.op == OpCode::KeeperMultiRead && body.len() > SHORT_MULTI_READ
+                || decode(read.op, body.clone())
+                    .is_ok_and(|request| has_large_answer(&self.shared.tree.read(), &request))
+        };
+        let waits = read.body.as_ref().is_ok_and(is_large);
         if waits {
             self.unwritten.look_at = Some(now.mono.plus_ms(RETRY_MS));
         }
@@ -102,18 +111,21 @@ impl ClientConn {
 
     fn read(&mut self, now: Now, since: Instant, read: Read) {
         let Read { xid, op, body, ids } = read;
+        let request =
+            body.clone().and_then(|body| if op.is_keepers() { Ok(None) } else { decode(op, body).map(Some) });
+        let made_up = request.iter().flatten().find_map(|request| self.read_keeper_node(request));
         let rules = &self.config.rules;
         // With the addresses, Curator would leave its proxy.
         let sees_client_addresses = rules.announce_client_addresses && self.mobility == Mobility::Fixed;
         let context =
             ReadContext { conn: self.conn, session: self.session, ids: &ids, rules, sees_client_addresses };
-        let request = body.and_then(|body| decode(op, body));
-        let (zxid, result, missed) = match &request {
-            Ok(request) => {
-                let reply = process_read(&self.shared, context, request);
-                (reply.zxid, reply.result, reply.events)
-            }
-            Err(code) => (self.shared.tree.read().last_processed(), Err(*code), Vec::new()),
+        let at_once =
+            |result| ReadReply { zxid: self.shared.tree.read().last_processed(), result, events: Vec::new() };
+        let ReadReply { zxid, result, events: missed } = match (&request, made_up) {
+            (_, Some(response)) => at_once(Ok(Answer::Whole(response))),
+            (Ok(Some(request)), None) => process_read(&self.shared, context, request),
+            (Ok(None), None) => process_keeper_read(&self.shared, context, op, body.unwrap_or_default()),
+            (Err(code), None) => at_once(Err(*code)),
         };
         // The member may have released its tree since the request came.
         if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {
@@ -129,8 +141,8 @@ impl ClientConn {
             }
             other => other,
         };
-        let path = match request {
-            Ok(
+        let path = match request.ok().flatten() {
+            Some(
                 Request::GetData { path, .. }
                 | Request::Exists { path, .. }
                 | Request::GetChildren { path, .. }
@@ -299,7 +311,8 @@ impl ClientConn {
 
     fn event(&mut self, zxid: i64, event: &WatcherEvent) {
         let bytes = self.output.put_frame(0, |w| {
-            ReplyHeader { xid: xid::NOTIFICATION, zxid, err: 0 }.encode(w);
+            let xid = self.xids.width.begin_header(xid::NOTIFICATION.into(), w);
+            ReplyHeader { xid, zxid, err: 0 }.encode(w);
             event.encode(w);
         });
         self.stats.event_sent(bytes);
@@ -319,7 +332,7 @@ impl ClientConn {
         let zxid = if zxid > 0 { zxid.max(self.last_zxid) } else { zxid };
         self.last_zxid = self.last_zxid.max(zxid);
         let bytes = self.output.put_frame(more, |w| {
-            ReplyHeader { xid, zxid, err }.encode(w);
+            ReplyHeader { xid: self.xids.begin_reply(xid, w), zxid, err }.encode(w);
             body(w);
         });
         self.stats.reply_sent(op, bytes);

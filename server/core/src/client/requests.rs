@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use zk_jute::proxy::RESUME_WATCHES;
 use zk_jute::records::Id;
-use zk_jute::request::{Request, RequestHeader};
-use zk_jute::{ErrorCode, OpCode, Reader};
+use zk_jute::request::{MultiHeader, Request, RequestHeader, next_part};
+use zk_jute::{ErrorCode, OpCode, Reader, Writer};
 
 use super::conn::Mobility;
 use super::fifo::{Read, Ready, Received, Step};
@@ -15,8 +15,6 @@ use crate::pipeline::auth::{Refusal, authenticate, authenticate_by_key, suffices
 use crate::shared::Service;
 use crate::time::Now;
 
-/// Bytes of xid and type before every request.
-const HEADER: usize = 8;
 /// An active session is reported to the core this many times a timeout, so it looks older than it is by an eighth of
 /// the timeout at most. A fixed interval would be too long for a short timeout (seed 38275: 100 ms of 300 ms, and two
 /// hops of PINGs behind an observer master used up the rest).
@@ -51,11 +49,7 @@ enum Kind {
 
 impl Kind {
     /// Upstream lets clients send `createSession` too, although no client does. It would change the owner of sessions.
-    const fn of(op: i32) -> Self {
-        if op == RESUME_WATCHES {
-            return Self::ResumeWatches;
-        }
-        let Some(op) = OpCode::from_i32(op) else { return Self::Unimplemented };
+    const fn of(op: OpCode) -> Self {
         match op {
             OpCode::Create
             | OpCode::Create2
@@ -66,7 +60,13 @@ impl Kind {
             | OpCode::SetAcl
             | OpCode::Sync
             | OpCode::Multi
-            | OpCode::Reconfig => Self::Write(op),
+            | OpCode::Reconfig
+            | OpCode::KeeperMulti
+            | OpCode::CreateIfNotExists
+            | OpCode::CheckNotExists
+            | OpCode::CheckStat
+            | OpCode::TryRemove
+            | OpCode::RemoveRecursive => Self::Write(op),
             OpCode::CloseSession => Self::CloseSession,
             OpCode::Exists
             | OpCode::GetData
@@ -81,7 +81,11 @@ impl Kind {
             | OpCode::GetEphemerals
             | OpCode::GetAllChildrenNumber
             | OpCode::AddWatch
-            | OpCode::WhoAmI => Self::Read(op),
+            | OpCode::WhoAmI
+            | OpCode::KeeperMultiRead
+            | OpCode::FilteredList
+            | OpCode::ListWithData
+            | OpCode::ListRecursive => Self::Read(op),
             OpCode::DeleteContainer => Self::Internal,
             OpCode::Ping => Self::Ping,
             OpCode::Auth => Self::Auth,
@@ -99,7 +103,7 @@ impl ClientConn {
             return self.end_service(now);
         }
         let mut reader = Reader::new(frame.clone());
-        let RequestHeader { xid, op } = match RequestHeader::decode(&mut reader) {
+        let RequestHeader { xid, op } = match self.xids.read_header(&mut reader) {
             Ok(header) => header,
             Err(error) => return self.close(CloseReason::BadHeader(error)),
         };
@@ -116,8 +120,13 @@ impl ClientConn {
             let reply = ready(xid, op, 0, ErrorCode::SessionClosedRequireAuth);
             return self.answer(received, Ready { then_close: Some(CloseReason::AuthRequired), ..reply });
         }
-        let body = frame.slice(HEADER..);
-        match Kind::of(op) {
+        let (body, known) = (reader.rest(), self.operation(op));
+        // Only the dialect of ClickHouse Keeper lets such a packet come this far.
+        if frame.len() > self.config.rules.max_buffer && known != Some(OpCode::KeeperMultiRead) {
+            return self.answer(received, too_long(xid, op, body));
+        }
+        let other = if op == RESUME_WATCHES { Kind::ResumeWatches } else { Kind::Unimplemented };
+        match known.map_or(other, Kind::of) {
             Kind::Write(code) => self.on_write(received, xid, code, body),
             Kind::CloseSession => {
                 self.input_ended = true;
@@ -242,4 +251,23 @@ fn detached(body: Bytes) -> Bytes {
 
 pub(super) fn ready(xid: i32, op: i32, zxid: i64, err: ErrorCode) -> Ready {
     Ready { xid, op, zxid, err: err as i32, body: Bytes::new(), then_close: None }
+}
+
+/// The answer to a request beyond `jute.maxbuffer`. If a `multi` fails as a whole, ClickHouse reports a bug of its own.
+fn too_long(xid: i32, op: i32, body: Bytes) -> Ready {
+    let whole = ready(xid, op, 0, ErrorCode::BadArguments);
+    if op != OpCode::Multi as i32 {
+        return whole;
+    }
+    let (mut parts, mut answer, mut err) = (Reader::new(body), Vec::new(), ErrorCode::BadArguments as i32);
+    let w = &mut Writer::new(&mut answer);
+    loop {
+        match next_part(OpCode::KeeperMulti, &mut parts) {
+            Ok(Some(_)) => MultiHeader { op: OpCode::Error as i32, done: false, err }.encode(w),
+            Ok(None) if !w.is_empty() => break MultiHeader::END.encode(w),
+            Ok(None) | Err(_) => return whole,
+        }
+        w.i32(std::mem::replace(&mut err, ErrorCode::RuntimeInconsistency as i32));
+    }
+    Ready { body: answer.into(), err: 0, ..whole }
 }

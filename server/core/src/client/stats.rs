@@ -334,6 +334,12 @@ const fn has_transaction(op: i32) -> bool {
                 | OpCode::SetAcl
                 | OpCode::CloseSession
                 | OpCode::Check
+                | OpCode::KeeperMulti
+                | OpCode::CreateIfNotExists
+                | OpCode::CheckNotExists
+                | OpCode::CheckStat
+                | OpCode::TryRemove
+                | OpCode::RemoveRecursive
         )
     )
 }
@@ -343,23 +349,37 @@ const fn short_name(op: i32) -> &'static str {
     match OpCode::from_i32(op) {
         Some(OpCode::Ping) => "PING",
         Some(OpCode::CreateSession) => "SESS",
-        Some(OpCode::Multi) => "MULT",
-        Some(OpCode::MultiRead) => "MLTR",
-        Some(OpCode::Create | OpCode::Create2 | OpCode::CreateTtl | OpCode::CreateContainer) => "CREA",
-        Some(OpCode::Delete | OpCode::DeleteContainer) => "DELE",
+        Some(OpCode::Multi | OpCode::KeeperMulti) => "MULT",
+        Some(OpCode::MultiRead | OpCode::KeeperMultiRead) => "MLTR",
+        Some(
+            OpCode::Create
+            | OpCode::Create2
+            | OpCode::CreateTtl
+            | OpCode::CreateContainer
+            | OpCode::CreateIfNotExists,
+        ) => "CREA",
+        Some(OpCode::Delete | OpCode::DeleteContainer | OpCode::TryRemove | OpCode::RemoveRecursive) => {
+            "DELE"
+        }
         Some(OpCode::SetData) => "SETD",
         Some(OpCode::Reconfig) => "RECO",
         Some(OpCode::SetAcl) => "SETA",
         Some(OpCode::CloseSession) => "CLOS",
         Some(OpCode::Sync) => "SYNC",
-        Some(OpCode::Check) => "CHEC",
+        Some(OpCode::Check | OpCode::CheckNotExists | OpCode::CheckStat) => "CHEC",
         Some(OpCode::Exists) => "EXIS",
         Some(OpCode::GetData) => "GETD",
         Some(OpCode::SetWatches) => "SETW",
         Some(OpCode::SetWatches2) => "STW2",
         Some(OpCode::AddWatch) => "ADDW",
         Some(OpCode::GetAcl) => "GETA",
-        Some(OpCode::GetChildren | OpCode::GetChildren2) => "GETC",
+        Some(
+            OpCode::GetChildren
+            | OpCode::GetChildren2
+            | OpCode::FilteredList
+            | OpCode::ListWithData
+            | OpCode::ListRecursive,
+        ) => "GETC",
         Some(OpCode::GetAllChildrenNumber) => "GETACN",
         Some(OpCode::CheckWatches) => "CHKW",
         Some(OpCode::RemoveWatches) => "REMW",

@@ -159,6 +159,8 @@ pub struct Rules {
     pub old_ttls: bool,
     /// `announceClientAddresses`: whether clients find them in `/zookeeper/config`.
     pub announce_client_addresses: bool,
+    /// `keeper.extensions`: clients may use what ClickHouse Keeper adds to the protocol.
+    pub keeper_extensions: bool,
     /// `zookeeper.enforceQuota`.
     pub enforce_quota: bool,
     /// `reconfigEnabled`. Without it this member keeps the configuration that it was started with, whatever other
@@ -219,6 +221,7 @@ impl Default for Rules {
             extended_types: false,
             old_ttls: false,
             announce_client_addresses: true,
+            keeper_extensions: true,
             enforce_quota: false,
             reconfig_enabled: false,
             standalone_enabled: true,

@@ -75,17 +75,35 @@ impl Peer {
                 Ok(io) => self.step_to(Step::Restoring(io)),
                 Err(why) => self.finish_act(parts, refused(why)),
             },
-            Act::Snapshot => match parts.ctx(&mut self.base).snapshot_now() {
-                Some(zxid) => self.step_to(Step::Snapshotting(zxid)),
-                None => {
-                    self.finish_act(parts, refused("a snapshot is being written, the disk is nearly full, or the log is not committed yet"))
-                }
-            },
+            Act::Snapshot | Act::BeginSnapshot => self.snapshot(parts),
+            Act::Lead => self.ask_to_lead(parts),
             Act::Reconfig(change) => match self.reconfigure(parts, &change) {
                 Ok(version) => self.step_to(Step::Reconfiguring(version)),
                 Err(refusal) => self.finish_act(parts, Err(refusal)),
             },
         }
+    }
+
+    fn snapshot(&mut self, parts: &mut CtxParts<'_>) {
+        let waits = matches!(self.acting, Some(PendingAct { act: Act::Snapshot, .. }));
+        match parts.ctx(&mut self.base).snapshot_now() {
+            Some(zxid) if waits => self.step_to(Step::Snapshotting(zxid)),
+            Some(zxid) => self.finish_act(parts, Ok(Done::SnapshotBegun(zxid))),
+            None => {
+                let why =
+                    "a snapshot is being written, the disk is nearly full, or the log is not committed yet";
+                self.finish_act(parts, refused(why));
+            }
+        }
+    }
+
+    fn ask_to_lead(&mut self, parts: &mut CtxParts<'_>) {
+        let asked = match &mut self.role {
+            RoleState::Learning(learner) => learner.ask_to_lead(&mut parts.ctx(&mut self.base)),
+            role => matches!(role, RoleState::Leading(_) | RoleState::Standalone(_)),
+        };
+        let why = "this server is no synced voter, or its leader takes no such request";
+        self.finish_act(parts, if asked { Ok(Done::AskedToLead) } else { refused(why) });
     }
 
     /// The members may have changed, or this leadership `ended`: answers a request for a change of the members.
@@ -212,7 +230,12 @@ impl Peer {
                 self.base.journal.mark_dirty();
                 self.leave(parts, "told to begin again from a leader's data");
             }
-            Act::Resign { .. } | Act::Reconfig(_) | Act::Restore { .. } | Act::Snapshot => {}
+            Act::Resign { .. }
+            | Act::Reconfig(_)
+            | Act::Restore { .. }
+            | Act::Snapshot
+            | Act::BeginSnapshot
+            | Act::Lead => {}
         }
     }
 

@@ -38,10 +38,12 @@ impl Session {
         // The mark follows the byte that old clients omit.
         let read_only = Some(self.farewell.is_none() && self.request.read_only == Some(true));
         let last_zxid_seen = self.farewell.as_ref().map_or(self.request.last_zxid_seen, |last| last.zxid.0);
-        put_frame(out, |w| {
+        let body = Writer::build(|w| {
             ConnectRequest { read_only, last_zxid_seen, ..self.request.clone() }.encode(w);
             w.raw(if self.farewell.is_some() { &MOVE_MARK } else { &MARK });
         });
+        out.put_u32((body.len() - self.request.xids().uncounted()) as u32);
+        out.put(body);
     }
 
     pub(super) fn judge(&mut self, frame: Bytes) -> Verdict {
@@ -80,7 +82,8 @@ impl Session {
             return logins.len();
         };
         put_frame(out, |w| {
-            RequestHeader { xid: xid::SET_WATCHES, op: RESUME_WATCHES }.encode(w);
+            let xid = self.request.xids().begin_header(xid::SET_WATCHES.into(), w);
+            RequestHeader { xid, op: RESUME_WATCHES }.encode(w);
             w.i64(farewell.zxid.0);
             w.raw(&farewell.watches);
         });

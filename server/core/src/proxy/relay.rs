@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use zk_jute::keeper::Xids;
 use zk_jute::proxy::{FAREWELL_XID, Farewell, WATCHES_MAX};
 use zk_jute::request::{ConnectRequest, xid};
 use zk_jute::{ErrorCode, Reader, SessionId, Zxid};
@@ -221,8 +222,9 @@ impl Relay {
             return self.moved(now);
         }
         self.received.extend_from_slice(bytes);
+        self.requests.xids = Xids::of_handshake(&self.received);
         match self
-            .take_frame(HANDSHAKE_MAX)
+            .take_frame(HANDSHAKE_MAX, self.requests.xids.uncounted())
             .map(|frame| frame.map(|frame| ConnectRequest::decode(&mut Reader::new(frame))))
         {
             Ok(None) => {}
@@ -315,34 +317,41 @@ impl Relay {
             return Ok(true);
         }
         if self.link == Link::Connecting {
-            return Ok(self.take_frame(HANDSHAKE_MAX)?.map(|frame| self.on_response(now, frame)).is_some());
+            return Ok(self
+                .take_frame(HANDSHAKE_MAX, 0)?
+                .map(|frame| self.on_response(now, frame))
+                .is_some());
         }
-        let Some(mut head) = self.received.get(..REPLY_HEAD) else { return Ok(false) };
-        let (len, xid, _, err) = (head.get_i32(), head.get_i32(), head.get_i64(), head.get_i32());
-        let len = usize::try_from(len).ok().filter(|len| 4 + len >= REPLY_HEAD).ok_or(())?;
+        let xids = self.requests.xids;
+        let head_len = REPLY_HEAD + xids.extra();
+        let Some(mut head) = self.received.get(..head_len) else { return Ok(false) };
+        let (len, xid, _, err) = (head.get_i32(), xids.get(&mut head), head.get_i64(), head.get_i32());
+        let len = usize::try_from(len).ok().filter(|len| 4 + len >= head_len).ok_or(())?;
+        let (is_farewell, is_event) = (xid == FAREWELL_XID.into(), xid == xid::NOTIFICATION.into());
         match self.link {
-            Link::Relaying if xid == FAREWELL_XID => {
-                let Some(frame) = self.take_frame(REPLY_HEAD + WATCHES_MAX)? else { return Ok(false) };
-                self.begin_move(now, Farewell::decode(&mut Reader::new(frame)).map_err(drop)?);
+            Link::Relaying if is_farewell => {
+                let Some(frame) = self.take_frame(head_len + WATCHES_MAX, 0)? else { return Ok(false) };
+                self.begin_move(now, Farewell::decode(xids, &mut Reader::new(frame)).map_err(drop)?);
             }
             Link::Relaying => {
-                if xid != xid::NOTIFICATION {
+                if !is_event {
                     self.requests.answered(xid, err);
                 }
                 self.passing = 4 + len;
             }
-            Link::Restoring { open, .. } if xid == xid::NOTIFICATION => {
+            Link::Restoring { open, .. } if is_event => {
                 (self.link, self.passing) = (Link::Restoring { open, told: true }, 4 + len);
             }
-            _ if xid == FAREWELL_XID => self.member_lost(now, "it stops too"),
+            _ if is_farewell => self.member_lost(now, "it stops too"),
             _ if err == ErrorCode::DataInconsistency as i32 => {
                 self.member_lost(now, "it lacks the changes that the watches have missed");
             }
-            _ if err != 0 => {
-                self.member_lost(now, &format!("it refuses the auth packets or the watches (error {err})"))
-            }
-            Link::Restoring { open, told } if 4 + len == REPLY_HEAD => {
-                self.received.advance(REPLY_HEAD);
+            _ if err != 0 => self.member_lost(
+                now,
+                &format!("it refuses the auth packets, the watches or the dialect (error {err})"),
+            ),
+            Link::Restoring { open, told } if 4 + len == head_len => {
+                self.received.advance(head_len);
                 self.await_answers(open - 1, told);
             }
             _ => return Err(()),
@@ -350,9 +359,11 @@ impl Relay {
         Ok(true)
     }
 
-    /// The first packet of `received`, if it is whole. An error if it is longer than `most`.
-    fn take_frame(&mut self, most: usize) -> Result<Option<Bytes>, ()> {
-        let Some(len) = self.received.first_chunk().map(|len| u32::from_be_bytes(*len) as usize) else {
+    /// The first packet of `received`, if it is whole. An error if it is longer than `most`. It has `uncounted` bytes
+    /// more than its length says.
+    fn take_frame(&mut self, most: usize, uncounted: usize) -> Result<Option<Bytes>, ()> {
+        let Some(len) = self.received.first_chunk().map(|len| u32::from_be_bytes(*len) as usize + uncounted)
+        else {
             return Ok(None);
         };
         if len > most {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::OpCode;
+use zk_jute::keeper::Xids;
 use zk_jute::request::xid;
 
 /// The length, the xid and the operation code.
@@ -19,7 +20,7 @@ const LARGE: usize = 1 << 20;
 /// One request without an answer. `start` and `end` are offsets in the client's stream.
 #[derive(Clone, Copy, Debug)]
 struct Open {
-    xid: i32,
+    xid: i64,
     op: i32,
     start: u64,
     end: u64,
@@ -28,6 +29,7 @@ struct Open {
 /// Bound: the caller looks at [`Self::bytes`]. Requests of any size pass, because they need not be whole here.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
+    pub xids: Xids,
     /// The stream from the offset `base` on.
     stream: BytesMut,
     base: u64,
@@ -52,17 +54,17 @@ impl Requests {
         self.stream.extend_from_slice(bytes);
         self.peak = self.peak.max(self.stream.len());
         while let Some(mut head) =
-            self.stream.get(self.index(self.scanned)..).and_then(|rest| rest.get(..HEAD))
+            self.stream.get(self.index(self.scanned)..).and_then(|rest| rest.get(..HEAD + self.xids.extra()))
         {
-            let (len, xid, op) = (head.get_i32(), head.get_i32(), head.get_i32());
+            let (len, xid, op) = (head.get_i32(), self.xids.get(&mut head), head.get_i32());
             self.closes_session |= op == OpCode::CloseSession as i32;
             if op == OpCode::Sasl as i32 {
                 self.fix("a SASL login cannot be repeated");
             }
             let start = self.scanned;
             // The member refuses a packet without a head, and closes the connection.
-            self.scanned =
-                u64::try_from(len).ok().filter(|len| *len >= 8).map_or(u64::MAX, |len| start + 4 + len);
+            let len = usize::try_from(len).ok().filter(|len| 4 + len >= HEAD + self.xids.extra());
+            self.scanned = len.map_or(u64::MAX, |len| start + 4 + len as u64);
             if self.fixed.is_none() {
                 self.open.push_back(Open { xid, op, start, end: self.scanned });
             }
@@ -89,11 +91,11 @@ impl Requests {
     }
 
     /// The member has answered the oldest request.
-    pub(super) fn answered(&mut self, answer: i32, err: i32) {
+    pub(super) fn answered(&mut self, answer: i64, err: i32) {
         let Some(Open { xid, op, start, end }) = self.open.pop_front() else {
             return self.fix("a member has answered a request twice");
         };
-        if end > self.sent || answer != if op == OpCode::Ping as i32 { xid::PING } else { xid } {
+        if end > self.sent || answer != if op == OpCode::Ping as i32 { xid::PING.into() } else { xid } {
             return self.fix("a member has answered out of turn");
         }
         if op == OpCode::Auth as i32 && err == 0 {

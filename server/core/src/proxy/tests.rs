@@ -1,6 +1,7 @@
 //! The relay against scripted members: the cases that simulated members do not cause.
 
 use bytes::{Bytes, BytesMut};
+use zk_jute::keeper::Xids;
 use zk_jute::proxy::{Farewell, MARK, RESUME_WATCHES};
 use zk_jute::request::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
@@ -43,7 +44,9 @@ fn granted() -> Vec<u8> {
 }
 
 fn farewell(watches: &'static [u8]) -> Vec<u8> {
-    frame(|w| Farewell { zxid: Zxid(5), lease_ms: LEASE_MS as i32, watches: watches.into() }.encode(w))
+    frame(|w| {
+        Farewell { zxid: Zxid(5), lease_ms: LEASE_MS as i32, watches: watches.into() }.encode(Xids::Narrow, w)
+    })
 }
 
 fn at_member(relay: &mut Relay) -> Vec<u8> {

@@ -62,7 +62,8 @@ impl LocalSessions {
 
 /// True if the request creates an ephemeral node. `createTTL` and `createContainer` never do.
 fn creates_ephemeral(request: &ClientRequest) -> bool {
-    let Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::Multi)) = OpCode::from_i32(request.op) else {
+    let is_multi = |op| matches!(op, OpCode::Multi | OpCode::KeeperMulti);
+    let Some(op) = OpCode::from_i32(request.op).filter(|op| may_be_ephemeral(*op) || is_multi(*op)) else {
         return false;
     };
     match Request::decode(op, &mut Reader::new(request.body.clone())) {
@@ -74,6 +75,9 @@ fn creates_ephemeral(request: &ClientRequest) -> bool {
 }
 
 fn is_ephemeral(request: &Request) -> bool {
-    matches!(request, Request::Create(create)
-        if matches!(create.op, OpCode::Create | OpCode::Create2) && matches!(create.flags, 1 | 3))
+    matches!(request, Request::Create(create) if may_be_ephemeral(create.op) && matches!(create.flags, 1 | 3))
+}
+
+const fn may_be_ephemeral(op: OpCode) -> bool {
+    matches!(op, OpCode::Create | OpCode::Create2 | OpCode::CreateIfNotExists)
 }

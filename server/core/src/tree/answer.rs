@@ -12,6 +12,7 @@ use zk_jute::request::{MultiHeader, Response};
 use zk_jute::{ErrorCode, OpCode, Writer};
 
 use super::DataTree;
+use super::listing::{Column, Listing};
 use super::node::KeptNode;
 
 /// Data up to this size is copied into the reply at once.
@@ -42,12 +43,27 @@ pub(super) enum Entry {
     /// An answer of the core.
     Shared(Bytes, Stat),
     Error(ErrorCode),
+    Stat(Stat),
+    Listing(Listing),
+    /// The encoded answer to a recursive list.
+    Paths(Vec<u8>),
+    /// An error in the dialect of ClickHouse Keeper: it has the type of its operation, and no body.
+    Failed(OpCode, ErrorCode),
+}
+
+/// Entries that are made only when their turn comes.
+pub(super) trait Later: std::fmt::Debug + Send + Sync {
+    fn next(&mut self) -> Option<Entry>;
+
+    /// See [`Pieces::bytes_beside`].
+    fn bytes_beside(&self, tree: &DataTree) -> usize;
 }
 
 /// The part of a body that is not encoded yet.
 #[derive(Debug)]
 pub struct Pieces {
     entries: VecDeque<Entry>,
+    later: Option<Box<dyn Later>>,
     /// The entries have headers, and an end mark follows them.
     multi: bool,
     /// How much of the first entry is encoded.
@@ -60,6 +76,7 @@ enum Done {
     Nothing,
     Bytes(usize),
     UpTo(String),
+    InColumn(Column, String),
 }
 
 impl Entry {
@@ -78,13 +95,22 @@ impl Entry {
             }
             Self::Shared(data, _) => (data.len(), INT + data.len() + Stat::ENCODED_LEN),
             Self::Error(_) => (0, INT),
+            Self::Stat(_) => (0, Stat::ENCODED_LEN),
+            Self::Listing(listing) => (listing.encoded_len(), listing.encoded_len()),
+            Self::Paths(bytes) => (bytes.len(), bytes.len()),
+            Self::Failed(..) => (0, 0),
         }
     }
 
     const fn header(&self) -> MultiHeader {
         let (op, err) = match self {
             Self::Data { .. } | Self::Shared(..) => (OpCode::GetData, 0),
-            Self::Children { .. } => (OpCode::GetChildren, 0),
+            Self::Children { with_stat: false, .. } => (OpCode::GetChildren, 0),
+            Self::Children { with_stat: true, .. } => (OpCode::GetChildren2, 0),
+            Self::Stat(_) => (OpCode::Exists, 0),
+            Self::Listing(listing) => (listing.op(), 0),
+            Self::Paths(_) => (OpCode::ListRecursive, 0),
+            Self::Failed(op, code) => (*op, *code as i32),
             Self::Error(code) => (OpCode::Error, *code as i32),
         };
         MultiHeader { op: op as i32, done: false, err }
@@ -117,6 +143,14 @@ impl Entry {
                 }
             }
             Self::Error(code) => w.i32(*code as i32),
+            Self::Stat(stat) => stat.encode(w),
+            Self::Listing(listing) => {
+                let done =
+                    if let Done::InColumn(column, last) = done { Some((*column, &**last)) } else { None };
+                return listing.encode(done, w, until).map(|(column, last)| Done::InColumn(column, last));
+            }
+            Self::Paths(bytes) => return encode_bytes(bytes, done, w, until),
+            Self::Failed(..) => {}
         }
         None
     }
@@ -128,20 +162,21 @@ fn encode_data(
     w: &mut Writer<'_>,
     until: usize,
 ) -> Option<Done> {
-    let from = if let Done::Bytes(from) = done {
-        *from
-    } else {
+    if matches!(done, Done::Nothing) {
         w.vector_len(data.map(<[u8]>::len));
-        0
-    };
-    let data = data.unwrap_or_default();
-    let to = data.len().min(from.saturating_add(until.saturating_sub(w.len())));
-    w.raw(&data[from..to]);
-    if to < data.len() {
-        return Some(Done::Bytes(to));
     }
-    stat.encode(w);
-    None
+    let done = encode_bytes(data.unwrap_or_default(), done, w, until);
+    if done.is_none() {
+        stat.encode(w);
+    }
+    done
+}
+
+fn encode_bytes(bytes: &[u8], done: &Done, w: &mut Writer<'_>, until: usize) -> Option<Done> {
+    let from = if let Done::Bytes(from) = done { *from } else { 0 };
+    let to = bytes.len().min(from.saturating_add(until.saturating_sub(w.len())));
+    w.raw(&bytes[from..to]);
+    (to < bytes.len()).then_some(Done::Bytes(to))
 }
 
 impl Pieces {
@@ -152,12 +187,22 @@ impl Pieces {
     }
 
     pub(super) fn single(entry: Entry) -> Self {
-        Self { len: entry.sizes().1, entries: VecDeque::from([entry]), multi: false, done: Done::Nothing }
+        Self {
+            len: entry.sizes().1,
+            entries: VecDeque::from([entry]),
+            later: None,
+            multi: false,
+            done: Done::Nothing,
+        }
     }
 
-    /// `len`: the encoded bytes of the entries, without headers.
-    pub(super) fn multi(entries: VecDeque<Entry>, len: usize) -> Self {
-        Self { len: len + (entries.len() + 1) * HEADER, entries, multi: true, done: Done::Nothing }
+    /// `count` and `len` are the number and the encoded bytes of all entries, without headers.
+    pub(super) fn multi(
+        entries: VecDeque<Entry>,
+        (count, len): (usize, usize),
+        later: Option<Box<dyn Later>>,
+    ) -> Self {
+        Self { len: len + (count + 1) * HEADER, entries, later, multi: true, done: Done::Nothing }
     }
 
     /// Bytes of the whole body.
@@ -178,6 +223,9 @@ impl Pieces {
             self.done = entry.encode(&self.done, w, until).unwrap_or(Done::Nothing);
             if matches!(self.done, Done::Nothing) {
                 self.entries.pop_front();
+                if self.entries.is_empty() {
+                    self.entries.extend(self.later.as_mut().and_then(|later| later.next()));
+                }
             }
         }
         if self.multi {
@@ -193,8 +241,13 @@ impl Pieces {
                 path.len() + node.bytes_beside(tree.place(path))
             }
             Entry::Shared(data, _) => data.len(),
-            Entry::Error(_) => 0,
+            Entry::Listing(listing) => listing.bytes_beside(tree),
+            Entry::Paths(bytes) => bytes.capacity(),
+            Entry::Error(_) | Entry::Stat(_) | Entry::Failed(..) => 0,
         };
-        self.entries.capacity() * size_of::<Entry>() + self.entries.iter().map(outdated).sum::<usize>()
+        let later = self.later.as_ref().map_or(0, |later| later.bytes_beside(tree));
+        later
+            + self.entries.capacity() * size_of::<Entry>()
+            + self.entries.iter().map(outdated).sum::<usize>()
     }
 }

@@ -85,7 +85,7 @@ impl DataTree {
         node: Node<'_>,
         mut visit: impl FnMut(&str, Node<'_>) -> bool,
     ) -> bool {
-        self.all_children(path, node, |path, child| path == ZOOKEEPER_NODE || visit(path, child))
+        self.all_children(path, node, None, |path, child| path == ZOOKEEPER_NODE || visit(path, child))
     }
 }
 

@@ -50,7 +50,7 @@ impl Meta {
 }
 
 /// Metadata as clients see it: `cversion` counts deletions of children too, and only sessions are owners.
-pub(super) fn client_stat(stat: &StatPersisted, data_len: usize, children: usize) -> Stat {
+pub(crate) fn client_stat(stat: &StatPersisted, data_len: usize, children: usize) -> Stat {
     let children = children as i32;
     Stat {
         czxid: stat.czxid,

@@ -17,7 +17,9 @@ mod digest;
 mod ephemeral;
 mod footprint;
 mod image;
+mod keeper_read;
 mod lineage;
+mod listing;
 mod meta;
 mod node;
 mod nodes;
@@ -54,7 +56,9 @@ pub use ephemeral::{
 };
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
+pub use keeper_read::process_keeper_read;
 pub use lineage::Outline;
+pub(crate) use meta::client_stat;
 pub use node::Node;
 pub(crate) use plain_read::PlainRead;
 pub use quota::{QuotaError, StatsTrack};
@@ -182,6 +186,12 @@ impl DataTree {
     /// difference between its own figure and that of the tree.
     pub const fn outdated_bytes(&self) -> usize {
         self.nodes.outdated()
+    }
+
+    /// An upper bound of the bytes that an older `clone` holds, and this tree does not. Its owners share them.
+    fn held_by(&self, clone: &Arc<Self>) -> usize {
+        self.outdated_bytes().wrapping_sub(clone.outdated_bytes()).min(clone.footprint())
+            / Arc::strong_count(clone)
     }
 
     pub fn age(&self) -> crate::config::TreeAge {

@@ -3,7 +3,7 @@
 use zk_jute::consts::perms;
 use zk_jute::records::Id;
 use zk_jute::request::Response;
-use zk_jute::{ErrorCode, OpCode, Writer};
+use zk_jute::{ErrorCode, OpCode, Writer, keeper};
 
 use super::answer::SMALL_DATA;
 use super::{CONFIG_NODE, DataTree, Node};
@@ -25,7 +25,11 @@ impl<'a> PlainRead<'a> {
         if !with_data && op != OpCode::Exists as i32 || u32::from_be_bytes(*len) as usize != path.len() {
             return None;
         }
-        let is_usual = |text: &&str| if with_data { *text != CONFIG_NODE } else { !path.contains(&0) };
+        let is_keepers =
+            |text: &str| text.strip_prefix(keeper::ROOT).is_some_and(|rest| rest.starts_with('/'));
+        let is_usual = |text: &&str| {
+            if with_data { *text != CONFIG_NODE && !is_keepers(text) } else { !path.contains(&0) }
+        };
         Some(Self { path: std::str::from_utf8(path).ok().filter(is_usual)?, with_data })
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 use zk_jute::consts::perms;
+use zk_jute::keeper::KeeperRequest;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::{ClientInfo, Request, Response, WatcherEvent};
 use zk_jute::{ErrorCode, SessionId, Zxid};
@@ -23,7 +24,7 @@ use crate::znode::{check_acl, masked_acl};
 
 /// Bytes of data and names that a `multiRead` may bring, unless `jute.maxbuffer` is larger. Clients read packets of 1 MiB
 /// unless they are told otherwise.
-const MULTI_READ_MAX: usize = 16 << 20;
+pub(super) const MULTI_READ_MAX: usize = 16 << 20;
 
 /// The client that reads.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +56,7 @@ pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
         Request::GetAcl { path } => {
             tree.node(path).is_some_and(|node| acl_footprint(tree.acl(node)) > SMALL_DATA)
         }
-        Request::GetEphemerals { .. } => true,
+        Request::GetEphemerals { .. } | Request::Keeper(KeeperRequest::ListRecursive { .. }) => true,
         Request::MultiRead(entries) => {
             entries.len() * size_of::<Entry>() > SMALL_DATA
                 || entries.iter().any(|entry| has_large_answer(tree, entry))
@@ -97,10 +98,10 @@ fn in_pieces(entry: Entry) -> Answer {
     Answer::InPieces(Pieces::single(entry))
 }
 
-struct Reader<'a> {
-    tree: &'a DataTree,
-    shared: &'a Shared,
-    context: ReadContext<'a>,
+pub(super) struct Reader<'a> {
+    pub tree: &'a DataTree,
+    pub shared: &'a Shared,
+    pub context: ReadContext<'a>,
 }
 
 impl Reader<'_> {
@@ -153,12 +154,13 @@ impl Reader<'_> {
             | Request::Auth { .. }
             | Request::Sasl { .. }
             | Request::CreateSession { .. }
-            | Request::CloseSession => Err(ErrorCode::Unimplemented),
+            | Request::CloseSession
+            | Request::Keeper(_) => Err(ErrorCode::Unimplemented),
         }
     }
 
     /// The node, if the caller has one of the bits of `perm` on it.
-    fn readable(&self, path: &str, perm: i32) -> Result<(Place<'_>, Node<'_>), ErrorCode> {
+    pub(super) fn readable(&self, path: &str, perm: i32) -> Result<(Place<'_>, Node<'_>), ErrorCode> {
         let place = self.tree.place(path).ok_or(ErrorCode::NoNode)?;
         let node = place.node();
         check_acl(self.tree.acl(node), perm, self.context.ids, self.context.rules)?;
@@ -228,10 +230,10 @@ impl Reader<'_> {
             len += encoded;
             entries.push_back(entry);
         }
-        Ok(Pieces::multi(entries, len))
+        Ok(Pieces::multi(entries, (requests.len(), len), None))
     }
 
-    fn watch_if(&self, watch: bool, set: WatchSet, path: &Arc<str>) -> Result<(), ErrorCode> {
+    pub(super) fn watch_if(&self, watch: bool, set: WatchSet, path: &Arc<str>) -> Result<(), ErrorCode> {
         if watch {
             self.watches()?.add(set, path, self.context.conn, WatchMode::Standard);
         }

@@ -31,15 +31,16 @@ impl DataTree {
         true
     }
 
-    /// Visits the children of `node`, which is at `path`, until `visit` returns false.
+    /// Visits the children of `node`, which is at `path`, until `visit` returns false. It begins `after` a name.
     pub(super) fn all_children(
         &self,
         path: &str,
         node: Node<'_>,
+        after: Option<&str>,
         mut visit: impl FnMut(&str, Node<'_>) -> bool,
     ) -> bool {
         let mut child = String::new();
-        node.entries(None).all(|(name, value)| {
+        node.entries(after).all(|(name, value)| {
             child.clear();
             child.extend([if path == ROOT { "" } else { path }, "/", name]);
             visit(&child, self.nodes.child(&child, value))

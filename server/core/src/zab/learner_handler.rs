@@ -128,7 +128,7 @@ impl LearnerHandler {
 
     /// Sends a PING, and renews the leases of the learner with it.
     pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, ping: QuorumPacket) {
-        let ping = self.answers.sending(ping, self.confirmed(ctx));
+        let ping = self.answers.sending(ctx.base.telling_extensions(ping), self.confirmed(ctx));
         self.send(ping, ctx.out);
     }
 

@@ -132,7 +132,8 @@ impl ObserverMaster {
                 handler.introduced(packet, ctx.base.members().committed.version)?;
                 handler.state = HandlerState::Informed;
                 let version = bytes::Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
-                handler.send(with_data(PacketType::LeaderInfo, Zxid::new(self.epoch, 0), version), ctx.out);
+                let info = with_data(PacketType::LeaderInfo, Zxid::new(self.epoch, 0), version);
+                handler.send(ctx.base.telling_extensions(info), ctx.out);
             }
             (HandlerState::Informed, PacketType::AckEpoch) => {
                 // An observer that is ahead of this member is refused, and not truncated. It connects to an observer

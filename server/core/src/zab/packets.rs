@@ -99,3 +99,14 @@ pub(crate) fn announcing_resumptions(leader_info: QuorumPacket, logs: bool) -> Q
 pub(crate) fn announces_resumptions(leader_info: &QuorumPacket) -> bool {
     figure(leader_info, LOGS_RESUMPTIONS).is_some()
 }
+
+/// The figure with which a follower asks in a PING for a handover to itself.
+const WANTS_TO_LEAD: &str = "lead";
+
+pub(super) fn asking_to_lead(ping: QuorumPacket) -> QuorumPacket {
+    with_figures(ping, &[(WANTS_TO_LEAD, 1)])
+}
+
+pub(super) fn wants_to_lead(ping: &QuorumPacket) -> bool {
+    figure(ping, WANTS_TO_LEAD).is_some()
+}

@@ -42,6 +42,7 @@ impl Primary {
     /// Takes over the sessions of the tree, each with its full timeout from now, because it is not known when their
     /// clients were last heard from. `last_zxid` is the zxid before the first that will be given out.
     pub(crate) fn new(ctx: &mut Ctx<'_>, last_zxid: Zxid) -> Self {
+        ctx.base.publish_extensions();
         let config = &ctx.base.config;
         let tree = ctx.base.shared.tree.read();
         let mut sessions = SessionTracker::new(config.my_id, config.tick_ms, ctx.now);

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use zk_jute::keeper::KeeperRequest;
 use zk_jute::records::Id;
 use zk_jute::request::{MultiResult, Request, Response};
 use zk_jute::txn::{LoggedTxn, Txn};
@@ -22,6 +23,8 @@ pub(crate) struct Asked {
     pub xid: i32,
     pub auth: Vec<Id>,
     pub multi: bool,
+    /// It is in the dialect of ClickHouse Keeper. Then a change may be left out, or delete many nodes.
+    pub is_keepers: bool,
     pub changes: Vec<Change>,
     /// The end of the log at the time of the request.
     pub after: Zxid,
@@ -58,6 +61,9 @@ impl Trail {
             || matches!(&applied.response, Response::Multi(results)
                 if results.iter().any(|result| matches!(result, MultiResult::Error(_))));
         if !failed {
+            if asked.is_keepers {
+                asked.changes = made_of(&asked.changes, &txn.txn);
+            }
             for (change, part) in asked.changes.iter_mut().zip(parts_of(&txn.txn)) {
                 if let (Change::Create { path, .. }, Some(made)) = (change, created_by(part)) {
                     path.clone_from(made);
@@ -114,6 +120,7 @@ impl Asked {
             && zxid > self.after
             && self.epoch.is_none_or(|epoch| epoch == zxid.epoch())
             && (parts().any(|part| matches!(part, Txn::Error { .. }))
+                || self.is_keepers && matches!(txn.txn, Txn::Multi(_))
                 || parts().count() == self.changes.len() && self.changes.iter().zip(parts()).all(is_made_by))
     }
 }
@@ -123,9 +130,11 @@ pub(crate) fn changes_of(request: &Request) -> Option<Vec<Change>> {
     let change = |request: &Request| {
         Some(match request {
             Request::Create(create) => Change::Create { path: create.path.clone(), flags: create.flags },
-            Request::Delete { path, .. } | Request::DeleteContainer { path } => {
-                Change::Delete { path: path.clone() }
-            }
+            Request::Delete { path, .. }
+            | Request::DeleteContainer { path }
+            | Request::Keeper(
+                KeeperRequest::TryRemove { path, .. } | KeeperRequest::RemoveRecursive { path, .. },
+            ) => Change::Delete { path: path.clone() },
             Request::SetData { path, .. } => Change::SetData { path: path.clone() },
             Request::SetAcl { path, acl, .. } => {
                 Change::SetAcl { path: path.clone(), acl: acl.clone().unwrap_or_default() }
@@ -138,6 +147,25 @@ pub(crate) fn changes_of(request: &Request) -> Option<Vec<Change>> {
         Request::Multi(parts) => Some(parts.iter().filter_map(change).collect()),
         one => change(one).map(|change| vec![change]),
     }
+}
+
+/// One change for each part of `txn`, which has made some of `asked`.
+fn made_of(asked: &[Change], txn: &Txn) -> Vec<Change> {
+    const SEQUENTIAL: [i32; 3] = [2, 3, 6];
+    let mut asked = asked.iter();
+    let change = |part: &Txn| match part {
+        Txn::Delete { path } => Some(Change::Delete { path: path.clone() }),
+        _ => {
+            let fits = |change: &&Change| match change {
+                Change::Create { path, flags } if !SEQUENTIAL.contains(flags) => {
+                    created_by(part) == Some(path)
+                }
+                _ => is_made_by((change, part)),
+            };
+            asked.find(fits).cloned()
+        }
+    };
+    parts_of(txn).filter_map(change).collect()
 }
 
 /// The transaction, or the entries of a multi without its checks.

@@ -11,6 +11,7 @@ mod prep_auth;
 mod prep_checks;
 mod prep_close_session;
 mod prep_digest;
+mod prep_keeper;
 mod prep_limits;
 mod prep_multi;
 mod prep_support;

@@ -8,6 +8,7 @@ use super::handshake::buffer_or_empty;
 use super::{CreateRequest, Request, multi};
 use crate::codec::{DecodeError, Reader};
 use crate::consts::OpCode;
+use crate::keeper::KeeperRequest;
 use crate::records::Acl;
 
 impl Request {
@@ -19,9 +20,11 @@ impl Request {
     /// or needs `createTTL`, or with a null ACL.
     pub fn decode(op: OpCode, r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match op {
-            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
-                Self::Create(CreateRequest::decode(op, r)?)
-            }
+            OpCode::Create
+            | OpCode::Create2
+            | OpCode::CreateContainer
+            | OpCode::CreateTtl
+            | OpCode::CreateIfNotExists => Self::Create(CreateRequest::decode(op, r)?),
             OpCode::Delete => Self::Delete { path: path(r)?, version: r.i32()? },
             OpCode::Exists => Self::Exists { path: path(r)?, watch: r.bool()? },
             OpCode::GetData => Self::GetData { path: path(r)?, watch: r.bool()? },
@@ -33,8 +36,8 @@ impl Request {
             OpCode::Sync => Self::Sync { path: path(r)? },
             OpCode::Ping => Self::Ping,
             OpCode::Check => Self::Check { path: path(r)?, version: r.i32()? },
-            OpCode::Multi => Self::Multi(multi::decode(multi::Kind::Write, r)?),
-            OpCode::MultiRead => Self::MultiRead(multi::decode(multi::Kind::Read, r)?),
+            OpCode::Multi | OpCode::KeeperMulti => Self::Multi(multi::decode(op, r)?),
+            OpCode::MultiRead | OpCode::KeeperMultiRead => Self::MultiRead(multi::decode(op, r)?),
             OpCode::Reconfig => Self::decode_reconfig(r)?,
             OpCode::CheckWatches => Self::CheckWatches { path: path(r)?, kind: r.i32()? },
             OpCode::RemoveWatches => Self::RemoveWatches { path: path(r)?, kind: r.i32()? },
@@ -53,6 +56,13 @@ impl Request {
             OpCode::WhoAmI => Self::WhoAmI,
             OpCode::CreateSession => Self::CreateSession { timeout_ms: r.i32()? },
             OpCode::CloseSession => Self::CloseSession,
+            OpCode::FilteredList
+            | OpCode::ListWithData
+            | OpCode::ListRecursive
+            | OpCode::CheckNotExists
+            | OpCode::CheckStat
+            | OpCode::TryRemove
+            | OpCode::RemoveRecursive => Self::Keeper(KeeperRequest::decode(op, r)?),
             OpCode::Notification | OpCode::Error => {
                 return Err(DecodeError::bad_value(r.position(), "request type", i64::from(op as i32)));
             }
@@ -119,12 +129,13 @@ impl Request {
             Self::WhoAmI => OpCode::WhoAmI,
             Self::CreateSession { .. } => OpCode::CreateSession,
             Self::CloseSession => OpCode::CloseSession,
+            Self::Keeper(request) => request.op(),
         }
     }
 }
 
 impl CreateRequest {
-    /// Reads the body of one of the four creates; `ttl` is on the wire with `op` `createTTL` only and 0 otherwise.
+    /// Reads the body of one of the creates; `ttl` is on the wire with `op` `createTTL` only and 0 otherwise.
     pub(super) fn decode(op: OpCode, r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             op,

@@ -47,6 +47,7 @@ impl Request {
             Self::Ping | Self::WhoAmI | Self::CloseSession => {}
             Self::CreateSession { timeout_ms } => w.i32(*timeout_ms),
             Self::Sasl { token } => w.buffer(Some(token)),
+            Self::Keeper(request) => request.encode(w),
             Self::Auth { .. }
             | Self::Reconfig { .. }
             | Self::SetWatches { .. }

@@ -6,13 +6,25 @@ use bytes::Bytes;
 use super::{
     ClientInfo, ConnectRequest, ConnectResponse, MultiHeader, ReplyHeader, RequestHeader, WatcherEvent,
 };
-use crate::codec::{DecodeError, Reader, Writer};
+use crate::codec::{DecodeError, DecodeErrorKind, Reader, Writer};
+use crate::keeper::Xids;
 
 impl ConnectRequest {
     /// Reads either form, with or without the read-only byte. A null password reads as an empty one.
+    ///
+    /// # Errors
+    /// Also for two requests of ClickHouse. Without compression it tries again by itself.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
+        let protocol_version = r.i32()?;
+        let unsupported = |what| Err(DecodeError { offset: 0, kind: DecodeErrorKind::Unsupported { what } });
+        if protocol_version == Xids::TRACING_VERSION {
+            return unsupported("ClickHouse's pass_opentelemetry_tracing_context");
+        }
+        if Xids::of_version(protocol_version) == Xids::Wide && r.bool()? {
+            return unsupported("ClickHouse's use_compression");
+        }
         Ok(Self {
-            protocol_version: r.i32()?,
+            protocol_version,
             last_zxid_seen: r.i64()?,
             timeout_ms: r.i32()?,
             session_id: r.i64()?,
@@ -21,9 +33,16 @@ impl ConnectRequest {
         })
     }
 
+    pub const fn xids(&self) -> Xids {
+        Xids::of_version(self.protocol_version)
+    }
+
     /// Writes 45 bytes with a 16-byte password, 44 without the read-only byte.
     pub fn encode(&self, w: &mut Writer<'_>) {
         w.i32(self.protocol_version);
+        if self.xids() == Xids::Wide {
+            w.bool(false);
+        }
         w.i64(self.last_zxid_seen);
         w.i32(self.timeout_ms);
         w.i64(self.session_id);

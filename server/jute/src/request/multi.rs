@@ -10,13 +10,6 @@ const MODE_CONTAINER: i32 = 4;
 const MODE_TTL: i32 = 5;
 const MODE_TTL_SEQUENTIAL: i32 = 6;
 
-/// Which operations the list may hold. Upstream rejects a mix, and a list that does not fit the request's type.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
-    Write,
-    Read,
-}
-
 pub(super) fn encode(ops: &[Request], w: &mut Writer<'_>) {
     for op in ops {
         MultiHeader { op: op.op() as i32, done: false, err: -1 }.encode(w);
@@ -25,38 +18,53 @@ pub(super) fn encode(ops: &[Request], w: &mut Writer<'_>) {
     MultiHeader::END.encode(w);
 }
 
-/// Reads operations up to the closing header. Each takes at least 9 bytes, so the input bounds the list.
-pub(super) fn decode(kind: Kind, r: &mut Reader) -> Result<Vec<Request>, DecodeError> {
+/// Reads the operations of a `multi` of any kind. Each takes at least 9 bytes, so the input bounds the list.
+pub(super) fn decode(multi: OpCode, r: &mut Reader) -> Result<Vec<Request>, DecodeError> {
     let mut ops = Vec::new();
-    loop {
-        let offset = r.position();
-        let header = MultiHeader::decode(r)?;
-        if header.done {
-            return Ok(ops);
-        }
-        let op = OpCode::from_i32(header.op).filter(|op| kind_of(*op) == Some(kind));
-        let op =
-            op.ok_or(DecodeError::bad_value(offset, "type of operation in multi", i64::from(header.op)))?;
-        let offset = r.position();
-        ops.push(match Request::decode(op, r)? {
-            Request::Create(create) => Request::Create(settle_create(create, offset)?),
-            other => other,
-        });
+    while let Some(op) = next_part(multi, r)? {
+        ops.push(op);
     }
+    Ok(ops)
 }
 
-/// The kind of an operation, or `None` if no multi may hold it.
-const fn kind_of(op: OpCode) -> Option<Kind> {
-    match op {
+/// Reads one operation of a request of the type `multi`. `None` at the closing header.
+pub fn next_part(multi: OpCode, r: &mut Reader) -> Result<Option<Request>, DecodeError> {
+    let offset = r.position();
+    let header = MultiHeader::decode(r)?;
+    if header.done {
+        return Ok(None);
+    }
+    let op = OpCode::from_i32(header.op).filter(|op| may_hold(multi, *op));
+    let op = op.ok_or(DecodeError::bad_value(offset, "type of operation in multi", i64::from(header.op)))?;
+    let offset = r.position();
+    Ok(Some(match Request::decode(op, r)? {
+        Request::Create(create) if !op.is_keepers() => Request::Create(settle_create(create, offset)?),
+        other => other,
+    }))
+}
+
+/// Upstream rejects a mix of reads and writes, and a list that does not fit the type of the request.
+pub(super) const fn may_hold(multi: OpCode, part: OpCode) -> bool {
+    match part {
         OpCode::Create
         | OpCode::Create2
         | OpCode::CreateContainer
         | OpCode::CreateTtl
         | OpCode::Delete
         | OpCode::SetData
-        | OpCode::Check => Some(Kind::Write),
-        OpCode::GetData | OpCode::GetChildren => Some(Kind::Read),
-        _ => None,
+        | OpCode::Check => matches!(multi, OpCode::Multi | OpCode::KeeperMulti),
+        OpCode::CreateIfNotExists
+        | OpCode::CheckNotExists
+        | OpCode::CheckStat
+        | OpCode::TryRemove
+        | OpCode::RemoveRecursive => matches!(multi, OpCode::KeeperMulti),
+        OpCode::GetData | OpCode::GetChildren => matches!(multi, OpCode::MultiRead | OpCode::KeeperMultiRead),
+        OpCode::Exists
+        | OpCode::GetChildren2
+        | OpCode::FilteredList
+        | OpCode::ListWithData
+        | OpCode::ListRecursive => matches!(multi, OpCode::KeeperMultiRead),
+        _ => false,
     }
 }
 

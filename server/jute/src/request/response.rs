@@ -1,8 +1,10 @@
 //! Bodies of replies (upstream `FinalRequestProcessor`, `MultiResponse`). The server encodes, clients decode.
 
+use super::multi::may_hold;
 use super::{ClientInfo, MultiHeader, MultiResult, Response};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::consts::OpCode;
+use crate::keeper::DetailedList;
 use crate::records::{Acl, Stat};
 
 impl Response {
@@ -29,6 +31,7 @@ impl Response {
                 w.strings(names);
                 stat.encode(w);
             }
+            Self::DetailedList(list) => list.encode(w),
             Self::Number(number) | Self::Error(number) => w.i32(*number),
             Self::WhoAmI(infos) => {
                 w.vector_len(Some(infos.len()));
@@ -46,16 +49,23 @@ impl Response {
     /// Bytes that are not the record, or an `op` that is not answered with one (`sasl` is not supported here).
     pub fn decode(op: OpCode, r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match op {
-            OpCode::Create | OpCode::Sync => Self::Path(r.string_required("path")?),
+            OpCode::Create | OpCode::CreateIfNotExists | OpCode::Sync => {
+                Self::Path(r.string_required("path")?)
+            }
             OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
                 Self::PathStat(r.string_required("path")?, Stat::decode(r)?)
             }
             OpCode::Exists | OpCode::SetData | OpCode::SetAcl => Self::Stat(Stat::decode(r)?),
             OpCode::GetData | OpCode::Reconfig => Self::Data(r.buffer()?, Stat::decode(r)?),
             OpCode::GetAcl => Self::Acl(Acl::decode_list(r)?.unwrap_or_default(), Stat::decode(r)?),
-            OpCode::GetChildren => Self::Children(r.strings("child")?),
-            OpCode::GetChildren2 => Self::ChildrenStat(r.strings("child")?, Stat::decode(r)?),
-            OpCode::Multi | OpCode::MultiRead => Self::Multi(decode_multi(r)?),
+            OpCode::GetChildren | OpCode::ListRecursive => Self::Children(r.strings("child")?),
+            OpCode::GetChildren2 | OpCode::FilteredList => {
+                Self::ChildrenStat(r.strings("child")?, Stat::decode(r)?)
+            }
+            OpCode::ListWithData => Self::DetailedList(Box::new(DetailedList::decode(r)?)),
+            OpCode::Multi | OpCode::MultiRead | OpCode::KeeperMulti | OpCode::KeeperMultiRead => {
+                Self::Multi(decode_multi(r)?)
+            }
             OpCode::GetEphemerals => Self::Ephemerals(r.strings("path")?),
             OpCode::GetAllChildrenNumber => Self::Number(r.i32()?),
             OpCode::AddWatch => Self::Error(r.i32()?),
@@ -63,6 +73,10 @@ impl Response {
             OpCode::Delete
             | OpCode::DeleteContainer
             | OpCode::Check
+            | OpCode::CheckNotExists
+            | OpCode::CheckStat
+            | OpCode::TryRemove
+            | OpCode::RemoveRecursive
             | OpCode::Ping
             | OpCode::Auth
             | OpCode::CheckWatches
@@ -113,15 +127,11 @@ fn decode_multi(r: &mut Reader) -> Result<Vec<MultiResult>, DecodeError> {
         }
         results.push(match OpCode::from_i32(header.op) {
             Some(OpCode::Error) => MultiResult::Error(r.i32()?),
-            Some(
-                op @ (OpCode::Create
-                | OpCode::Create2
-                | OpCode::Delete
-                | OpCode::SetData
-                | OpCode::Check
-                | OpCode::GetData
-                | OpCode::GetChildren),
-            ) => MultiResult::Ok(op, Response::decode(op, r)?),
+            // Keeper's form of a read that failed.
+            Some(_) if header.err != 0 => MultiResult::Error(header.err),
+            Some(op) if may_hold(OpCode::KeeperMulti, op) || may_hold(OpCode::KeeperMultiRead, op) => {
+                MultiResult::Ok(op, Response::decode(op, r)?)
+            }
             _ => return Err(DecodeError::bad_value(offset, "type of result in multi", i64::from(header.op))),
         });
     }

@@ -9,6 +9,7 @@ pub mod acks;
 pub mod committed;
 pub mod epochs;
 pub mod fences;
+pub mod keeper;
 pub mod leadership;
 pub mod ledger;
 pub mod members;
@@ -186,7 +187,12 @@ impl Oracles {
             self.watches.set_again(answer.session, zxid, &self.model);
         }
         self.watches.saw(answer.session, zxid, &self.model)?;
-        self.watches.read(answer, zxid);
+        keeper::check_write(answer, &self.model)?;
+        for part in keeper::reads(answer)? {
+            replies::check_read(&part, zxid, &self.model)?;
+            keeper::check_list(&part, &self.model)?;
+            self.watches.read(&part, zxid);
+        }
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{SessionId, Zxid};
+use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::ledger::Entry;
 use super::violation::Violation;
@@ -84,6 +84,11 @@ impl Model {
             .collect()
     }
 
+    /// Every node after everything up to `zxid`.
+    pub fn all_at(&self, zxid: Zxid) -> impl Iterator<Item = (&str, &NodeState)> {
+        self.paths.keys().filter_map(move |path| Some((&**path, self.at(path, zxid)?)))
+    }
+
     /// The first change of the node at `path` after `after`.
     pub fn next_change(&self, path: &str, after: Zxid) -> Option<Zxid> {
         let versions = self.paths.get(path)?;
@@ -139,6 +144,11 @@ impl Model {
             Txn::Multi(_) if failed_multi => -1,
             _ => 0,
         };
+        // A Java leader would not have answered at all.
+        if err == ErrorCode::Unimplemented as i32 {
+            let text = format!("the leader of {} got a request that it does not know", header.zxid);
+            return Err(Violation::new("AnnouncedIsServed", text));
+        }
         self.summaries.insert(header.zxid, Summary { header, err });
         if header.cxid > 0 {
             let key = (header.client_id, header.cxid);

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use zk_jute::keeper::KeeperRequest;
 use zk_jute::request::{ReplyHeader, Request, Response};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
@@ -14,7 +15,7 @@ use super::model::{Model, NodeState};
 use super::violation::Violation;
 
 /// One answered request.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Answer<'a> {
     pub client: usize,
     pub session: SessionId,
@@ -41,6 +42,10 @@ impl Replies {
         if is_connection_error(answer.header.err) {
             return Ok(());
         }
+        if answer.header.err == ErrorCode::Unimplemented as i32 {
+            let text = format!("client {} was told that {:?} is unknown", answer.client, answer.request);
+            return Err(Violation::new("AnnouncedIsServed", text));
+        }
         self.seen(answer.session, zxid)?;
         if matches!(answer.request, Request::Sync { .. }) && zxid < answer.floor {
             let text = format!(
@@ -53,11 +58,7 @@ impl Replies {
         if *answer.request == Request::CloseSession && !model.had(answer.session) {
             return Ok(());
         }
-        if is_write(answer.request) {
-            check_write(answer, zxid, model)
-        } else {
-            check_read(answer, zxid, model)
-        }
+        if is_write(answer.request) { check_write(answer, zxid, model) } else { Ok(()) }
     }
 
     /// A session sees `zxid` in any message.
@@ -82,10 +83,16 @@ pub const fn is_write(request: &Request) -> bool {
             | Request::Multi(_)
             | Request::Reconfig { .. }
             | Request::CloseSession
+            | Request::Keeper(
+                KeeperRequest::CheckNotExists { .. }
+                    | KeeperRequest::CheckStat { .. }
+                    | KeeperRequest::TryRemove { .. }
+                    | KeeperRequest::RemoveRecursive { .. }
+            )
     )
 }
 
-const fn is_connection_error(err: i32) -> bool {
+pub(super) const fn is_connection_error(err: i32) -> bool {
     err == ErrorCode::SessionExpired as i32
         || err == ErrorCode::SessionMoved as i32
         || err == ErrorCode::ConnectionLoss as i32
@@ -125,7 +132,7 @@ fn has_error(results: &[zk_jute::request::MultiResult]) -> bool {
     results.iter().any(|result| matches!(result, zk_jute::request::MultiResult::Error(_)))
 }
 
-fn check_read(answer: &Answer<'_>, zxid: Zxid, model: &Model) -> Result<(), Violation> {
+pub(super) fn check_read(answer: &Answer<'_>, zxid: Zxid, model: &Model) -> Result<(), Violation> {
     let (Request::GetData { path, .. }
     | Request::Exists { path, .. }
     | Request::GetChildren { path, .. }

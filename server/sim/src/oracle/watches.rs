@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use zk_jute::keeper::KeeperRequest;
 use zk_jute::request::{Request, WatcherEvent};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
@@ -71,7 +72,9 @@ impl Watches {
             {
                 (Table::Data, path)
             }
-            Request::GetChildren { path, watch: true } | Request::GetChildren2 { path, watch: true }
+            Request::GetChildren { path, watch: true }
+            | Request::GetChildren2 { path, watch: true }
+            | Request::Keeper(KeeperRequest::List { path, watch: true, .. })
                 if existed =>
             {
                 (Table::Child, path)

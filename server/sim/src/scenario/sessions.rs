@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_jute::OpCode;
+use zk_jute::keeper::Xids;
 use zk_jute::records::Acl;
-use zk_jute::request::{CreateRequest, Request, xid};
+use zk_jute::request::{CreateRequest, Request};
 
 use super::player::{AFTER, Player, Step};
-use crate::client::{Link, request_frame};
+use crate::client::Link;
 use crate::clock::MS;
 use crate::history::Outcome;
 
@@ -38,6 +39,7 @@ impl Player {
         self.wait("service", |world| world.facts(home).is_some_and(|facts| facts.serving))?;
         let client = self.world.add_client();
         self.world.clients[client].scripted = true;
+        self.world.clients[client].xids = Xids::Narrow;
         self.world.clients[client].proxied = proxied;
         if let Some(timeout_ms) = timeout_ms {
             self.world.clients[client].timeout_ms = timeout_ms;
@@ -126,7 +128,7 @@ impl Player {
                 }
                 Link::Connecting if quiet > third => self.world.client_hangs_up(client),
                 Link::Up if quiet > third => {
-                    self.world.client_sends(client, request_frame(xid::PING, &Request::Ping));
+                    self.world.client_pings(client);
                 }
                 Link::Down | Link::Connecting | Link::Up => {}
             }

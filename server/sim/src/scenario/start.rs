@@ -1,7 +1,8 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [wait-unusable] [bare]`: boots all machines, or only those named; spares are no members yet. Every delay is
+//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]`:
+//! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
 use super::player::Player;
@@ -52,6 +53,7 @@ impl Player {
                 "no-hold" => options.hold_connections = false,
                 "purge" => options.purge = true,
                 "volume" => (options.volume, options.prealloc) = (Some(number(words.next())?), 0),
+                "keeper" => options.keeper = true,
                 "wait-unusable" => options.wait_unusable = true,
                 // Empty directories without the marker that allows an empty database.
                 "bare" => bare = true,
@@ -120,6 +122,8 @@ fn plain(voters: u64) -> Options {
         replay_bytes: usize::MAX,
         little_memory: false,
         proxied: false,
+        keeper: false,
+        plain_member: None,
         ..Options::swarm(0)
     }
 }

@@ -1,10 +1,11 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
+//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write),
+//!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
 //!   `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
-//!   `set S PATH [BYTES]`, `delete S PATH`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
+//!   `set S PATH [BYTES]`, `delete S PATH [all]`, `read S PATH`, `sync S`, `close S`, `reconfig S add|remove|members ID..` (an ID as `4:observer`
 //!   if it does not vote)
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
@@ -19,6 +20,7 @@
 
 use std::sync::Arc;
 
+use zk_jute::keeper::KeeperRequest;
 use zk_jute::request::Request;
 
 use super::player::{Player, Step};
@@ -40,9 +42,8 @@ impl Player {
             return self.expectation(what, rest);
         }
         match *verb {
-            "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "lose" | "ask" => {
-                self.member_verb(verb, rest, later)
-            }
+            "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "plain" | "lose"
+            | "ask" => self.member_verb(verb, rest, later),
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
             | "cut-power" | "damage" => self.disk_verb(verb, rest),
@@ -78,6 +79,7 @@ impl Player {
                 self.world.wipe(id(member)?);
                 Ok(())
             }
+            ("plain", [member]) => id(member).map(|id| self.world.options.plain_member = Some(id)),
             ("lose", [member, path]) => self.lose(id(member)?, path),
             ("ask", [member, act @ ..]) => self.ask(id(member)?, act, later),
             _ => Err("one member is expected".to_owned()),
@@ -146,6 +148,9 @@ impl Player {
                 (name, Request::SetData { path: path(at), data, version })
             }
             ("delete", [name, at]) => (name, Request::Delete { path: path(at), version }),
+            ("delete", [name, at, "all"]) => {
+                (name, Request::Keeper(KeeperRequest::RemoveRecursive { path: path(at), limit: 100 }))
+            }
             ("read", [name, at]) => (name, Request::GetData { path: path(at), watch: false }),
             ("watch", [name, at]) => (name, Request::GetData { path: path(at), watch: true }),
             ("watch", [name, at, "persistent"]) => (name, Request::AddWatch { path: path(at), mode: 0 }),

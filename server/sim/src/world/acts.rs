@@ -89,6 +89,7 @@ impl World {
                     self.agenda.after(delay, Event::Repair(Repair::Unfence(id)));
                 }
                 ActKind::Initialize => self.ask(id, Act::Initialize { beside: None }),
+                ActKind::Resign if self.options.keeper => self.ask(id, Act::Lead),
                 ActKind::Resign => {
                     let successor = self.act_prng.chance(500).then(|| self.act_prng.between(1, 3) as i64);
                     let leader = self.options.machines().find(|id| self.leads(*id)).unwrap_or(id);

@@ -2,24 +2,27 @@
 
 use bytes::Bytes;
 use zk_core::time::Instant;
+use zk_jute::keeper::{FEATURE_FLAGS, Xids};
 use zk_jute::request::{ConnectResponse, ReplyHeader, Request, Response, WatcherEvent, xid};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
 use super::World;
-use crate::client::{Link, Pending, SimClient, reply_header, request_frame};
+use crate::client::{Link, Pending, SimClient};
 use crate::clock::{MS, Nanos};
 use crate::event::Event;
 use crate::history::{Operation, Outcome};
-use crate::oracle::Violation;
 use crate::oracle::replies::Answer;
 use crate::oracle::watches::Watched;
+use crate::oracle::{Violation, keeper};
 
 impl World {
     /// Adds a client; it acts once [`Event::Client`] comes.
     pub(crate) fn add_client(&mut self) -> usize {
         let id = self.clients.len();
+        let is_wide = self.options.keeper && self.options.plain_member.is_none() && id.is_multiple_of(2);
         self.clients.push(SimClient {
             proxied: self.options.proxied,
+            xids: if is_wide { Xids::Wide } else { Xids::Narrow },
             ..SimClient::new(id, self.options.session_timeout_ms)
         });
         id
@@ -57,13 +60,17 @@ impl World {
         if self.troubled && !client.scripted && room && !closing {
             // Some libraries ping although they are busy.
             if self.client_prng.chance(100) {
-                self.client_sends(id, request_frame(xid::PING, &Request::Ping));
+                self.client_pings(id);
             }
-            let request = self.workload.next(id);
+            let request = self.workload.next_in_dialect(id, self.clients[id].speaks_keeper);
             self.client_requests(id, request);
         } else if idle {
-            self.client_sends(id, request_frame(xid::PING, &Request::Ping));
+            self.client_pings(id);
         }
+    }
+
+    pub(crate) fn client_pings(&mut self, id: usize) {
+        self.client_sends(id, self.clients[id].request_frame(xid::PING, &Request::Ping));
     }
 
     /// Sends one request of the application.
@@ -218,6 +225,9 @@ impl World {
         if resumed {
             self.client_sets_watches(id);
         }
+        if self.options.keeper {
+            self.client_requests(id, Request::GetData { path: FEATURE_FLAGS.into(), watch: false });
+        }
         Ok(())
     }
 
@@ -238,13 +248,13 @@ impl World {
         };
         let since = self.agenda.now();
         let pending = Pending { xid: xid::SET_WATCHES, request, number: None, floor: Zxid::ZERO, since };
-        self.client_sends(id, request_frame(xid::SET_WATCHES, &pending.request));
+        self.client_sends(id, self.clients[id].request_frame(xid::SET_WATCHES, &pending.request));
         self.clients[id].pending.push_front(pending);
     }
 
     fn client_reads(&mut self, id: usize, frame: Bytes) -> Result<(), Violation> {
         let codec = |text: String| Violation::new("Codec", text);
-        let (header, mut reader) = reply_header(frame).map_err(codec)?;
+        let (header, mut reader) = self.clients[id].reply_header(frame).map_err(codec)?;
         if self.trace.keeps_lines() {
             let now = self.agenda.now();
             self.trace.note(
@@ -307,6 +317,12 @@ impl World {
         }
         let answer =
             Answer { client: id, session, request: &pending.request, header, response, floor: pending.floor };
+        if matches!(&pending.request, Request::GetData { path, .. } if **path == *FEATURE_FLAGS) {
+            self.clients[id].speaks_keeper = header.err == 0;
+            // A reconfiguration may take the plain member out of the voters.
+            let plain_voter = self.options.plain_member.filter(|_| !self.options.rules.reconfig_enabled);
+            return keeper::check_flags(&answer, plain_voter);
+        }
         self.oracles.answered(&answer)?;
         if pending.request == Request::CloseSession && header.err == 0 {
             self.oracles.watches.forget(session);

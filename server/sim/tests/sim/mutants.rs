@@ -62,6 +62,11 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("moves_without_events", Some(47)),
     ("recent_changes_with_gap", Some(49)),
     ("expiry_lost", Some(1)),
+    ("announces_beside_plain_voters", Some(24)),
+    ("extensions_to_any_leader", None),
+    ("removal_ignores_outstanding", Some(10)),
+    ("multi_read_without_watches", Some(10)),
+    ("dialect_stays_behind", Some(31)),
     ("reads_see_later_write", Some(1)),
     ("inquiry_trusts_answers_to_votes", None),
 ];

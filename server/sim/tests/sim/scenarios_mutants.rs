@@ -37,6 +37,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("apply_tail_at_load", "snap_and_its_tail_are_one_step", "CommittedOnQuorum"),
     ("inquiry_trusts_answers_to_votes", "resync_after_late_votes", "expect-never 2"),
     ("logs_backlog_at_once", "backlog_of_a_long_synchronization", "VolumeHasRoom"),
+    ("extensions_to_any_leader", "keeper_write_meets_a_plain_leader", "AnnouncedIsServed"),
     ("replay_is_committed", "long_log_is_cut_below_its_end", "CommittedOnQuorum"),
     ("tentative_image_to_all", "long_log_of_a_leader_and_learners_far_behind", "CommittedSnapshot"),
     ("keep_memory_after_failed_sync", "zk5094_interrupted_snap", "DurableBeforeAck"),
@@ -83,9 +84,13 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),
 ];
 
-/// Mutants that need short epochs, small limits or every kind of node. Scenarios have none of these, so a sweep catches
-/// them.
-const SWEEP_ONLY: [&str; 8] = [
+/// Mutants that need short epochs, small limits or every kind of node or request. Scenarios have none of these, so a
+/// sweep catches them.
+const SWEEP_ONLY: [&str; 12] = [
+    "announces_beside_plain_voters",
+    "removal_ignores_outstanding",
+    "multi_read_without_watches",
+    "dialect_stays_behind",
     "reads_see_later_write",
     "recent_changes_with_gap",
     "epoch_not_entered",

@@ -17,7 +17,7 @@ use super::Step;
 pub const SPLIT_CXID: i32 = i32::MIN;
 
 /// Bytes of a transaction around its list: header (8 + 4 + 8 + 8 + 4), count, digest.
-const FRAME: usize = 32 + 4 + TxnDigest::ENCODED_LEN;
+pub(super) const FRAME: usize = 32 + 4 + TxnDigest::ENCODED_LEN;
 /// Bytes of one path in a `closeSession`, and of one delete in a multi (type, length, path), beside the path.
 const LISTED: usize = 4;
 const DELETED: usize = 4 + 4 + 4;

@@ -13,6 +13,7 @@
 mod close_session;
 mod growth;
 mod guard;
+mod keeper;
 mod multi;
 mod overlay;
 mod write;
@@ -28,6 +29,7 @@ use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 
 pub use self::close_session::SPLIT_CXID;
 pub use self::guard::{Guard, WriteRoom};
+pub use self::keeper::keeper_answer;
 use self::overlay::Overlay;
 use crate::config::{Membership, Rules};
 use crate::mutants::mutant;
@@ -172,7 +174,8 @@ impl Step<'_> {
     fn single(&mut self) -> LoggedTxn {
         self.overlay.checkpoint();
         let made = self.decode().and_then(|request| self.dispatch(&request)).and_then(|txn| {
-            let logged = self.log(self.request.op, self.request.cxid, txn);
+            let op = if matches!(txn, Txn::Multi(_)) { OpCode::Multi as i32 } else { self.request.op };
+            let logged = self.log(op, self.request.cxid, txn);
             // This check is exact. `multi` stops earlier, before it builds a much larger transaction.
             let fits = logged.bytes.len() <= txn_limit(self.rules.max_buffer);
             if fits { Ok(logged) } else { Err(ErrorCode::MarshallingError) }
@@ -184,7 +187,9 @@ impl Step<'_> {
     }
 
     fn decode(&self) -> Result<Request, ErrorCode> {
-        let op = OpCode::from_i32(self.request.op).ok_or(ErrorCode::Unimplemented)?;
+        let op =
+            OpCode::from_i32(self.request.op).filter(|op| self.rules.keeper_extensions || !op.is_keepers());
+        let op = op.ok_or(ErrorCode::Unimplemented)?;
         let mut reader = Reader::new(self.request.body.clone());
         Request::decode(op, &mut reader).map_err(|_| ErrorCode::MarshallingError)
     }
@@ -192,6 +197,7 @@ impl Step<'_> {
     fn dispatch(&mut self, request: &Request) -> Result<Txn, ErrorCode> {
         match request {
             Request::Multi(ops) => self.multi(ops),
+            one if one.op().is_keepers() => self.multi(std::slice::from_ref(one)),
             // Upstream logs a check only inside a multi.
             Request::Check { .. } => Err(ErrorCode::Unimplemented),
             Request::SetAcl { path, acl, version } => {
@@ -234,7 +240,8 @@ impl Step<'_> {
             | Request::AddWatch { .. }
             | Request::WhoAmI
             | Request::CreateSession { .. }
-            | Request::CloseSession => Err(ErrorCode::Unimplemented),
+            | Request::CloseSession
+            | Request::Keeper(_) => Err(ErrorCode::Unimplemented),
         }
     }
 

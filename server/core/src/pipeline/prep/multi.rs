@@ -4,10 +4,15 @@ use zk_jute::request::Request;
 use zk_jute::txn::Txn;
 use zk_jute::{ErrorCode, OpCode};
 
+use super::close_session::FRAME;
+use super::keeper::Allowance;
 use super::{Step, txn_limit};
 
+/// Bytes of an entry beside its payload, if it is a delete: its type, its length, and the length of its path.
+const ENTRY: usize = 12;
+
 impl Step<'_> {
-    /// One transaction with an entry for each operation, each checked against what those before it do. If one fails,
+    /// One transaction with the entries of all operations, each checked against what those before it do. If one fails,
     /// nothing of the others remains and the entries say so: 0 before it, its code, `RuntimeInconsistency` after it.
     ///
     /// # Errors
@@ -15,17 +20,26 @@ impl Step<'_> {
     pub(super) fn multi(&mut self, ops: &[Request]) -> Result<Txn, ErrorCode> {
         let limit = txn_limit(self.rules.max_buffer);
         let (mut entries, mut size, mut first_growth) = (Vec::with_capacity(ops.len()), 0, None);
+        let (mut allowance, mut first_removal) = (Allowance::of_request(), None);
         for (index, op) in ops.iter().enumerate() {
-            match self.change(op) {
-                Ok(txn) => {
-                    size += txn.payload_len();
-                    first_growth = first_growth.or((self.overlay.grown() > 0).then_some(index));
-                    entries.push((op.op() as i32, txn));
-                }
-                Err(code) => {
-                    self.overlay.rollback();
-                    return Ok(failed(ops.len(), index, code));
-                }
+            let before = entries.len();
+            let made = if op.op().is_keepers() {
+                self.keeper_part(op, &mut allowance, &mut entries)
+            } else {
+                self.change(op).map(|txn| entries.push((op.op() as i32, txn)))
+            };
+            if let Err(code) = made {
+                self.overlay.rollback();
+                return Ok(failed(ops.len(), index, code));
+            }
+            size += entries[before..].iter().map(|(_, txn)| txn.payload_len()).sum::<usize>();
+            first_growth = first_growth.or((self.overlay.grown() > 0).then_some(index));
+            first_removal = first_removal.or((entries.len() > before + 1).then_some(index));
+            // With this error, ClickHouse removes the nodes in steps.
+            let is_long = || FRAME + size + entries.len() * ENTRY > self.rules.max_buffer;
+            if let Some(at) = first_removal.filter(|_| is_long()) {
+                self.overlay.rollback();
+                return Ok(failed(ops.len(), at, ErrorCode::NotEmpty));
             }
             // Before the next one: `auth` ACLs can make a small request a huge transaction.
             if size > limit {

@@ -244,6 +244,11 @@ impl Overlay {
         })
     }
 
+    /// The path of each outstanding change. A path may come several times.
+    pub(super) fn changed_paths(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.log.iter().map(|change| &change.path)
+    }
+
     /// `path` as a key, where "" is the root. Many changes have the same parent, and share its text.
     pub(super) fn key(&self, path: &str) -> Arc<str> {
         let path = if path.is_empty() { "/" } else { path };

@@ -262,7 +262,7 @@ impl Step<'_> {
         Ok(Txn::SetData { path, data, version })
     }
 
-    fn node(&self, path: &str) -> Result<NodeRecord, ErrorCode> {
+    pub(super) fn node(&self, path: &str) -> Result<NodeRecord, ErrorCode> {
         self.overlay.get(self.tree, path).ok_or(ErrorCode::NoNode)
     }
 
@@ -291,7 +291,7 @@ impl Step<'_> {
         self.node(&chroot_record(path)).map_or(Ok(()), |_| Err(ErrorCode::NoAuth))
     }
 
-    fn check_acl(&self, node: &NodeRecord, perm: i32) -> Result<(), ErrorCode> {
+    pub(super) fn check_acl(&self, node: &NodeRecord, perm: i32) -> Result<(), ErrorCode> {
         check_acl(&node.acl, perm, &self.request.auth, self.rules)
     }
 }

@@ -17,12 +17,15 @@ impl Base {
     /// This member takes a request that may change the tree.
     pub(crate) fn audit_request(&mut self, session: SessionId, xid: i32, op: i32, body: &Bytes, auth: &[Id]) {
         let Some(trail) = &mut self.trail else { return };
-        let request =
-            OpCode::from_i32(op).and_then(|op| Request::decode(op, &mut Reader::new(body.clone())).ok());
-        let Some(changes) = request.as_ref().and_then(changes_of) else { return };
-        let (multi, after) = (op == OpCode::Multi as i32, self.journal.appended());
+        let Some(op) = OpCode::from_i32(op) else { return };
+        let Ok(request) = Request::decode(op, &mut Reader::new(body.clone())) else { return };
+        let Some(changes) = changes_of(&request) else { return };
+        let (multi, after) = (matches!(request, Request::Multi(_)), self.journal.appended());
         let epoch = self.config.membership.is_some().then_some(self.epochs.current);
-        trail.ask(session, Asked { xid, auth: auth.to_vec(), multi, changes, after, epoch });
+        trail.ask(
+            session,
+            Asked { xid, auth: auth.to_vec(), multi, is_keepers: op.is_keepers(), changes, after, epoch },
+        );
     }
 }
 

@@ -6,12 +6,14 @@ mod audit;
 mod configuration;
 mod disk_lag;
 mod durable;
+mod extensions;
 mod hold;
 mod load_state;
 mod local_sessions;
 mod space;
 mod tentative;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
@@ -114,6 +116,8 @@ pub(crate) struct Base {
     committed_before: Zxid,
     load: LoadState,
     last_link: u64,
+    /// The members that are known to have the extensions of ClickHouse Keeper.
+    extended: BTreeSet<ServerId>,
     /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
     #[cfg(feature = "mutants")]
     held: Option<Arc<LoggedTxn>>,
@@ -160,6 +164,7 @@ impl Base {
             committed_before: Zxid::ZERO,
             load: LoadState::default(),
             last_link: 0,
+            extended: BTreeSet::new(),
             #[cfg(feature = "mutants")]
             held: None,
             shared,

@@ -18,6 +18,7 @@ use crate::config::Rules;
 use crate::effect::{ClientMessage, Effect, Sink};
 use crate::input::{ClientCommand, ClientRequest, ConnId, EarlierRead};
 use crate::mutants::mutant;
+use crate::pipeline::keeper_answer;
 use crate::time::Instant;
 use crate::tree::{Applied, DataTree, PlainRead};
 
@@ -306,6 +307,12 @@ impl Clients {
         let (err, response) = match head.awaited {
             Awaited::Refusal => refused(applied.err, response),
             Awaited::Txn | Awaited::Turn { .. } => (applied.err, response),
+        };
+        let (err, response) = match (OpCode::from_i32(head.request.op), &txn.txn, response) {
+            (Some(op), Txn::Multi(entries), Response::Multi(results)) if op.is_keepers() => {
+                keeper_answer(op, &head.request.body, entries, results)
+            }
+            (.., response) => (err, response),
         };
         let zxid = txn.header.zxid;
         Self::tell(head.conn, ClientMessage::Reply { xid: head.request.xid, zxid, err, response }, out);

@@ -18,6 +18,7 @@ impl Leader {
 
     fn send_round(&mut self, ctx: &mut Ctx<'_>) {
         self.rounds.open.push_back((ctx.now.mono, ctx.base.clock.real_now()));
+        ctx.base.publish_extensions();
         let ping = self.last_ping(ctx);
         for handler in self.handlers.values_mut().filter(|handler| handler.state == HandlerState::Serving) {
             handler.ping(ctx, ping.clone());

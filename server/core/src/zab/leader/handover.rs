@@ -12,6 +12,7 @@ use zk_jute::quorum::PacketType;
 use zk_jute::{ServerId, Zxid};
 
 use super::{Handover, Leader, Phase};
+use crate::input::LinkId;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 
@@ -58,6 +59,17 @@ impl Leader {
             self.handover = Some(Handover { until, successor, extra: None, extra_sent_to: None });
         }
         self.hand_over(ctx)
+    }
+
+    /// The follower on `link` has asked to lead. It gets no answer if it cannot.
+    pub(super) fn yield_to(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> RoleResult {
+        // While the members change, new voters may still need this leader's data.
+        let is_free =
+            self.phase == Phase::Broadcast && !self.is_resigning() && ctx.base.members().seen.is_none();
+        match self.handlers.get(&link).map(|handler| self.successor(ctx, Some(handler.sid))) {
+            Some(Ok(successor)) if is_free => self.resign(ctx, Some(successor)),
+            _ => Ok(()),
+        }
     }
 
     /// Takes the next step of a handover, if one is under way.

@@ -194,7 +194,8 @@ impl Leader {
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.state = HandlerState::Informed;
             let version = bytes::Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
-            let info = with_data(PacketType::LeaderInfo, zxid, version);
+            ctx.base.publish_extensions();
+            let info = ctx.base.telling_extensions(with_data(PacketType::LeaderInfo, zxid, version));
             handler.send(announcing_resumptions(info, ctx.base.config.hold_connections), ctx.out);
         }
     }

@@ -15,7 +15,7 @@ use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
-use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
+use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement, wants_to_lead};
 
 /// Learners at once: members of one ensemble, with room for reconnects that overlap. 256 handlers of about 100 bytes.
 const HANDLERS_MAX: usize = 256;
@@ -109,6 +109,7 @@ impl Leader {
             Err(refusal) => return Ok(Err(refusal)),
         };
         ctx.base.heard_of_memory(info.server_id, packet);
+        ctx.base.heard_of_extensions(info.server_id, packet);
         // A member that connects again has lost its earlier link, even if this leader has not noticed yet.
         if let Some(older) = self.link_of(info.server_id) {
             self.drop_learner(ctx, older, "connected again");
@@ -224,7 +225,13 @@ impl Leader {
     ) -> Result<Result<(), Refusal>, RoleEnd> {
         match kind {
             PacketType::Ack => self.acknowledged(ctx, link, packet.zxid),
-            PacketType::Ping => Ok(self.touches(ctx, packet)),
+            PacketType::Ping => {
+                let touched = self.touches(ctx, packet);
+                if wants_to_lead(packet) {
+                    self.yield_to(ctx, link)?;
+                }
+                Ok(touched)
+            }
             PacketType::Revalidate => match decode_revalidate(&packet.data.clone().unwrap_or_default()) {
                 Ok((session, timeout_ms)) => self.resume_at(ctx, link, session, timeout_ms).map(Ok),
                 Err(error) => Ok(Err(format!("REVALIDATE: {error}"))),

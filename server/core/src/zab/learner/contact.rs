@@ -2,15 +2,17 @@
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 
-use super::Learner;
+use super::{Learner, Stage};
 use crate::session::encode_ping;
+use crate::shared::Extensions;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
-use crate::zab::packets::with_data;
+use crate::zab::packets::{asking_to_lead, with_data};
 
 impl Learner {
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
         ctx.base.memory.heard_offer(ping);
+        ctx.base.follow_extensions(ping);
         self.contact.heartbeat = Heartbeat::read(ping);
         let now = ctx.base.clock.real_now();
         let confirmed = match self.contact.heartbeat {
@@ -22,8 +24,24 @@ impl Learner {
         self.report(ctx);
     }
 
-    /// Sends a PING with the sessions that were heard from.
+    /// Asks the leader to hand over to this member. False if it cannot lead, or the leader would not understand.
+    pub(crate) fn ask_to_lead(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let may_lead = self.stage == Stage::Broadcast && ctx.base.quorum().weight(ctx.base.my_id()) > 0;
+        let asks = may_lead && ctx.base.shared.extensions() != Extensions::Absent;
+        if asks {
+            let ping = self.next_report(ctx);
+            self.send(ctx, asking_to_lead(ping));
+        }
+        asks
+    }
+
     fn report(&mut self, ctx: &mut Ctx<'_>) {
+        let ping = self.next_report(ctx);
+        self.send(ctx, ping);
+    }
+
+    /// A PING with the sessions that were heard from.
+    fn next_report(&mut self, ctx: &mut Ctx<'_>) -> QuorumPacket {
         let touched = self.sessions.drain();
         let ping = with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched));
         ctx.base.count_memory();
@@ -32,7 +50,7 @@ impl Learner {
             ping = heartbeat.answer(ping, ctx.base.clock.real_now(), self.stands_aside);
         }
         self.contact.reported = ctx.now.mono;
-        self.send(ctx, ping);
+        ping
     }
 
     /// Ends the role if the leader is silent.

@@ -243,7 +243,7 @@ impl Learner {
         let kind = if self.observer { PacketType::ObserverInfo } else { PacketType::FollowerInfo };
         let packet =
             ctx.base.memory.reporting(with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
-        self.send(ctx, packet);
+        self.send(ctx, ctx.base.offering_extensions(packet));
         self.stage = Stage::AwaitingLeaderInfo;
     }
 
@@ -271,6 +271,7 @@ impl Learner {
             return Err(RoleEnd::because(format!("{:?} where LEADERINFO was due", packet.kind)));
         }
         self.leader_logs_resumptions = announces_resumptions(packet);
+        ctx.base.follow_extensions(packet);
         let accepted = ctx.base.epochs().accepted;
         self.epoch = plausible::epoch(packet.zxid, accepted)
             .map_err(|why| self.stream_fault(ctx, format!("LEADERINFO: {why}")))?;

@@ -10,7 +10,9 @@ use zk_jute::{OpCode, SessionId, Zxid};
 use super::{Learner, Stage, SyncOrigin, answer_observers};
 use crate::effect::{ClientMessage, Effect};
 use crate::input::{ClientCommand, ClientRequest, ConnId, LinkEvent, LinkId};
+use crate::mutants::mutant;
 use crate::session::{SessionUpgrade, encode_revalidate};
+use crate::shared::Extensions;
 use crate::zab::base::{Ctx, RoleResult};
 use crate::zab::clients::{Clients, PendingSession};
 use crate::zab::observer_master::{Forward, RevalidatedFor};
@@ -63,6 +65,13 @@ impl Learner {
         if !ctx.base.clients.owns(conn, request.session) {
             Clients::tell(conn, ClientMessage::Close, ctx.out);
             return;
+        }
+        // The connection has outlived a leader with the extensions. A Java leader would never answer.
+        if OpCode::from_i32(request.op).is_some_and(OpCode::is_keepers)
+            && ctx.base.shared.extensions() == Extensions::Absent
+            && !mutant!("extensions_to_any_leader")
+        {
+            return ctx.base.clients.moved_away(request.session, ctx.out);
         }
         let upgrade = ctx.upgrade_for(&request);
         let ClientRequest { session, xid, op, .. } = request;

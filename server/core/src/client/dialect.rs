@@ -1,0 +1,76 @@
+//! The nodes below `/keeper`, and the dialect of a connection that has read them.
+
+use bytes::Bytes;
+use zk_jute::records::Stat;
+use zk_jute::request::{Request, Response};
+use zk_jute::{OpCode, keeper};
+
+use super::{ClientConn, CloseReason};
+use crate::Shared;
+use crate::config::Rules;
+use crate::shared::Extensions;
+
+/// Each feature of ClickHouse Keeper in the order of its bit, and whether this member announces it now.
+pub fn keeper_features(shared: &Shared, rules: &Rules) -> impl Iterator<Item = (&'static str, bool)> + use<> {
+    let (announced, has_ttls) = (announces(shared), rules.extended_types);
+    keeper::FEATURES
+        .into_iter()
+        .map(move |name| (name, announced && (has_ttls || name != keeper::CREATE_TTL)))
+}
+
+fn announces(shared: &Shared) -> bool {
+    shared.extensions() == Extensions::Announced && !is_shadowed(shared)
+}
+
+fn is_shadowed(shared: &Shared) -> bool {
+    shared.tree.read().node(keeper::ROOT).is_some()
+}
+
+impl ClientConn {
+    /// The operation that the client means. `None` if its dialect has none with this code.
+    pub(super) fn operation(&self, raw: i32) -> Option<OpCode> {
+        match OpCode::from_i32(raw)? {
+            OpCode::KeeperMulti | OpCode::KeeperMultiRead => None,
+            OpCode::Multi if self.speaks_keeper => Some(OpCode::KeeperMulti),
+            OpCode::MultiRead if self.speaks_keeper => Some(OpCode::KeeperMultiRead),
+            op => (self.speaks_keeper || !op.is_keepers()).then_some(op),
+        }
+    }
+
+    /// The length of the longest packet that the client may send.
+    pub(super) fn packet_max(&self) -> usize {
+        let max_buffer = self.config.rules.max_buffer;
+        if self.speaks_keeper { max_buffer.max(self.config.keeper_read_max) } else { max_buffer }
+    }
+
+    /// A client reads the flags once, so it has to connect again to learn that they are gone.
+    pub(super) fn check_dialect(&mut self) {
+        if self.speaks_keeper && self.shared.extensions() == Extensions::Absent {
+            self.close(CloseReason::LeaderLacksExtensions);
+        }
+    }
+
+    /// Answers a `getData` of a node that describes this server. `None` if the tree has to answer.
+    pub(super) fn read_keeper_node(&mut self, request: &Request) -> Option<Response> {
+        let Request::GetData { path, watch: false } = request else { return None };
+        let (shared, rules) = (&self.shared, &self.config.rules);
+        let data: Bytes = match &**path {
+            keeper::FEATURE_FLAGS => {
+                let features = keeper_features(shared, rules).enumerate();
+                let flags: u16 = features.map(|(bit, (_, on))| u16::from(on) << (15 - bit)).sum();
+                Some(flags).filter(|flags| *flags != 0)?.to_be_bytes().to_vec().into()
+            }
+            keeper::API_VERSION if announces(shared) => keeper::API.into(),
+            keeper::MAX_REQUEST_SIZE if announces(shared) => {
+                rules.max_buffer.max(self.config.keeper_read_max).to_string().into()
+            }
+            keeper::AVAILABILITY_ZONE if rules.keeper_extensions && !is_shadowed(shared) => {
+                Some(shared.zone.read().to_string()).filter(|zone| !zone.is_empty())?.into()
+            }
+            _ => return None,
+        };
+        self.speaks_keeper |= [keeper::FEATURE_FLAGS, keeper::API_VERSION].contains(&&**path);
+        let stat = Stat { data_length: data.len() as i32, ..Stat::default() };
+        Some(Response::Data(Some(data), stat))
+    }
+}
