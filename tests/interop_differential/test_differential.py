@@ -20,7 +20,8 @@ def test_a_random_history_gets_the_same_replies_stats_errors_and_events(pair, se
     expected, found = (Transcript(member.port).feed(requests) for member in pair)
     assert_same(requests, expected, found)
     answered = {entry[0][1] for entry in expected if len(entry[0]) > 4 and entry[0][2] == 0}
-    missing = set(wire.DECODERS) - answered - {"closeSession", "check", "checkWatches", "removeWatches"}
+    upstreams = {name for name in wire.DECODERS if wire.OP[name] < wire.OP["filteredList"]}
+    missing = upstreams - answered - {"closeSession", "check", "checkWatches", "removeWatches"}
     assert not missing, f"the history never succeeded with {missing}, so it shows nothing about them"
 
 
