@@ -98,9 +98,6 @@ def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(oper
         with client(f"{host}:2281", **tls, **login("admin", "ADMIN-PASSWORD")) as zk:
             zk.sync("/")
             assert zk.get("/app")[0] == b"private"
-        for pod in pods:
-            with client(f"{pod['status']['podIP']}:2281", **tls, **app) as zk:
-                assert zk.get("/keeper/availability_zone")[0].decode() == pod["spec"]["nodeName"]
         clients = {"login over TLS": tls | app, "plain": app, "anonymous": tls, "wrong password": tls | login("app", "wrong")}
         served = [(port, name) for port in (2181, 2281) for name, options in clients.items() if is_served(f"{host}:{port}", **options)]
         assert served == [(2181, "login over TLS"), (2281, "login over TLS")]

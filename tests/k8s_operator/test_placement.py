@@ -1,12 +1,17 @@
 """Where the voters run, and who leads."""
 
 import re
+from contextlib import suppress
 
+from kazoo.exceptions import NoNodeError
 from zkharness.charts import CHART, Release
+from zkharness.clients import client
 from zkharness.kubernetes import Namespace, kubectl
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
+
+ZONE = "topology.kubernetes.io/zone"
 
 
 def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd: None, namespace: Namespace) -> None:
@@ -31,4 +36,22 @@ def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd:
         assert zoo.restarted() == [] and namespace.get("service", "zoo")["spec"]["trafficDistribution"] == "PreferClose"
     finally:
         kubectl("uncordon", spare)
+        release.remove()
+
+
+def test_each_member_gives_clients_the_zone_of_its_node(crd: None, namespace: Namespace) -> None:
+    def gives_zone(pod: dict) -> bool:
+        with client(f"{pod['status']['podIP']}:2181") as zk, suppress(NoNodeError):
+            return zk.get("/keeper/availability_zone")[0].decode() == f"zone-{pod['spec']['nodeName']}"
+        return False
+
+    release = Release(namespace)
+    release.put(CHART)
+    try:
+        for node in namespace.list("nodes"):
+            kubectl("label", "--overwrite", "node", node, f"{ZONE}=zone-{node}")
+        zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+        wait_until(lambda: all(map(gives_zone, zoo.pods().values())), 30, "each member has its zone", pause_s=0.5)
+    finally:
+        kubectl("label", "nodes", "--all", f"{ZONE}-")
         release.remove()
