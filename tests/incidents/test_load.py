@@ -61,6 +61,18 @@ def test_over_its_rate_an_application_waits_and_keeps_its_session(zoo: Scene) ->
     assert 30 <= int(row[2]) <= 80 and row[3:5] == ["of", "50"] and int(row[-2]) > 50
 
 
+@pytest.mark.full
+def test_pings_pass_the_requests_of_several_connections_that_wait(zoo: Scene) -> None:
+    limit(zoo, "deep", requests_per_second=50)
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(login(zoo.members[1], "deep", timeout=4)) for _ in range(10)]
+        states: list[str] = []
+        for zk in clients:
+            zk.add_listener(states.append)
+        reads = [zk.get_async("/deep") for zk in clients for _ in range(100)]
+        assert [read.get()[0] for read in reads] == [b""] * 1000 and states == []
+
+
 def test_an_application_gets_no_more_watches_and_sessions_than_its_limits(zoo: Scene) -> None:
     limit(zoo, "small", watches=3, sessions=1)
     with login(zoo.members[0], "small") as zk:

@@ -311,7 +311,7 @@ impl Session<'_> {
             let reading = self.conn.wants_input();
             let quiet_since = self.quiet_since;
             tokio::select! {
-                ready = self.stream.readable(), if reading => match ready {
+                ready = self.stream.readable(), if reading || self.conn.looks_ahead() => match ready {
                     Ok(()) => self.receive(),
                     Err(error) => self.connection_lost(&error),
                 },

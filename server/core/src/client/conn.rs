@@ -13,6 +13,7 @@ use super::credit::Credit;
 use super::fifo::Fifo;
 use super::frame::{announced, take_frame};
 use super::limits::LimitShare;
+use super::look_ahead::LookAhead;
 use super::meter::Meter;
 use super::output::Output;
 use super::seat::Seat;
@@ -130,6 +131,7 @@ pub struct ClientConn {
     pub(super) seat: Option<Box<Seat>>,
     /// After refused writes, the connection takes no request before this time.
     pub(super) backs_off_until: Option<Instant>,
+    pub(super) ahead: Option<LookAhead>,
     /// The version of the table from which `seat` is.
     pub(super) tenants_version: u64,
     pub(super) meter: Option<Box<Meter>>,
@@ -179,6 +181,7 @@ impl ClientConn {
             claimed: SessionId(0),
             seat: None,
             backs_off_until: None,
+            ahead: None,
             tenants_version: 0,
             meter: None,
         }
@@ -199,6 +202,7 @@ impl ClientConn {
         if self.tenants_version != self.config.limits.tenants.version() {
             self.take_seat(false);
         }
+        let before = input.len();
         loop {
             self.write_on(now);
             self.advance(now);
@@ -228,6 +232,7 @@ impl ClientConn {
                 Err(reason) => self.close(reason),
             }
         }
+        self.look_ahead(now, input, before - input.len());
         if self.mobility == Mobility::Leaving && !self.output_full() {
             self.close(CloseReason::NotServing);
         }
@@ -305,12 +310,19 @@ impl ClientConn {
     }
 
     fn has_room_for_input(&self) -> bool {
+        !self.is_paused() && self.can_take_request()
+    }
+
+    /// True while requests wait for a limit of their application, or after a refusal.
+    pub(super) fn is_paused(&self) -> bool {
+        self.backs_off_until.is_some() || self.seat.as_ref().is_some_and(|seat| seat.waits_until.is_some())
+    }
+
+    pub(super) fn can_take_request(&self) -> bool {
         self.closing.is_none()
             && !self.input_ended
             && !matches!(self.phase, Phase::Connecting { .. })
             && self.connect_request.is_none()
-            && self.seat.as_ref().is_none_or(|seat| seat.waits_until.is_none())
-            && self.backs_off_until.is_none()
             && (!self.overloaded || self.round < ROUND || self.fifo.is_empty())
             && self.fifo.len() < self.config.outstanding_max
             && self.fifo.bytes() < self.config.outstanding_bytes_max
@@ -365,14 +377,19 @@ impl ClientConn {
         // Without a session only a whole packet counts, or a byte now and then would hold a place for ever.
         if self.phase == Phase::Established && self.closing.is_none() {
             self.last_heard = now.mono;
+            self.ahead.iter_mut().for_each(|ahead| ahead.heard = now.mono);
             self.touch(now);
         }
+    }
+
+    fn heard(&self) -> Instant {
+        self.ahead.map_or(self.last_heard, |ahead| ahead.heard)
     }
 
     /// When [`Self::on_tick`] is wanted: a connection that is silent for a session timeout is dead, and one without a
     /// session gets less time.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let silent = self.last_heard.plus_ms(self.silence_limit_ms());
+        let silent = self.heard().plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
         let turn = self.seat.as_ref().and_then(|seat| seat.waits_until);
         let others = [self.unwritten.look_at, self.lease_deadline(), turn, self.backs_off_until];
@@ -403,7 +420,7 @@ impl ClientConn {
             }
         }
         let patience = self.silence_limit_ms();
-        if self.closing.is_some() || now.mono < self.last_heard.plus_ms(patience) {
+        if self.closing.is_some() || now.mono < self.heard().plus_ms(patience) {
             return;
         }
         self.close(match self.phase {
@@ -414,14 +431,7 @@ impl ClientConn {
 
     /// The state of the connection, for four-letter words and the admin server.
     pub fn info(&self) -> ConnInfo {
-        self.stats.info(
-            self.conn,
-            self.peer_ip,
-            self.session,
-            self.timeout_ms,
-            self.fifo.len(),
-            self.last_heard,
-        )
+        self.stats.info(self.conn, self.peer_ip, self.session, self.timeout_ms, self.fifo.len(), self.heard())
     }
 
     /// The identities that the client has proven. Each change makes a new list.

@@ -26,6 +26,7 @@ mod inbox;
 mod lease;
 mod limits;
 mod login;
+mod look_ahead;
 mod meter;
 mod moving;
 mod output;

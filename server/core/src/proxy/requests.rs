@@ -24,6 +24,8 @@ struct Open {
     op: i32,
     start: u64,
     end: u64,
+    /// A ping that the member has answered before older requests.
+    passed: bool,
 }
 
 /// Bound: the caller looks at [`Self::bytes`]. Requests of any size pass, because they need not be whole here.
@@ -66,7 +68,7 @@ impl Requests {
             let len = usize::try_from(len).ok().filter(|len| 4 + len >= HEAD + self.xids.extra());
             self.scanned = len.map_or(u64::MAX, |len| start + 4 + len as u64);
             if self.fixed.is_none() {
-                self.open.push_back(Open { xid, op, start, end: self.scanned });
+                self.open.push_back(Open { xid, op, start, end: self.scanned, passed: false });
             }
         }
     }
@@ -90,12 +92,24 @@ impl Requests {
         }
     }
 
-    /// The member has answered the oldest request.
+    /// The member has answered the oldest request, or a ping behind requests that wait for a limit.
     pub(super) fn answered(&mut self, answer: i64, err: i32) {
-        let Some(Open { xid, op, start, end }) = self.open.pop_front() else {
+        let is_due =
+            |open: &&mut Open| open.op == OpCode::Ping as i32 && !open.passed && open.end <= self.sent;
+        match (answer == xid::PING.into()).then(|| self.open.iter_mut().find(is_due)).flatten() {
+            Some(ping) => ping.passed = true,
+            None => self.oldest_answered(answer, err),
+        }
+        while let Some(ping) = self.open.pop_front_if(|open| open.passed) {
+            self.forget_until(ping.end);
+        }
+    }
+
+    fn oldest_answered(&mut self, answer: i64, err: i32) {
+        let Some(Open { xid, op, start, end, .. }) = self.open.pop_front() else {
             return self.fix("a member has answered a request twice");
         };
-        if end > self.sent || answer != if op == OpCode::Ping as i32 { xid::PING.into() } else { xid } {
+        if end > self.sent || answer != xid || op == OpCode::Ping as i32 {
             return self.fix("a member has answered out of turn");
         }
         if op == OpCode::Auth as i32 && err == 0 {
@@ -131,6 +145,7 @@ impl Requests {
             return Err("an open request was too large to keep");
         }
         self.sent = self.base;
+        self.open.iter_mut().for_each(|open| open.passed = false);
         Ok(())
     }
 
@@ -169,5 +184,22 @@ impl Requests {
             self.reallocate(self.peak);
             self.open.shrink_to(128);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_can_move_after_a_ping_has_passed_its_requests() {
+        let packet = |xid: i32, op: OpCode| [8, xid, op as i32].map(i32::to_be_bytes).concat();
+        let sent = [packet(1, OpCode::WhoAmI), packet(xid::PING, OpCode::Ping), packet(2, OpCode::WhoAmI)];
+        let mut requests = Requests::default();
+        requests.push(&sent.concat());
+        requests.consume(3 * HEAD);
+        requests.answered(xid::PING.into(), 0);
+        requests.answered(1, 0);
+        assert_eq!((requests.rewind(), requests.unsent()), (Ok(()), &sent[2][..]));
     }
 }

@@ -94,6 +94,8 @@ impl Flooder {
         assert!(now.ms_since(self.touched_at) <= TIMEOUT_MS * 2 / 3, "the session is renewed in time");
         let mut bytes = rig.input.len();
         rig.now.mono = now;
+        // The pings of a client that runs.
+        rig.conn.on_progress(rig.now);
         rig.conn.on_tick(rig.now);
         loop {
             rig.drive();
@@ -278,4 +280,29 @@ fn only_a_new_session_beyond_the_limit_is_closed() {
     assert!(member.client(4, "app").conn.closing().is_some());
     drop(second);
     assert_eq!(member.client(5, "app").conn.closing(), None);
+}
+
+#[test]
+fn a_ping_passes_waiting_requests_and_a_client_without_pings_loses_its_connection() {
+    let member = Rig::member(TenantLimits { requests_per_second: Some(10), ..TenantLimits::default() });
+    let mut rig = member.client(0, "app");
+    (1..=3000).for_each(|xid| rig.send(xid, &get("/missing", false)));
+    let (mut answered, mut pinged) = (rig.xids(), rig.now.mono);
+    for turn in 0..3000 {
+        let Some(due) = rig.conn.next_deadline() else { break };
+        rig.now.mono = due;
+        rig.conn.on_tick(rig.now);
+        rig.drive();
+        answered.extend(rig.xids());
+        if turn % 30 == 0 && turn < 300 {
+            assert!(rig.conn.looks_ahead() && !rig.conn.wants_input());
+            rig.conn.on_progress(rig.now);
+            rig.send(-2, &Request::Ping);
+            assert_eq!(rig.xids(), [-2]);
+            pinged = due;
+        }
+    }
+    assert_eq!(rig.conn.closing(), Some(&CloseReason::Idle(TIMEOUT_MS)));
+    assert_eq!(rig.now.mono.ms_since(pinged), TIMEOUT_MS);
+    assert!(answered.len() > 300 && answered.iter().copied().eq(1..=answered.len() as i32), "{answered:?}");
 }
