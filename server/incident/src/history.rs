@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use zk_member_api::insight::{Change, ChangeKind, Changes, ChangesAsked, Job, Question, Session, Sessions};
+use zk_member_api::Zxid;
+use zk_member_api::insight::{
+    Change, ChangeKind, Changes, ChangesAsked, Deletion, Job, Question, Session, Sessions,
+};
 
 use crate::args::HistoryArgs;
 use crate::show::{self, Report};
@@ -29,6 +32,7 @@ fn joined(mut older: Changes, newer: Changes, limit: usize) -> Changes {
         left_out: older.left_out + beyond as u64,
         range: Some((first, newer.range.map_or(last, |(_, end)| end))),
         deletion: newer.deletion.or(older.deletion),
+        largest: older.largest.into_iter().chain(newer.largest).max_by_key(|deletion| deletion.nodes),
         ..older
     }
 }
@@ -99,7 +103,9 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &HistoryArgs) -> anyhow::Resu
     let (found, read_backups) = changes(survey, args).await?;
     survey.leader_now_ms();
     found.gaps.iter().for_each(|gap| survey.warn(gap.clone()));
-    let ids: BTreeSet<Session> = found.changes.iter().filter_map(|change| change.session).collect();
+    let larger = found.largest.filter(|largest| found.deletion.is_none_or(|last| largest.nodes > last.nodes));
+    let sessions = found.changes.iter().filter_map(|change| change.session);
+    let ids: BTreeSet<Session> = sessions.chain(larger.map(|larger| larger.session)).collect();
     // Transactions name only the session.
     let answers =
         survey.ask_all::<Sessions>(&Question::Sessions(ids.into_iter().collect())).await.unwrap_or_default();
@@ -120,7 +126,7 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &HistoryArgs) -> anyhow::Resu
         found.range.map(|(first, _)| json!({ "time": show::stamp(first.time_ms), "zxid": first.zxid }));
     let changes: Vec<_> = found.changes.iter().map(item).collect();
     let mut report = Report::new(
-        json!({ "changes": changes, "left_out": found.left_out, "begins": begins, "deletion": found.deletion }),
+        json!({ "changes": changes, "left_out": found.left_out, "begins": begins, "deletion": found.deletion, "larger_deletion": larger }),
     );
     let row = |change: &Change| {
         let what = if args.recursive {
@@ -148,16 +154,32 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &HistoryArgs) -> anyhow::Resu
         );
     }
     report.line(&reach(survey, &found, read_backups));
-    if let Some(deletion) = found.deletion {
-        report.line(&format!(
-            "{} deleted {}. To see what can come back:",
-            by(Some(deletion.session)),
-            show::counted(deletion.nodes, "node")
-        ));
+    offer_undelete(survey, &mut report, &args.path, (found.deletion, larger), &by);
+    Ok(report)
+}
+
+fn offer_undelete(
+    survey: &Survey<'_>,
+    report: &mut Report,
+    path: &str,
+    (last, larger): (Option<Deletion>, Option<Deletion>),
+    by: &dyn Fn(Option<Session>) -> String,
+) {
+    let mut offer = |what: String, before: Zxid| {
+        report.line(&format!("{what}. To see what can come back:"));
         report.line(&format!(
             "  {}",
-            survey.ensemble.command("undelete", &[&args.path, "--at", &deletion.before.to_string()])
+            survey.ensemble.command("undelete", &[path, "--at", &before.to_string()])
         ));
+    };
+    if let Some(Deletion { before, nodes, session, .. }) = last {
+        offer(format!("{} deleted {}", by(Some(session)), show::counted(nodes, "node")), before);
     }
-    Ok(report)
+    if let Some(Deletion { before, nodes, time_ms, session }) = larger {
+        let (nodes, time, by) = (show::counted(nodes, "node"), show::time(time_ms), by(Some(session)));
+        offer(
+            format!("the largest deletion in this subtree removed {nodes}, and {by} began it at {time}"),
+            before,
+        );
+    }
 }

@@ -17,6 +17,8 @@ const PATHS_MAX: usize = 4 << 20;
 const GAPS_MAX: usize = 10;
 /// Deletes of one session belong to one deletion of the subtree unless they are further apart.
 const PAUSE_MAX_MS: i64 = 10_000;
+/// The same for deletes of several sessions, as when a user logs in and tries again.
+const STREAK_PAUSE_MAX_MS: i64 = 600_000;
 /// Sessions whose deletes are followed at a time.
 const RUNS_MAX: usize = 4096;
 
@@ -39,12 +41,23 @@ pub(crate) fn missing(before: impl Display, next: impl Display) -> String {
     format!("the transactions between {before} and {next} are missing")
 }
 
-/// The deletes of one session below the node.
+/// Deletes in a row below the node.
+#[derive(Clone, Copy)]
 struct Run {
     /// None if the transactions may begin in the middle of them.
-    before: Option<Zxid>,
+    whole: Option<Deletion>,
     nodes: u64,
     last_ms: i64,
+}
+
+impl Run {
+    fn and(self, at: Point) -> Self {
+        Self { nodes: self.nodes + 1, last_ms: at.time_ms, ..self }
+    }
+
+    fn deletion(self) -> Option<Deletion> {
+        self.whole.map(|whole| Deletion { nodes: self.nodes, ..whole })
+    }
 }
 
 /// Takes transactions, oldest first.
@@ -53,7 +66,10 @@ pub struct ChangeList<'a> {
     changes: VecDeque<Change>,
     path_bytes: usize,
     found: Changes,
+    /// By session.
     runs: BTreeMap<i64, Run>,
+    /// The deletes of all sessions since the last create.
+    streak: Option<Run>,
     /// The time of the first transaction after the last gap.
     since_ms: Option<i64>,
     /// Since then, the subtree has had another change than a delete.
@@ -70,6 +86,7 @@ impl<'a> ChangeList<'a> {
             path_bytes: 0,
             found: Changes::default(),
             runs,
+            streak: None,
             since_ms: None,
             was_in_use: false,
         }
@@ -120,7 +137,7 @@ impl<'a> ChangeList<'a> {
 
     /// Transactions may be missing here.
     pub fn gap(&mut self, why: String) {
-        (self.runs, self.since_ms, self.was_in_use) = (BTreeMap::new(), None, false);
+        (self.runs, self.streak, self.since_ms, self.was_in_use) = (BTreeMap::new(), None, None, false);
         if self.found.gaps.len() < GAPS_MAX {
             self.found.gaps.push(why);
         }
@@ -161,16 +178,21 @@ impl<'a> ChangeList<'a> {
         let run = self.runs.remove(&session.0);
         if kind != ChangeKind::Delete {
             self.was_in_use = true;
+            self.streak.take_if(|_| kind == ChangeKind::Create);
             return;
         }
         let is_near = |earlier_ms: i64| at.time_ms.saturating_sub(earlier_ms) <= PAUSE_MAX_MS;
-        let mut run = run.filter(|run| is_near(run.last_ms)).unwrap_or_else(|| {
-            let is_start = self.was_in_use || self.since_ms.is_some_and(|since_ms| !is_near(since_ms));
-            Run { before: is_start.then_some(Zxid(at.zxid.0.saturating_sub(1))), nodes: 0, last_ms: 0 }
-        });
-        (run.nodes, run.last_ms) = (run.nodes + 1, at.time_ms);
+        let is_start = self.was_in_use || self.since_ms.is_some_and(|since_ms| !is_near(since_ms));
+        let first =
+            Deletion { before: Zxid(at.zxid.0.saturating_sub(1)), nodes: 0, time_ms: at.time_ms, session };
+        let new = Run { whole: is_start.then_some(first), nodes: 0, last_ms: 0 };
+        let run = run.filter(|run| is_near(run.last_ms)).unwrap_or(new).and(at);
+        let goes_on = |streak: &Run| at.time_ms.saturating_sub(streak.last_ms) <= STREAK_PAUSE_MAX_MS;
+        let streak = *self.streak.insert(self.streak.filter(goes_on).unwrap_or(new).and(at));
+        let all = [self.found.largest, streak.deletion(), run.deletion()];
+        self.found.largest = all.into_iter().flatten().max_by_key(|deletion| deletion.nodes);
         if is_node {
-            self.found.deletion = run.before.map(|before| Deletion { before, nodes: run.nodes, session });
+            self.found.deletion = run.deletion();
             return;
         }
         if self.runs.len() >= RUNS_MAX {

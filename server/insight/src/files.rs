@@ -67,9 +67,14 @@ impl Search {
 
 impl<'a, D: Disk> Files<'a, D> {
     /// # Errors
-    /// A folder cannot be listed.
+    /// A folder cannot be listed, or there are no files.
     pub fn list(disk: &'a D, folders: &[PathBuf], until: Zxid, is_current: bool) -> Reply<Self> {
         let files = PastFiles::list(disk, folders).map_err(not_here)?;
+        if files.logs() == 0 && files.snapshots().next().is_none() {
+            return Err(not_here(
+                "it has no snapshot and no log: name dataDir, and dataLogDir if there is one",
+            ));
+        }
         Ok(Self { files, until, is_current })
     }
 
@@ -229,17 +234,31 @@ impl<'a, D: Disk> Files<'a, D> {
         Ok(())
     }
 
-    fn zxid_at(&self, time_ms: i64, progress: &mut Progress<'_>) -> Reply<Zxid> {
-        let begins_in_time = |log: &usize| {
-            let mut early = false;
-            // A log that cannot be read is passed over here, and fails below.
-            let _ = self.files.read_log(*log, &mut |txn| {
-                early = txn.header.time <= time_ms && txn.zxid() <= self.until;
+    /// The log with which the search for a time begins. If a later log begins earlier, the clock was set back, and the
+    /// search has to see that.
+    fn first_log_for(&self, time_ms: i64) -> usize {
+        let begins = |log: usize| {
+            let mut first = None;
+            // A log that cannot be read is passed over here, and fails in the search.
+            let _ = self.files.read_log(log, &mut |txn| {
+                first = (txn.zxid() <= self.until).then_some((log, txn.header.time));
                 Break(())
             });
-            early
+            first
         };
-        let first = (0..self.files.logs()).rfind(begins_in_time).unwrap_or(0);
+        let (mut found, mut latest_ms) = (0, i64::MIN);
+        for (log, begins_ms) in (0..self.files.logs()).filter_map(begins) {
+            let went_back = begins_ms < latest_ms.saturating_sub(STEP_BACK_MAX_MS);
+            if begins_ms > time_ms || went_back {
+                break;
+            }
+            (found, latest_ms) = (log, begins_ms);
+        }
+        found
+    }
+
+    fn zxid_at(&self, time_ms: i64, progress: &mut Progress<'_>) -> Reply<Zxid> {
+        let first = self.first_log_for(time_ms);
         let (mut search, mut outcome) = (Search { time_ms, found: None, last: None, passed: false }, Ok(()));
         for log in first..self.files.logs() {
             let read = self.files.read_log(log, &mut |txn| {

@@ -102,6 +102,38 @@ fn a_deletion_names_the_zxid_before_it_unless_its_start_may_be_missing() {
 }
 
 #[test]
+fn the_largest_deletion_is_found_if_several_sessions_made_it_or_the_node_stays() {
+    let mut history = History::new(0);
+    let created = ["/app", "/app/a", "/app/b", "/app/c"].map(|path| history.ask(1, &create(path, 0)));
+    let asked = ChangesAsked { path: "/app".to_owned(), recursive: false, limit: 10, bytes: u64::MAX };
+    let mut after = |session, path| {
+        history.leader.now.wall_ms += 60_000;
+        history.ask(session, &delete(path));
+        let found = unwatched(|progress| files(&mut history).changes(&asked, progress)).unwrap();
+        let largest = found.largest.unwrap();
+        assert_eq!((largest.before.0, largest.session), (created[3].0, Session(2)));
+        (largest.nodes, found.deletion.map(|deletion| deletion.nodes))
+    };
+    let found = [after(2, "/app/a"), after(2, "/app/b"), after(1, "/app/c"), after(1, "/app")];
+    assert_eq!(found, [(1, None), (2, None), (3, None), (4, Some(1))]);
+}
+
+#[test]
+fn a_time_is_refused_if_later_logs_begin_before_it() {
+    let mut history = History::new(0);
+    history.ask(1, &create("/a", 0));
+    let asked = PastAsked { path: "/a".to_owned(), at: At::Time(history.leader.now.wall_ms), deep: false };
+    for (step_ms, path) in [(5000, "/b"), (-3_600_000, "/c"), (3_700_000, "/d")] {
+        history.leader.now.wall_ms += step_ms;
+        history.ask(1, &create(path, 0));
+        history.snapshot();
+        history.ask(1, &delete(path));
+    }
+    let found = unwatched(|progress| files(&mut history).recall(&asked, usize::MAX, progress));
+    assert!(matches!(found, Err(Unanswered::Refused(why)) if why.contains("set back")));
+}
+
+#[test]
 fn large_trees_come_in_pages_and_long_work_can_be_stopped() {
     let mut history = History::new(0);
     history.ask(1, &create("/big", 0));

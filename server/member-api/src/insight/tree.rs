@@ -140,12 +140,14 @@ pub struct Change {
     pub session: Option<Session>,
 }
 
-/// The deletes with which one session removed a subtree.
+/// Deletes in a row within a subtree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deletion {
-    /// The subtree was whole at this zxid.
+    /// The last zxid before them.
     pub before: Zxid,
     pub nodes: u64,
+    /// The time and the session of the first one.
+    pub time_ms: i64,
     pub session: Session,
 }
 
@@ -161,8 +163,10 @@ pub struct Changes {
     pub has_older: bool,
     /// Places at which transactions are missing.
     pub gaps: Vec<String>,
-    /// The last deletion of the node itself.
+    /// The deletes of the session that last deleted the node itself.
     pub deletion: Option<Deletion>,
+    /// The most deletes of one session, or of several with no create in between.
+    pub largest: Option<Deletion>,
 }
 
 /// A state of the tree: after the last transaction that is not later.
