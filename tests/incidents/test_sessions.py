@@ -5,12 +5,14 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 
 import pytest
 from kazoo.exceptions import KazooException
 from kazoo.recipe.lock import Lock
 from scene import Scene, login, name, session_of
+from zkharness import wire
 from zkharness.clients import client
 from zkharness.servers import Member, wait_until
 
@@ -103,3 +105,19 @@ def test_a_forgotten_lock_is_named_with_its_holder_and_those_that_wait(zoo: Scen
             lock.cancel()
     finding = told.splitlines()[-1]
     assert finding.startswith("/jobs/locks/invoices: 127.0.0.1 (digest:billing) ") and "may have forgotten" in finding
+
+
+@pytest.mark.full
+def test_a_client_is_not_blamed_if_its_last_member_was_killed(stage: Callable[..., Scene]) -> None:
+    zoo = stage()
+    first, second = zoo.followers()
+    moved = wire.Connection(first.port, 2000)
+    moved.close()
+    last = wire.Connection(second.port, 2000, moved.session, moved.password)
+    for _ in range(16):
+        last.call("exists", wire.path_watch("/"))
+        time.sleep(0.5)
+    second.kill()
+    wait_until(lambda: zoo.has_expired(hex(moved.session)), 30, "the session expires")
+    cause = zoo.json("why", "session", hex(moved.session))["cause"]
+    assert cause.startswith("no member remembers its last connection"), cause

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned, civil};
 use zk_member_api::Zxid;
 use zk_member_api::insight::At;
@@ -48,6 +49,9 @@ impl Moment {
         if let Ok(found) = text.parse().or_else(|_| text.replace(" UTC", "Z").parse()) {
             return Ok(time(found));
         }
+        if let Some(clock) = text.strip_suffix(" UTC").filter(|clock| !clock.ends_with(" UTC")) {
+            return Self::read(clock, &now.with_time_zone(TimeZone::UTC));
+        }
         if let Ok(day_and_time) = text.parse() {
             return local(day_and_time).map(time);
         }
@@ -73,8 +77,6 @@ impl FromStr for Moment {
 
 #[cfg(test)]
 mod tests {
-    use jiff::tz::TimeZone;
-
     use super::*;
 
     #[test]
@@ -87,6 +89,7 @@ mod tests {
         for (text, expected) in [
             ("14:00", time("2027-01-31T13:00:00Z")),
             ("9:05:01.5", time("2027-01-31T08:05:01.5Z")),
+            ("13:10 UTC", time("2027-01-31T13:10:00Z")),
             ("23:50", time("2027-01-30T22:50:00Z")),
             ("2027-01-02 14:00:30.123", time("2027-01-02T13:00:30.123Z")),
             ("2027-01-02 14:00:30,123", time("2027-01-02T13:00:30.123Z")),

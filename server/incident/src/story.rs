@@ -1,10 +1,13 @@
 //! What all members know of one session, in order of time, and the likely cause of its end.
 
 use zk_member_api::elections::{Absence, Cause, Election};
-use zk_member_api::insight::{Connection, EndKind, Session, Sessions, TroubleKind};
+use zk_member_api::insight::{Connection, EndKind, Session, Sessions, State, TroubleKind};
 
 use crate::show;
 use crate::survey::{Answer, Survey};
+
+/// A session expires at a tick after its timeout, and a member reports its clients with a delay.
+const EXPIRY_LATE_MS: u64 = 4000;
 
 /// A connection, with its times by the clock of this machine.
 pub(crate) struct Visit<'a> {
@@ -20,6 +23,7 @@ struct Outage {
     member: i64,
     from_ms: i64,
     until_ms: i64,
+    is_start: bool,
     what: String,
     /// `what` with its likely cause, if that is known.
     explained: Option<String>,
@@ -54,6 +58,7 @@ fn outages(survey: &Survey<'_>, answers: &[Answer<'_, Sessions>]) -> Vec<Outage>
             member: state.id,
             from_ms: state.time(absence.ms_ago),
             until_ms: state.time(absence.end.map_or(0, |end| end.ms_ago)),
+            is_start: absence.cause == Cause::Started,
             what: match absence.cause {
                 Cause::Started => format!("started, and served after {}", show::span(absence.lasted_ms())),
                 _ => format!("had no leader for {}: {}", show::span(absence.lasted_ms()), absence.reason),
@@ -77,6 +82,7 @@ fn outages(survey: &Survey<'_>, answers: &[Answer<'_, Sessions>]) -> Vec<Outage>
             member: answer.id,
             from_ms: until_ms.saturating_sub_unsigned(trouble.lasted_ms),
             until_ms,
+            is_start: false,
             what,
             explained: None,
         });
@@ -175,6 +181,22 @@ impl<'a> Story<'a> {
     }
 
     pub(crate) fn cause(&self) -> String {
+        let Some(ended_ms) = self.last().and_then(|last| last.ended_ms).filter(|_| self.state() != "closed")
+        else {
+            return self.likely_cause();
+        };
+        let remembers = |state: &&Answer<'_, State>| {
+            let is_later =
+                |absence: &Absence| absence.cause == Cause::Started && state.time(absence.ms_ago) > ended_ms;
+            !state.value.absences.iter().any(is_later)
+        };
+        let is_whole =
+            self.survey.states.iter().filter(remembers).count() >= self.survey.ensemble.members.len();
+        let doubt = ". But a member has restarted since or does not answer, so a later connection may be missing here";
+        self.likely_cause() + if is_whole { "" } else { doubt }
+    }
+
+    fn likely_cause(&self) -> String {
         let Some(last) = self.last() else { return self.cause_without_connection() };
         let member = self.survey.name(last.member);
         let Some((end, ended_ms)) = last.connection.end.as_ref().zip(last.ended_ms) else {
@@ -188,9 +210,14 @@ impl<'a> Story<'a> {
         let (timeout_ms, silent_ms) = (last.connection.timeout_ms, ended_ms.abs_diff(last.heard_ms));
         let expired_ms = self.expiry.map(|(_, at, _)| at);
         // The client of a later connection at a member that has restarted since would have kept the session alive.
-        if expired_ms.is_some_and(|at| at.abs_diff(ended_ms) > 3 * timeout_ms + 10_000)
-            && self.outages.is_empty()
-        {
+        // A new leader gives each session its whole timeout again.
+        let since_ms = self
+            .outages
+            .iter()
+            .filter(|outage| !outage.is_start)
+            .map(|outage| outage.until_ms)
+            .fold(ended_ms, i64::max);
+        if expired_ms.is_some_and(|at| at > since_ms.saturating_add_unsigned(timeout_ms + EXPIRY_LATE_MS)) {
             return self.cause_without_connection();
         }
         let refused = self.visits.iter().rfind(|visit| {

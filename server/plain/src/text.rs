@@ -11,8 +11,8 @@ pub struct Plain<'a>(pub &'a str);
 impl Display for Plain<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         self.0.chars().try_for_each(|c| {
-            // The overrides and isolates of bidirectional text would reorder the rest of the line.
-            if c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            // Unicode also has separators of lines, and marks that reverse the rest of a line.
+            if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
                 c.escape_default().try_for_each(|c| f.write_char(c))
             } else {
                 f.write_char(c)

@@ -68,9 +68,12 @@ async fn percentage(
         wrong(format!("Invalid JSON or failed to read request body: {error}"))
     };
     let body = to_bytes(body, REQUEST_MAX).await.map_err(|error| unreadable(&error))?;
+    if body.is_empty() {
+        return Err(wrong("Request body is required".to_owned()));
+    }
     let fields: Value = serde_json::from_slice(&body).map_err(|error| unreadable(&error))?;
     let field =
-        fields.get("percentage").ok_or_else(|| wrong("Missing required field: percentage".to_owned()))?;
+        fields.get("percentage").ok_or_else(|| wrong("Missing required parameter: percentage".to_owned()))?;
     let number = field.as_f64().or_else(|| field.as_str()?.trim().parse().ok());
     let number = number.filter(|number| (0.0..=100.0).contains(number));
     number
