@@ -13,7 +13,6 @@ use super::credit::Credit;
 use super::fifo::Fifo;
 use super::frame::{announced, take_frame};
 use super::limits::LimitShare;
-use super::look_ahead::LookAhead;
 use super::meter::Meter;
 use super::output::Output;
 use super::seat::Seat;
@@ -56,6 +55,15 @@ pub(super) struct Wait {
     pub ended: Option<Instant>,
     /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost little.
     pub look_at: Instant,
+}
+
+/// A paused connection has all that its client has sent; see [`super::look_ahead`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LookAhead {
+    /// Whole requests at the start of the input have so many bytes, and none of them is a ping.
+    pub searched: usize,
+    /// When the look began, or when bytes last came.
+    pub heard: Instant,
 }
 
 /// Whether the session can move to another member; see [`super::moving`].

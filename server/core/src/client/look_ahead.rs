@@ -7,21 +7,13 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::OpCode;
 
 use super::ClientConn;
-use crate::time::{Instant, Now};
+use super::conn::LookAhead;
+use crate::time::Now;
 
 /// Bytes that each connection may read ahead. Those of an application share more.
 const LEAST: usize = 16 << 10;
 const MOST: usize = 1 << 20;
 const OF_AN_APPLICATION: usize = 4 << 20;
-
-/// The connection has all that its client has sent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LookAhead {
-    /// Whole requests at the start of the input have so many bytes, and none of them is a ping.
-    searched: usize,
-    /// When the look began, or when bytes last came.
-    pub heard: Instant,
-}
 
 impl ClientConn {
     /// True if the socket should be read although [`Self::wants_input`] is false.
