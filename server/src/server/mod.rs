@@ -53,6 +53,7 @@ use crate::driver::sink::DriverSink;
 use crate::handle::Handle;
 use crate::lifecycle::{self, Lifecycle};
 use crate::load::Viewers;
+use crate::log;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::connections::{ConnView, Connections};
@@ -119,6 +120,7 @@ pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
         match run(sources, parent).await {
             Ok(exit) => exit,
             Err(StartError { exit, error }) => {
+                log::silence_other_threads();
                 error!(error = format!("{error:#}"), "cannot start");
                 exit
             }
@@ -157,6 +159,7 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
     match end {
         End::Halted(reason) => {
             wait_for_last_answers(&lifecycle, &connections).await;
+            log::silence_other_threads();
             Ok(exit_of(&reason))
         }
         End::Restart => {
@@ -165,10 +168,12 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
             Err(anyhow::Error::new(lifecycle::restart(&[])).into())
         }
         End::SecondSignal => {
+            log::silence_other_threads();
             warn!("second signal: stopping at once");
             Ok(Exit::Other)
         }
         End::CoreGone => {
+            log::silence_other_threads();
             error!("a bug: the thread of the core ended without a reason");
             Ok(Exit::Panic)
         }

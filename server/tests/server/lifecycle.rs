@@ -1,7 +1,7 @@
 //! Starts and stops one real process: unusual directories, signals during the start, and what may delay the end.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -248,4 +248,25 @@ fn each_value_of_a_log_line_is_a_key_in_json() {
         serde_json::from_str::<serde_json::Value>(line).is_ok_and(|line| line["fields"] == wanted)
     };
     eventually("the last line is read", || member.log().lines().any(is_wanted));
+}
+
+/// Fault: lines about connections came after the reason for the end.
+#[test]
+fn the_last_line_of_the_log_says_why_the_server_ended() {
+    let (_dir, mut member) = member("maxClientCnxns=0");
+    for _ in 0..10 {
+        member.forget_log();
+        drop(member.start());
+        // Each of these gets a line when it closes.
+        let connect = |_| TcpStream::connect(("127.0.0.1", member.client_port)).expect("connect");
+        let mut sockets: Vec<_> = (0..200).map(connect).collect();
+        member.signal(rustix::process::Signal::TERM);
+        for socket in &mut sockets {
+            let _ = socket.write_all(&i32::MIN.to_be_bytes());
+            std::thread::sleep(std::time::Duration::from_micros(20));
+        }
+        assert_eq!(member.wait().code(), Some(0));
+        let log = member.log();
+        assert!(log.lines().last().is_some_and(|line| line.contains("stopped cleanly")), "{log}");
+    }
 }
