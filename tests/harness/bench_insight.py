@@ -1,33 +1,37 @@
 #!/usr/bin/env python3
 """How much longer clients wait while a user runs a command for incidents, and while another application floods.
 
-    bench_insight.py [--only PARTS] [--nodes N] [--programs DIR] [--set KEY=VALUE]...
+    bench_insight.py [--only PARTS] [--nodes N] [--programs DIR] [--before ZK-SERVER] [--set KEY=VALUE]...
 
   viewer   a paced load on a ClickHouse-like tree. `du`, `locks`, `top` and `history` each run again and again, and then
            nothing runs for as long. The goal is that the slowest request takes at most 10 ms more
   flood    a paced load alone, beside a flood with limits, and beside the same flood without limits. The goal is that a
            flood with limits at most doubles the p99
+  unused   the cost of a request while no command runs, beside that of `--before`. The goal is at most 1 % more. The speed of a
+           machine drifts by more, so both servers get their loads at the same time
 
 One standalone server serves the clients and answers the commands. In an ensemble, a follower reads the tree and the logs.
 """
 
 import argparse
 import contextlib
+import functools
 import json
 import os
 import subprocess
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.request import ProxyHandler, Request, build_opener
 
 from bench_figures import RATE, Figures
 from bench_scale import FILL_STEP, MULTI, WINDOW_MS, Scale, p99_ms, remove, setting
-from bench_servers import LOAD, Builds, scratch, some_of
+from bench_servers import BEFORE, LOAD, Builds, scratch, some_of
 from zkharness.load import Report, faultless
 from zkharness.servers import OURS, Member, wait_until
 
-PARTS = ("viewer", "flood")
+PARTS = ("viewer", "flood", "unused")
 VIEWERS = (["du", "/"], ["locks", "/"], ["top", "--by", "path", "--once"], ["history", "/clickhouse", "--recursive"])
 # They have the GiB that `history` reads.
 LOGS = 16
@@ -132,12 +136,30 @@ class Insight(Scale):
             self.add(f"{row}, beside {name}: p99, ms", p99_ms(during(windows, span)))
             self.add(f"{row}, beside {name}: p99 / p99 alone", p99_ms(during(windows, span)) / base)
 
+    def unused(self) -> None:
+        programs = {BEFORE: str(self.arguments.before.absolute()), OURS: os.environ["ZK_SERVER_BIN"]}
+        cores, members = os.sched_getaffinity(0), {}
+        # The cores of a virtual machine differ in speed, so both servers get the same one. Processes inherit it.
+        os.sched_setaffinity(0, {min(cores)})
+        for server, program in programs.items():
+            os.environ["ZK_SERVER_BIN"] = program
+            members[server] = Member(self.root / server, OURS, settings=self.settings).start()
+        os.sched_setaffinity(0, {max(cores)})
+        for op, depth in (("get", 1), ("get", 32), ("set", 1), ("set", 32), ("create", 32), ("mixed", 32)):
+            load = functools.partial(LOAD.run, secs=self.arguments.secs, op=op, sessions=16, depth=depth)
+            with ThreadPoolExecutor() as threads:
+                runs = {server: threads.submit(load, [member]) for server, member in members.items()}
+            costs = {server: faultless(run.result(), op)["server_cpu_secs_per_kop"] for server, run in runs.items()}
+            self.add(f"{op}, 16 x {depth}: processor time for a request, % of before", 100 * costs[OURS] / costs[BEFORE])
+        os.sched_setaffinity(0, cores)
+
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", type=some_of(PARTS), default=PARTS, help="parts, by comma")
+    parser.add_argument("--only", type=some_of(PARTS), help="parts, by comma")
     parser.add_argument("--nodes", type=int, default=10_000_000, help="znodes of the part viewer. The queue of a lock adds 1 %%")
     parser.add_argument("--programs", type=Path, metavar="DIR", help="take zk-server and zk-load from there, and build nothing")
+    parser.add_argument("--before", type=Path, metavar="ZK-SERVER", help="a build without the commands, for the part unused")
     parser.add_argument("--set", type=setting, action="append", default=[], metavar="KEY=VALUE", help="a further line of zoo.cfg")
     parser.add_argument("--passes", type=int, default=1)
     parser.add_argument("--secs", type=float, default=10.0, help="seconds of each measurement, at least")
@@ -145,6 +167,11 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=2000, help="requests a second of the paced load")
     parser.add_argument("--limit", type=int, default=2000, help="requests a second that the flooding application may use")
     arguments = parser.parse_args()
+    parts = arguments.only or [part for part in PARTS if part != "unused" or arguments.before]
+    if "unused" in parts and not arguments.before:
+        parser.error("the part unused needs --before")
+    if arguments.before and not os.access(arguments.before, os.X_OK):
+        parser.error(f"--before {arguments.before}: give the path of a zk-server")
     if arguments.programs:
         server, load = (arguments.programs.absolute() / name for name in ("zk-server", "zk-load"))
         if not (os.access(server, os.X_OK) and os.access(load, os.X_OK)):
@@ -154,10 +181,10 @@ def main() -> None:
         Builds(None).use(OURS)
     figures = Figures()
     try:
-        for part in list(arguments.only) * arguments.passes:
+        for part in parts * arguments.passes:
             with scratch() as root:
                 insight = Insight(arguments, root, figures, OURS)
-                {"viewer": insight.viewer, "flood": insight.flood}[part]()
+                {"viewer": insight.viewer, "flood": insight.flood, "unused": insight.unused}[part]()
     finally:
         settings = "".join(f", {key}={value}" for key, value in arguments.set)
         head = f"{os.cpu_count()} cores, shared by server, load and commands. {arguments.rate:,} requests a second on {SESSIONS} sessions"
