@@ -126,6 +126,7 @@ def test_members_of_an_ensemble_change_implementation_one_at_a_time_and_back(mak
                 member.stop()
                 member.impl = impl
                 member.start()
+                ensemble.wait_ready()
                 for _ in range(20):
                     zk.retry(zk.create, f"/migrated/n{written}", b"x" * written)
                     written += 1

@@ -28,6 +28,8 @@ def test_an_ensemble_migrates_to_tls_without_downtime(make_ensemble, tmp_path):
                 lines = (f"{key}={value}\n" for key, value in (step | stores).items())
                 member.config.write_text(plain[member] + "".join(lines))
                 member.start()
+                # A Java member that is stopped during a DIFF can have a log beyond its epoch file, and then never starts.
+                ensemble.wait_ready()
     assert_nothing_lost(ensemble.hosts, [writer.history for writer in writers])
     assert_equal_trees(ensemble.members)
     assert_no_digest_mismatch(ensemble.members)
