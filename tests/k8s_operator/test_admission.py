@@ -1,5 +1,7 @@
 """Clusters whose rules refuse pods."""
 
+import time
+
 from zkharness.kubernetes import Namespace
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
@@ -36,6 +38,24 @@ def test_a_quota_is_quoted_and_needs_no_room_for_an_extra_pod(operator: Operator
     zoo.apply(resources=memory("256Mi")).wait_rolled_out()
     assert "exceeded quota: team" in zoo.apply(resources=memory("257Mi")).wait_reason("PodsAdmitted", "PodRefused")
     zoo.apply(resources=memory("200Mi")).wait_restarted(3)
+
+
+def test_a_new_member_waits_for_room_in_the_quota_and_delays_no_request(operator: Operator, namespace: Namespace) -> None:
+    """Fault: the operator asked for the start in every pass, and never came to the request."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    namespace.apply(rule("ResourceQuota", "team", hard={"pods": "3"}))
+    wait_until(lambda: namespace.get("resourcequota", "team").get("status"), 30, "the quota counts", pause_s=0.5)
+    assert "exceeded quota: team" in zoo.apply(replicas=5).wait_reason("PodsAdmitted", "PodRefused")
+    generation, follower = namespace.get("statefulset", "zoo")["metadata"]["generation"], zoo.follower()
+    namespace.zk("lead", "zoo", follower)
+    wait_until(lambda: zoo.leader() == follower, 60, "the follower leads", pause_s=0.5)
+    # A refusal counts for 10 s.
+    time.sleep(25)
+    assert namespace.get("statefulset", "zoo")["metadata"]["generation"] == generation, "the set keeps its size"
+    print(namespace.zk("status", "zoo"))
+    namespace.kubectl("delete", "resourcequota", "team")
+    zoo.wait_rolled_out()
+    namespace.wait_ready(5)
 
 
 def test_a_member_whose_successor_is_refused_gets_the_old_template(operator: Operator, namespace: Namespace) -> None:

@@ -1,6 +1,6 @@
 //! Tests with a cluster that refuses pods.
 
-use zk_crd::{ConditionType, Phase, Reason};
+use zk_crd::{ConditionType, LEAD, Phase, Reason};
 use zk_plan::status::summary;
 use zk_plan::{MemberId, Revision};
 
@@ -46,5 +46,25 @@ fn a_lost_member_gets_the_new_template_if_the_cluster_refuses_the_old_one() {
     assert!(fake.run(10).status.has_reason(ConditionType::Ready, Reason::PodRefused));
     fake.edit(2001, Quality::Good);
     fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: the operator asked for the start in every pass, and so never came to a request for another leader.
+#[test]
+fn a_new_member_whose_pod_is_refused_waits_and_delays_no_request() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.spec().replicas = 5;
+    for _ in 0..30 {
+        let planned = fake.run(1);
+        assert!(planned.status.has_reason(ConditionType::PodsAdmitted, Reason::PodRefused));
+        assert!(planned.objects.member(MemberId(4)).is_some(), "the cluster keeps trying the pod");
+    }
+    let next = MemberId(fake.leader.expect("a leader").0 % 3 + 1);
+    fake.annotate(LEAD, &format!("{next}@{}", fake.now));
+    fake.run(30);
+    assert_eq!(fake.leader, Some(next));
+    fake.forbidden.clear();
+    fake.run(200);
     assert!(fake.done(), "{}", fake.picture());
 }

@@ -174,6 +174,9 @@ impl Scaling<'_> {
                 return Turn::Wait(format!("member {id} waits for its certificate: {why}"));
             }
             let revision = for_lost(scene.ensemble, scene.view, scene.observed, scene.now).1.clone();
+            if let Some(refusal) = scene.observed.refusals.get(&revision) {
+                return Turn::closed(id, WHAT, &Closed::Refused(refusal.clone()));
+            }
             return Step::Start { member: id, revision, reason: "the resource asks for it".to_owned() }
                 .into();
         };
@@ -303,5 +306,13 @@ pub(crate) fn guests(scene: &Scene<'_>, steps: &[Step]) -> BTreeSet<MemberId> {
         Step::Start { member, .. } if !members.contains(*member) => Some(*member),
         _ => None,
     });
-    there.chain(started).collect()
+    there.chain(started).chain(refused_newcomer(scene, &wanted)).collect()
+}
+
+/// The next new member, if it was started and the platform refuses it. An adapter tries only the members that should exist.
+/// Without this one, the refusal would expire and come back every few seconds.
+fn refused_newcomer(scene: &Scene<'_>, wanted: &Membership) -> Option<MemberId> {
+    let revision = for_lost(scene.ensemble, scene.view, scene.observed, scene.now).1;
+    let refused = scene.observed.refusals.get(revision)?.member;
+    wanted.ids().find(|id| scene.view.all().all(|seat| seat.id != *id)).filter(|next| *next == refused)
 }
