@@ -300,19 +300,24 @@ fn a_manual_policy_waits_with_data_of_no_use_too() {
 /// were back, and one of those waited for its turn to copy data.
 #[test]
 fn two_members_that_need_data_do_not_wait_for_each_other() {
-    let mut fake = Fake::settled(ensemble(3, 1));
-    let old = Revision::of(&fake.ensemble);
-    fake.edit(2000, Quality::Good);
-    fake.run(200);
-    assert!(fake.done(), "{}", fake.picture());
-    fake.quality.insert(old.clone(), Quality::Loner);
-    let begun = fake.now;
-    let copies = fake.member(3);
-    (copies.revision, copies.state) = (old, State::Looking);
-    copies.store =
-        Store { no_history: true, resync: Some((ResyncPhase::Syncing, begun)), ..Store::default() };
-    let waits = fake.member(101);
-    (waits.store.unusable, waits.state) = (true, State::Looking);
-    fake.run(600);
-    assert!(fake.done(), "{}", fake.picture());
+    for proven in [true, false] {
+        let mut fake = Fake::settled(ensemble(3, 1));
+        let old = Revision::of(&fake.ensemble);
+        let mut target = fake.edit(2000, Quality::Good);
+        fake.run(200);
+        assert!(fake.done(), "{}", fake.picture());
+        if !proven {
+            target = fake.edit(2001, Quality::Good);
+        }
+        fake.quality.insert(old.clone(), Quality::Loner);
+        let begun = fake.now;
+        let copies = fake.member(3);
+        (copies.revision, copies.state) = (old, State::Looking);
+        copies.store =
+            Store { no_history: true, resync: Some((ResyncPhase::Syncing, begun)), ..Store::default() };
+        let waits = fake.member(101);
+        (waits.revision, waits.store.unusable, waits.state) = (target, true, State::Looking);
+        fake.run(600);
+        assert!(fake.done(), "{}", fake.picture());
+    }
 }

@@ -1,6 +1,8 @@
 //! Walks random ensembles through random failures and random edits, and holds the planner to its promises at every
 //! step. `beginnings` has the first part of each walk. The promises are asserted where steps are carried out, in `fake`.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use zk_crd::{AutoExpandSpec, ConditionType, FENCE, LEAD, MOVE, Phase, REPLACE, RESYNC, ResyncPolicy};
@@ -246,6 +248,7 @@ fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let (from, seeds) =
         (number("PLANNER_WALK_FROM").unwrap_or(0), number("PLANNER_WALK_SEEDS").unwrap_or(SEEDS));
     let next = AtomicU64::new(from);
+    let failed = Mutex::new(BTreeSet::new());
     let play = || {
         let mut steps = 0;
         loop {
@@ -253,9 +256,13 @@ fn no_walk_breaks_a_promise_and_every_walk_ends() {
             if seed >= from + seeds {
                 return steps;
             }
-            // Shown with a failure only.
-            println!("seed {seed}");
-            steps += walk(seed);
+            match std::panic::catch_unwind(|| walk(seed)) {
+                Ok(taken) => steps += taken,
+                Err(_) => {
+                    println!("seed {seed} failed");
+                    failed.lock().expect("no panic holds it").insert(seed);
+                }
+            }
         }
     };
     let steps: usize = std::thread::scope(|scope| {
@@ -263,6 +270,11 @@ fn no_walk_breaks_a_promise_and_every_walk_ends() {
         let playing: Vec<_> = (0..threads).map(|_| scope.spawn(play)).collect();
         playing.into_iter().map(|thread| thread.join().expect("a walk that ends")).sum()
     });
+    let failed = failed.into_inner().expect("no panic holds it");
+    assert!(
+        failed.is_empty(),
+        "seeds {failed:?} fail; PLANNER_WALK_FROM=SEED PLANNER_WALK_SEEDS=1 plays one"
+    );
     assert!(
         steps > 10 * usize::try_from(seeds).expect("few seeds"),
         "the walks did next to nothing: {steps} steps"

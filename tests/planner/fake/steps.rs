@@ -87,12 +87,17 @@ impl Fake {
         let target = self.target.clone();
         let members = self.wanted();
         let unproven = |revision: &Revision| usize::from(!self.joined.contains(revision));
-        let counts = |(id, member): (&MemberId, &FakeMember)| match member.state {
-            _ if !members.contains(*id) => 0,
+        let resync = self.members.get(&id).and_then(|member| member.store.resync);
+        let copies =
+            resync.is_some_and(|(phase, _)| !matches!(phase, ResyncPhase::Done | ResyncPhase::Failed));
+        let counts = |(other, member): (&MemberId, &FakeMember)| match member.state {
+            _ if !members.contains(*other) => 0,
             // It comes back at whatever template there is by then.
             State::Terminating(_) if member.node_lost => 0,
             // It runs nowhere.
             _ if member.store.stranded => 0,
+            // It can join only after the copy of `id` has ended. Both are down already.
+            _ if copies && *other != id && member.store.unusable => 0,
             State::Terminating(_) => unproven(&target),
             _ => unproven(&member.revision),
         };
