@@ -228,8 +228,7 @@ impl Options {
             sector: *prng.pick(&[1, 16, 512]).unwrap_or(&512) as usize,
             drift_ppm: *prng.pick(&[0, 0, 1_000, 50_000]).unwrap_or(&0),
             safety: prng.between(1_500, 6_000) * MS,
-            // A leader may send one slow image at a time, and a learner that has waited too long rests for a second.
-            liveness: (2_000 * (voters + observers + spares)).max(8_000) * MS,
+            liveness: recovery_limit(seed, voters + observers + spares),
             steps_max: 400_000,
             more,
             image_parts: choose_image_parts(seed),
@@ -347,6 +346,13 @@ const fn choose_space(seed: u64) -> (Option<u64>, u64) {
 /// In one run of eight, an image takes longer than `initLimit`.
 fn choose_image_parts(seed: u64) -> (u64, Nanos) {
     if Prng::new(seed, "image").chance(125) { (6, 250 * MS) } else { (0, 0) }
+}
+
+/// A leader may send one image at a time, and a learner that has waited too long rests for a second. If the quorum needs a slow
+/// image, the other learners give up before its end. So each slow image may also cost an attempt of a leader.
+fn recovery_limit(seed: u64, members: u64) -> Nanos {
+    let (parts, pause) = choose_image_parts(seed);
+    (2_000 * members).max(8_000) * MS + members * parts * pause
 }
 
 /// In one run of four, epochs end after some dozens of transactions.

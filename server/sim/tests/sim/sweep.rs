@@ -68,6 +68,12 @@ fn old_votes_and_named_leaders_mislead_no_member() {
     assert!(report.violation.is_none() && !report.trace.iter().any(|line| line.contains("stop this member")));
 }
 
+/// Two leaders in a row need a slow image for their quorum, and lose their other follower before its end. Each image still counts.
+#[test]
+fn members_that_need_slow_images_for_their_quorum_recover() {
+    assert_eq!(run(Options::swarm(19_893), false).violation.map(|found| found.to_string()), None);
+}
+
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();
