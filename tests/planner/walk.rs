@@ -242,6 +242,12 @@ fn walk(seed: u64) -> usize {
     );
 }
 
+/// The only voter leads, and has been silent and not ready for so long that it gets the unproven template of an observer.
+#[test]
+fn a_leader_that_cannot_be_known_counts_as_none() {
+    assert!(walk(909) > 0);
+}
+
 #[test]
 fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());

@@ -81,6 +81,13 @@ impl Fake {
         self.create(id, revision.clone());
     }
 
+    /// A member that was elected after a long outage and has not answered since cannot be known as the leader.
+    fn knowable_leader(&self) -> Option<MemberId> {
+        let outage = self.history.leaderless_seconds(self.now) >= Some(NO_LEADER_GRACE_SECONDS);
+        let silent = |id: &MemberId| self.members.get(id).is_some_and(|member| member.unreachable > 0);
+        self.leader.filter(|id| !(outage && silent(id)))
+    }
+
     /// While a leader exists, no step gives a second member an unproven template, with which no member ever joined. Guests
     /// do not count. If the cluster refuses the proven template, there is no other.
     fn check_unproven(&self, id: MemberId, revision: &Revision) {
@@ -104,8 +111,11 @@ impl Fake {
         let before: usize = self.members.iter().map(counts).sum();
         let own = if members.contains(id) { unproven(revision) } else { 0 };
         let after = before - self.members.get(&id).map_or(0, |member| counts((&id, member))) + own;
+        // If the platform reports a silent leader as ready, the planner must assume that it serves.
+        let unready = |id| self.members.get(&id).is_some_and(|member| self.sidecar_fault(member).is_some());
         assert!(
             self.leader.is_none()
+                || self.knowable_leader().is_none() && self.leader.is_some_and(unready)
                 || after <= before.max(1)
                 || self.joined.iter().any(|old| self.known_refusals.contains_key(old)),
             "member {id} is given revision {revision}, and {after} members now run a template with which no member joined:\n{}",
@@ -128,9 +138,7 @@ impl Fake {
         let dead = matches!(member.state, State::Dead(_));
         assert!(dead || self.refuses(&target, true).is_none(), "no member stops for a pod that is refused");
         self.check_unproven(id, &target);
-        // A member that was elected after a long outage and has not answered since cannot be known as the leader.
-        let outage = self.history.leaderless_seconds(self.now) >= Some(NO_LEADER_GRACE_SECONDS);
-        if self.leader == Some(id) && !(outage && member.unreachable > 0) {
+        if self.knowable_leader() == Some(id) {
             self.check_leader_last(id);
             assert_eq!(
                 successor.is_some(),
