@@ -89,6 +89,12 @@ impl Store {
     pub(crate) fn has_data(&self) -> bool {
         !self.no_history && !self.empty
     }
+
+    /// When its resync was decided, if that resync has not ended.
+    pub(crate) fn copies_since(&self) -> Option<Timestamp> {
+        let (phase, since) = self.resync?;
+        (!matches!(phase, ResyncPhase::Done | ResyncPhase::Failed)).then_some(since)
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -94,9 +94,9 @@ impl Fake {
         let target = self.target.clone();
         let members = self.wanted();
         let unproven = |revision: &Revision| usize::from(!self.joined.contains(revision));
-        let resync = self.members.get(&id).and_then(|member| member.store.resync);
-        let copies =
-            resync.is_some_and(|(phase, _)| !matches!(phase, ResyncPhase::Done | ResyncPhase::Failed));
+        let deadline = i64::from(self.ensemble.spec.rollout.progress_deadline_seconds);
+        let copies_since = self.members.get(&id).and_then(|member| member.store.copies_since());
+        let stuck = copies_since.is_some_and(|since| self.now.duration_since(since).as_secs() >= deadline);
         let counts = |(other, member): (&MemberId, &FakeMember)| match member.state {
             _ if !members.contains(*other) => 0,
             // It comes back at whatever template there is by then.
@@ -104,7 +104,7 @@ impl Fake {
             // It runs nowhere.
             _ if member.store.stranded => 0,
             // It can join only after the copy of `id` has ended. Both are down already.
-            _ if copies && *other != id && member.store.unusable => 0,
+            _ if stuck && *other != id && member.store.unusable => 0,
             State::Terminating(_) => unproven(&target),
             _ => unproven(&member.revision),
         };
@@ -321,11 +321,9 @@ impl Fake {
 
     /// No other member is copying data when `id` is about to begin. One that does not answer may do so in secret.
     fn check_no_member_copies(&self, id: MemberId) {
-        let ended = |phase| matches!(phase, ResyncPhase::Done | ResyncPhase::Failed);
         let copies = |other: &MemberId| {
             let heard = self.members.get(other).filter(|m| m.state == State::Looking && m.unreachable == 0);
-            let resync = heard.and_then(|member| member.store.resync);
-            *other != id && resync.is_some_and(|(phase, _)| !ended(phase))
+            *other != id && heard.is_some_and(|member| member.store.copies_since().is_some())
         };
         let others = self.wanted().ids().filter(copies).count();
         assert_eq!(others, 0, "one copies data at a time:\n{}", self.picture());
