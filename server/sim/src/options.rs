@@ -192,6 +192,7 @@ impl Options {
         let (acts, act_every) = choose_acts(seed, calm);
         let (volume, prealloc) = choose_space(seed);
         let (sync_limit, timing) = choose_timing(seed);
+        let image_parts = choose_image_parts(seed);
         let proxied = seed % 8 == 7 || seed % 64 == 49;
         let options = Self {
             seed,
@@ -228,10 +229,10 @@ impl Options {
             sector: *prng.pick(&[1, 16, 512]).unwrap_or(&512) as usize,
             drift_ppm: *prng.pick(&[0, 0, 1_000, 50_000]).unwrap_or(&0),
             safety: prng.between(1_500, 6_000) * MS,
-            liveness: recovery_limit(seed, voters + observers + spares),
+            liveness: recovery_limit(voters + observers + spares, image_parts),
             steps_max: 400_000,
             more,
-            image_parts: choose_image_parts(seed),
+            image_parts,
             epoch_span: choose_epoch_span(seed),
             intake: choose_intake(seed),
             replay_bytes: choose_replay_bytes(seed),
@@ -350,8 +351,7 @@ fn choose_image_parts(seed: u64) -> (u64, Nanos) {
 
 /// A leader may send one image at a time, and a learner that has waited too long rests for a second. If the quorum needs a slow
 /// image, the other learners give up before its end. So each slow image may also cost an attempt of a leader.
-fn recovery_limit(seed: u64, members: u64) -> Nanos {
-    let (parts, pause) = choose_image_parts(seed);
+fn recovery_limit(members: u64, (parts, pause): (u64, Nanos)) -> Nanos {
     (2_000 * members).max(8_000) * MS + members * parts * pause
 }
 
