@@ -1,7 +1,7 @@
 //! Tests answers that members gave at different moments, and answers of foreign servers.
 
 use zk_crd::ConditionType;
-use zk_plan::{MemberFacts, MemberId, NO_LEADER_GRACE_SECONDS, Plan, Role, Zxid};
+use zk_plan::{MemberFacts, MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Role, Zxid};
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
 
@@ -81,6 +81,25 @@ fn a_server_with_another_id_is_not_the_member_it_was_asked_as() {
     // With the true leader gone from sight, the other one must not take its place either.
     fake.member(1).unreachable = 9;
     assert_eq!(fake.pass().status.leader, None);
+}
+
+/// Fault: the time in which the operator could not reach ready members counted as time without a leader. So a member
+/// was restarted in the first pass in which none was ready.
+#[test]
+fn the_time_without_a_leader_begins_when_no_voter_may_serve() {
+    let mut fake = settled();
+    for member in fake.members.values_mut() {
+        member.unreachable = u32::MAX;
+    }
+    let old = Revision::of(&fake.ensemble);
+    fake.edit(2000, Quality::Good);
+    let ticks = usize::try_from(NO_LEADER_GRACE_SECONDS / TICK).expect("few ticks");
+    fake.run(2 * ticks);
+    fake.quality.insert(old, Quality::BadSidecar);
+    fake.run(ticks - 1);
+    assert_eq!(fake.restarted(), [0; 0]);
+    fake.run(2);
+    assert_eq!(fake.restarted().len(), 1);
 }
 
 /// Fault: a leader of other voters was believed when it named the synced ones.
