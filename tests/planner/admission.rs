@@ -68,3 +68,43 @@ fn a_new_member_whose_pod_is_refused_waits_and_delays_no_request() {
     fake.run(200);
     assert!(fake.done(), "{}", fake.picture());
 }
+
+/// Fault: each wait of scaling kept the leader on its node, for as long as the quota was full.
+#[test]
+fn the_leader_leaves_a_failing_node_while_a_new_member_is_refused() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.over_quota.insert(Revision::of(&fake.ensemble));
+    fake.spec().replicas = 5;
+    fake.run(30);
+    let leader = fake.leader.expect("a leader");
+    fake.member(leader.0).node_trouble = Some("is cordoned");
+    fake.run(30);
+    assert!(fake.leader.is_some_and(|next| next != leader), "{}", fake.picture());
+}
+
+/// Fault: the set held the paused template, so each member that lost its pod came back with it.
+#[test]
+fn a_refused_new_member_does_not_continue_a_paused_rollout() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let old = Revision::of(&fake.ensemble);
+    fake.spec().rollout.paused = true;
+    let new = fake.edit(2001, Quality::Good);
+    fake.over_quota.extend([old.clone(), new]);
+    fake.spec().replicas = 5;
+    for _ in 0..30 {
+        assert_eq!(fake.run(1).template, old);
+    }
+    assert!(fake.run(1).status.has_reason(ConditionType::PodsAdmitted, Reason::PodRefused));
+}
+
+#[test]
+fn a_refused_new_member_keeps_no_lost_member_from_the_new_template() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.spec().replicas = 5;
+    fake.run(30);
+    fake.delete(MemberId(101));
+    fake.edit(2001, Quality::Good);
+    fake.run(400);
+    assert!(fake.done(), "{}", fake.picture());
+}

@@ -61,8 +61,12 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Decision {
             break;
         }
         // Another concern may wait for the present leader to settle. If the leader moved meanwhile, the two concerns would hand over
-        // back and forth without end. A request of a user may wait for an hour, and a failing node cannot.
-        let blocks = |(other, _): &(Concern, String)| !matches!(other, Concern::Move | Concern::Lead);
+        // back and forth without end. A request of a user or a new member may wait for hours, and a failing node cannot.
+        let blocks = |(other, _): &(Concern, String)| match other {
+            Concern::Move | Concern::Lead => false,
+            Concern::Scaling => scaling::removes_voter(scene),
+            _ => true,
+        };
         if concern == Concern::LeadersNode && decision.waiting.iter().any(blocks) {
             continue;
         }

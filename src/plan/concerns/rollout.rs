@@ -99,15 +99,15 @@ pub(crate) fn for_lost<'a>(
     observed: &Observed,
     now: Timestamp,
 ) -> (Option<Phase>, &'a Revision) {
-    let refused = |revision| observed.refusals.contains_key(revision);
-    let phase =
-        match (refused(&view.target) || failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused)
-        {
-            (true, _) => Some(Phase::Stalled),
-            (false, true) => Some(Phase::Paused),
-            (false, false) => (!view.proven()).then_some(Phase::Progressing),
-        };
-    let fallback = view.fallback().filter(|old| **old != view.target && !refused(old));
+    let refused = observed.refusals.contains_key(&view.target);
+    let phase = match (refused || failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused) {
+        (true, _) => Some(Phase::Stalled),
+        (false, true) => Some(Phase::Paused),
+        (false, false) => (!view.proven()).then_some(Phase::Progressing),
+    };
+    // A new member can wait for its template. Its refusal may also come from a quota that has room for a lost member.
+    let refuses_member = |old| observed.refusals.get(old).is_some_and(|it| view.seat(it.member).is_some());
+    let fallback = view.fallback().filter(|old| **old != view.target && !refuses_member(old));
     let held = phase.zip(fallback);
     held.map_or((None, &view.target), |(phase, old)| (Some(phase), old))
 }

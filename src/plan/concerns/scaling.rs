@@ -42,6 +42,12 @@ pub(crate) fn due(scene: &Scene<'_>) -> bool {
             || scene.view.guests.iter().any(|guest| !wanted.contains(guest.id)))
 }
 
+/// Whether a voter is to be removed. Only then may scaling ask the leader to hand over.
+pub(crate) fn removes_voter(scene: &Scene<'_>) -> bool {
+    let wanted = Membership::wanted(&scene.ensemble.spec);
+    scene.view.membership.voters.iter().any(|id| !wanted.contains(*id))
+}
+
 /// The next step of scaling, while the number of voters is even.
 pub(crate) fn half_done(scene: &Scene<'_>) -> Turn {
     if odd(&scene.view.membership) { Turn::Idle } else { decide(scene) }

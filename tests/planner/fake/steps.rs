@@ -89,7 +89,7 @@ impl Fake {
     }
 
     /// While a leader exists, no step gives a second member an unproven template, with which no member ever joined. Guests
-    /// do not count. If the cluster refuses the proven template, there is no other.
+    /// do not count. If the cluster refuses a member at the proven template, there is no other.
     fn check_unproven(&self, id: MemberId, revision: &Revision) {
         let target = self.target.clone();
         let members = self.wanted();
@@ -104,7 +104,7 @@ impl Fake {
             // It runs nowhere.
             _ if member.store.stranded => 0,
             // It can join only after the copy of `id` has ended. Both are down already.
-            _ if stuck && *other != id && member.store.unusable => 0,
+            State::Looking if stuck && *other != id && member.store.unusable && member.unreachable == 0 => 0,
             State::Terminating(_) => unproven(&target),
             _ => unproven(&member.revision),
         };
@@ -113,11 +113,13 @@ impl Fake {
         let after = before - self.members.get(&id).map_or(0, |member| counts((&id, member))) + own;
         // If the platform reports a silent leader as ready, the planner must assume that it serves.
         let unready = |id| self.members.get(&id).is_some_and(|member| self.sidecar_fault(member).is_some());
+        let refuses_member =
+            |old| self.known_refusals.get(old).is_some_and(|(it, _)| members.contains(it.member));
         assert!(
             self.leader.is_none()
                 || self.knowable_leader().is_none() && self.leader.is_some_and(unready)
                 || after <= before.max(1)
-                || self.joined.iter().any(|old| self.known_refusals.contains_key(old)),
+                || self.joined.iter().any(refuses_member),
             "member {id} is given revision {revision}, and {after} members now run a template with which no member joined:\n{}",
             self.picture()
         );
