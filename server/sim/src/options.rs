@@ -351,8 +351,10 @@ fn choose_image_parts(seed: u64) -> (u64, Nanos) {
 
 /// A leader may send one image at a time, and a learner that has waited too long rests for a second. If the quorum needs a slow
 /// image, the other learners give up before its end. So each slow image may also cost an attempt of a leader.
+/// That takes a quorum of three, and so four members.
 fn recovery_limit(members: u64, (parts, pause): (u64, Nanos)) -> Nanos {
-    (2_000 * members).max(8_000) * MS + members * parts * pause
+    let lost_attempts = if members < 4 { 0 } else { members };
+    (2_000 * members).max(8_000) * MS + lost_attempts * parts * pause
 }
 
 /// In one run of four, epochs end after some dozens of transactions.
