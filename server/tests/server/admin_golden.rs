@@ -201,7 +201,8 @@ fn a_standalone_server_answers_in_the_shapes_of_upstream() {
 #[test]
 fn leader_follower_and_observer_answer_in_the_shapes_of_upstream() {
     let dir = tempfile::tempdir().expect("directory");
-    let mut text = "initLimit=20\nsyncLimit=10\nmaxClientCnxns=0\n".to_owned();
+    // The clients send no pings. On a busy machine, the first one is idle for longer than the default of 10 s.
+    let mut text = "initLimit=20\nsyncLimit=10\nmaxClientCnxns=0\nmaxSessionTimeout=30000\n".to_owned();
     for id in 1..=4 {
         let role = if id == 4 { "observer" } else { "participant" };
         text.push_str(&format!("server.{id}=127.0.0.1:{}:{}:{role}\n", free_port(), free_port()));
