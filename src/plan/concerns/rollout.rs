@@ -265,8 +265,7 @@ fn starved(view: &View<'_>, dead: &[&Seat<'_>]) -> bool {
     let killed = |seat: &&Seat<'_>| {
         seat.restarts() > 1 && seat.observed.is_some_and(|member| member.oom_killed_at.is_some())
     };
-    let serves = view.someone_follows() || view.may_hide_leader();
-    matches!(view.leadership, Leadership::None) && !serves && dead.iter().all(killed)
+    matches!(view.leadership, Leadership::None) && !view.may_serve() && dead.iter().all(killed)
 }
 
 fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {

@@ -228,6 +228,11 @@ impl<'a> View<'a> {
         self.unreachable().any(|seat| seat.voter)
     }
 
+    /// Whether the ensemble may serve, also if no member that answers leads.
+    pub(crate) fn may_serve(&self) -> bool {
+        self.someone_follows() || self.may_hide_leader()
+    }
+
     /// Members that do not answer the operator, although the platform reports them as ready.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = &Seat<'a>> + '_ {
         self.seats.iter().filter(|seat| seat.standing == Standing::Silent && seat.unready().is_none())

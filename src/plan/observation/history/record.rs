@@ -29,9 +29,8 @@ impl History {
     pub(crate) fn note(&mut self, view: &View<'_>, now: Timestamp) {
         // A voter that the platform will restart soon gets the same time to find the others.
         let returning = view.seats.iter().any(|seat| seat.voter && seat.left_to_keeper());
-        let may_serve = view.someone_follows() || view.may_hide_leader();
         self.leaderless_since = match view.leadership {
-            Leadership::None if !returning && !may_serve => self.leaderless_since.or(Some(now)),
+            Leadership::None if !returning && !view.may_serve() => self.leaderless_since.or(Some(now)),
             Leadership::None | Leadership::One(_) | Leadership::Many(_) | Leadership::Foreign(_) => None,
         };
         self.stranded = self.leaderless_for_long(view, now);
