@@ -13,7 +13,7 @@ RUN_TESTS := python3 tests/harness/run_tests.py
 BENCH_SECS ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help quickstart check test test-full e2e acceptance deploy release publish image site package bench fmt deny advisories setup build clean
+.PHONY: help quickstart check test test-full test-release e2e acceptance deploy release publish image site package bench fmt deny advisories setup build clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
@@ -24,10 +24,10 @@ quickstart: setup-build ## a three-member ensemble on this machine, until Ctrl-C
 	@exec $(TARGET)/debug/zk-operator local examples/three-members.yaml --server-binary $(TARGET)/debug/zk-server
 
 check: ## the quick gate: format, lints, unit tests, the planner, a short run of the simulator
-	@$(SETUP) build
+	@$(SETUP) check
 	@$(RUN_TESTS) check
 
-test: ## every claim once: the above, real clients, Java members, Kubernetes where it is built
+test: ## every claim once: the above, real clients, Java members, the operator on Kubernetes
 	@$(SETUP) test
 	@$(RUN_TESTS) test
 
@@ -35,9 +35,13 @@ test-full: ## the above, all suites of other projects, all of Kubernetes, long s
 	@$(SETUP) full
 	@$(RUN_TESTS) full
 
+test-release: ## two builds of a release, and each way to install it; goes on where it was stopped
+	@$(SETUP) release-tests
+	@$(RUN_TESTS) release
+
 e2e: ## the operator and the server on a real Kubernetes; E2E_KEEP=1 leaves it up
 	@$(SETUP) e2e && $(SETUP) prometheus
-	@$(RUN_TESTS) full --only build,k8s
+	@$(RUN_TESTS) full --only k8s
 
 acceptance: build ## suites of other projects against both servers; ACCEPTANCE="--only kazoo --server ours" runs a part
 	@$(SETUP) acceptance
@@ -75,7 +79,7 @@ fmt: setup-build ## rewrite the sources in the project's format
 
 deny: ## licences, duplicate crates and sources of the dependencies
 	@$(SETUP) deny
-	@$(RUN_TESTS) full --only deny
+	@. tests/harness/common.sh && "$$VENV_DIR/bin/python" -m pytest -q tests/lints -k licences
 
 advisories: ## known vulnerabilities of the dependencies; it fetches RustSec's database
 	@$(SETUP) deny

@@ -5,15 +5,6 @@ build_crate() { cargo install --quiet --locked --root "$2" "$1"; }
 
 build_go() { setup_go && GOBIN=$2/bin CGO_ENABLED=0 go install -trimpath -ldflags "-s -w" "$1"; }
 
-# from_conda PACKAGE=VERSION PROGRAM DIR: the programs that come this way are linked to nothing in their prefix.
-from_conda() {
-  have micromamba && micromamba create --quiet --yes --no-deps --override-channels -c conda-forge -p "$3/prefix" "$1" >/dev/null &&
-    install -D "$3/prefix/bin/$2" "$3/bin/$2"
-  local status=$?
-  rm -rf "$3/prefix"
-  return $status
-}
-
 get_tool() {
   local name=$1 version=$2 build=$3 source=$4 dir=$5
   say "fetching $name $version (once)"

@@ -1,25 +1,11 @@
 """Fixtures of the tests: servers that are gone when the test is over, and a namespace of Kubernetes for each one that asks."""
 
 import json
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parent / "harness"))
-sys.path.append(str(Path(__file__).resolve().parents[1] / "packaging"))
-
-from zkharness import servers  # noqa: E402
-from zkharness.kubernetes import Namespace, kubectl  # noqa: E402
-from zkharness.operators import CRD, Operator  # noqa: E402
-
-# The start of each printed measurement.
-MEASURED = "longest gap"
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "slice: of the tests on Kubernetes, those that `make test` runs too")
-    config.addinivalue_line("markers", "full: needs tools that only `make test-full` installs")
+from zkharness import servers
+from zkharness.kubernetes import Namespace, kubectl
+from zkharness.operators import CRD, Operator
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -105,11 +91,3 @@ def pytest_runtest_makereport(item):
         if "operator" in fixtures:
             report.sections.append(("zk-operator", fixtures["operator"].log_tail(200)))
     return report
-
-
-def pytest_terminal_summary(terminalreporter):
-    """Prints the measurements of tests, also of those that pass."""
-    found = [(report.nodeid, line) for report in terminalreporter.getreports("passed") for line in report.capstdout.splitlines()]
-    for test, line in found:
-        if line.startswith(MEASURED):
-            terminalreporter.write_line(f"{test}: {line}")

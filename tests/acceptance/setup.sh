@@ -67,7 +67,7 @@ build_rust_suite() {
   local dir=$1 test=$2
   shift 2
   (
-    cd "$dir"
+    cd "$dir" || exit 1
     export RUSTUP_TOOLCHAIN CARGO_TARGET_DIR=$dir/target CARGO_PROFILE_DEV_LTO=off CARGO_PROFILE_DEV_DEBUG=0 RUSTFLAGS=--cap-lints=warn
     RUSTUP_TOOLCHAIN=$(rust_channel)
     cargo test --quiet --no-run --test "$test" "$@" 2>&1 | { grep -E '^error' -A 12 || true; }

@@ -7,7 +7,7 @@ from typing import Any
 
 import counts
 import pytest
-from scene import LIFETIME_S, Scene, Tally
+from app_scene import LIFETIME_S, Scene, Tally
 from zkharness.servers import JAVA, OURS
 
 

@@ -1,7 +1,7 @@
 """A bookie, and a client that appends to one ledger and creates others."""
 
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness.places import CACHE, VERSIONS
 from zkharness.ports import free_port
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness import wire
 from zkharness.chdb import KEEPER_MAP, Chdb, QueryError
 from zkharness.places import REPO, VERSIONS

@@ -6,8 +6,8 @@ from functools import partial
 from http.client import HTTPConnection
 
 import pytest
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness.places import CACHE, VERSIONS
 from zkharness.ports import free_port
 from zkharness.servers import listens

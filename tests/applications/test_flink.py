@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness.places import CACHE, VERSIONS
 
 VERSION = VERSIONS["FLINK_VERSION"]

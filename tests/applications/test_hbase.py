@@ -1,7 +1,7 @@
 """A master and a region server on local files. Clients write rows, connect anew, and create tables."""
 
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness.places import CACHE, VERSIONS
 from zkharness.ports import free_port
 

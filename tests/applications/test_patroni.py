@@ -9,8 +9,8 @@ from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
+from app_scene import Scene
 from drills import Drills
-from scene import Scene
 from zkharness.places import CACHE, VERSIONS
 from zkharness.ports import free_port
 

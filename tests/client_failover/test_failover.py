@@ -1,13 +1,14 @@
 """Leaders are killed and stopped while clients write: no acknowledged write is lost, none is there twice, and sessions go on."""
 
+import signal
 import time
 
 import pytest
 from java_writer import JavaWriter
 from zkharness import java, servers
-from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client
+from zkharness.clients import SESSION_TIMEOUT_S, assert_equal_trees, assert_no_digest_mismatch, client
 from zkharness.history import OK, UNKNOWN, WriterHistory, check
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 WRITERS = 4
 ROUNDS = 5
@@ -22,8 +23,6 @@ def run_through(ensemble, disturb):
             time.sleep(QUIET_S)
             disturb(ensemble.leader())
         time.sleep(QUIET_S)
-    acknowledged = sum(w.history.acknowledged() for w in writers)
-    print(f"{acknowledged} writes acknowledged through {ROUNDS} failures, longest gap of a writer {longest_gap_s(writers) * 1000:.0f} ms")
     check_all(ensemble, [writer.history for writer in writers])
 
 
@@ -137,3 +136,13 @@ GOOD = ({1, 3}, {"/n-0": b"1", "/n-1": b"3", "/n-2": b"2"}, (5, 5))
 def test_the_check_of_histories_finds_each_fault_and_nothing_else(record, nodes, sequenced, counter, fault):
     faults = check([record], {"w": nodes}, {"w": sequenced}, {"w": counter})
     assert (faults == []) if fault is None else (len(faults) == 1 and fault in faults[0]), faults
+
+
+@pytest.mark.full
+def test_writers_notice_a_pause_beyond_their_session_timeout(standalone):
+    """The control of `writing`, which holds all tests with writers to that promise."""
+    with pytest.raises(AssertionError, match="has expired|beyond its session timeout"), writing(standalone.address, 1) as (writer,):
+        servers.wait_until(writer.history.acknowledged, 30, "a first write")
+        standalone.signal(signal.SIGSTOP)
+        time.sleep(SESSION_TIMEOUT_S + 1)
+        standalone.signal(signal.SIGCONT)

@@ -1,13 +1,8 @@
 """The Java programs are compiled once."""
 
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
-
-from zkharness import java  # noqa: E402
+from zkharness import java
 
 
 @pytest.fixture(scope="session")

@@ -1,14 +1,9 @@
 """A fresh client and a fresh node for each test, on a server that the tests of a module share."""
 
 import itertools
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
-
-from zkharness.clients import client  # noqa: E402
+from zkharness.clients import client
 
 _numbers = itertools.count()
 

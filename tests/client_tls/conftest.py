@@ -1,14 +1,9 @@
 """Certificates are made once, and the Java programs compiled once."""
 
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
-
-from zkharness import java  # noqa: E402
-from zkharness.certificates import Authority  # noqa: E402
+from zkharness import java
+from zkharness.certificates import Authority
 
 
 @pytest.fixture(scope="session")

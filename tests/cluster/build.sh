@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds what a test cluster runs, from the Go modules pinned in modules/, into the cache: once, and anew when they change.
-# Run by `tests/harness/setup.sh cluster`, which installs what it needs.
+# build.sh DIR: builds what a test cluster runs, from the Go modules pinned in modules/.
+# `tests/harness/setup.sh newest` runs this, and installs what it needs.
 set -euo pipefail
 cd "$(dirname "$0")/modules"
 . ../../harness/common.sh
@@ -33,15 +33,6 @@ build() {
   CGO_ENABLED=1 TAGS="seccomp netgo osusergo" compile runc "$out/bin/runc" "-extldflags -static" github.com/opencontainers/runc
   compile cni "$out/cni/" "" $plugins/main/bridge $plugins/main/loopback $plugins/ipam/host-local
   compile coredns "$out/bin/coredns" "" .
-  # What holds a pod's namespaces, and is the first process of a machine.
-  cc -Os -static -s -o "$out/bin/pause" "$(cd kubernetes && go list -m -f '{{.Dir}}' k8s.io/kubernetes)/build/pause/linux/pause.c"
-  python3 "$HARNESS_DIR/image.py" --binaries "$out/bin" --output "$out" pause
 }
 
-if [ "${1:-}" = into ]; then
-  build "$2"
-  exit
-fi
-[ -d "$KUBERNETES_DIR" ] || say "building a test cluster's programs (once; about 10 minutes on two cores)"
-# A process of its own: a function whose failure is looked at would go on after a failed command.
-fill "$KUBERNETES_DIR" "$PWD/../build.sh" into || die "the programs of the test cluster could not be built"
+build "$1"

@@ -18,6 +18,8 @@ from lifecycle import down, is_up, load_images, machines, power_on, up
 from machine import BIN, CACHE, CLUSTERS_MAX, HERE, Place
 
 NODES = 3
+# The oldest Kubernetes and the tests of a release begin 10 and 20 numbers later.
+SIDE_BY_SIDE = 10
 IMAGES = HERE.parent / "harness/image.py"
 
 
@@ -33,43 +35,47 @@ def named(place, name):
 
 
 @contextlib.contextmanager
-def reserved(place):
-    """No run of tests uses the cluster, and none begins."""
-    with open(CACHE / f"cluster-{place.index}.lock", "w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            sys.exit(f"another run uses cluster {place.index}: choose another E2E_INDEX")
-        yield
+def reserved(places):
+    """The first of these clusters that no run of tests uses. No run takes it until the block ends."""
+    for place in places:
+        with open(CACHE / f"cluster-{place.index}.lock", "w") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                continue
+            yield place
+            return
+    sys.exit(f"another run uses cluster {places[0].index}: choose another E2E_INDEX")
 
 
 @contextlib.contextmanager
-def borrowed(place):
-    """A cluster for one run of tests. It ends with the run, unless it was up before or E2E_KEEP=1 asks to keep it."""
-    with reserved(place):
+def for_tests():
+    """The variables that name a cluster with the images of the present build: the first free one from E2E_INDEX on.
+
+    It ends with the block, unless it was up before or E2E_KEEP=1 asks to keep it."""
+    first = place_of(os.environ.get("E2E_INDEX", "0")).index
+    with reserved([Place((first + step) % CLUSTERS_MAX) for step in range(SIDE_BY_SIDE)]) as place:
         # Left by a run that could not end its own.
         leftover = place.dir / "borrowed"
         keep = os.environ.get("E2E_KEEP") == "1" or (is_up(place) and not leftover.exists())
         try:
             up(place, NODES)
             leftover.unlink(missing_ok=True) if keep else leftover.touch()
-            yield
+            subprocess.run([IMAGES, "--output", place.dir / "images"], check=True)
+            load_images(place, (place.dir / "images").glob("*.tar"))
+            yield {"E2E_INDEX": str(place.index), "E2E_KUBECONFIG": str(daemons.kubeconfig(place)), "PATH": f"{BIN}:{os.environ['PATH']}"}
         finally:
             if not keep:
                 down(place)
 
 
-def run_against(place, command):
-    """Runs tests against a cluster that holds the images of the present build; returns their exit code."""
+def run_against(command):
+    """Runs a command against such a cluster, unless E2E_KUBECONFIG names another; returns its exit code."""
     if os.environ.get("E2E_KUBECONFIG"):
         return subprocess.run(command).returncode
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
-    with borrowed(place):
-        images = place.dir / "images"
-        subprocess.run([IMAGES, "--output", images], check=True)
-        load_images(place, images.glob("*.tar"))
-        environment = dict(os.environ, E2E_KUBECONFIG=str(daemons.kubeconfig(place)), PATH=f"{BIN}:{os.environ['PATH']}")
-        return subprocess.run(command, env=environment).returncode
+    with for_tests() as environment:
+        return subprocess.run(command, env=os.environ | environment).returncode
 
 
 def options():
@@ -94,9 +100,9 @@ def main():
         case "up":
             up(place, chosen.nodes)
         case "run":
-            sys.exit(run_against(place, chosen.arguments))
+            sys.exit(run_against(chosen.arguments))
         case "down":
-            with reserved(place):
+            with reserved([place]):
                 down(place)
         case "kubeconfig":
             print(daemons.kubeconfig(place))

@@ -118,18 +118,18 @@ def serve_containers(machine):
         "type": "bridge", "bridge": "pods", "isDefaultGateway": True, "hairpinMode": True,
         "ipam": {"type": "host-local", "dataDir": "/run/cni", "ranges": [[{"subnet": machine.pods}]]},
     }]})  # fmt: skip
-    config.write_text(f"""version = 3
+    # Debian's containerd knows no later version of this file, and the newest containerd still reads it.
+    config.write_text(f"""version = 2
 # These two make folders of the host.
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.nri.v1.nri"]
-[plugins."io.containerd.cri.v1.images".pinned_images]
-sandbox = "localhost/pause:1"
-[plugins."io.containerd.cri.v1.images".registry]
-config_path = "{machine.place.dir / 'registries'}"
-[plugins."io.containerd.cri.v1.runtime"]
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "localhost/pause:1"
 disable_apparmor = true
 restrict_oom_score_adj = {json.dumps(not may_lower_oom_score())}
-[plugins."io.containerd.cri.v1.runtime".cni]
-bin_dirs = ["{KUBERNETES / 'cni'}"]
+[plugins."io.containerd.grpc.v1.cri".registry]
+config_path = "{machine.place.dir / 'registries'}"
+[plugins."io.containerd.grpc.v1.cri".cni]
+bin_dir = "{KUBERNETES / 'cni'}"
 conf_dir = "{networks}"
 """)
     machine.serve("containerd", BIN / "containerd", "--config", config)

@@ -111,7 +111,7 @@ def check_host():
     if os.geteuid() != 0:
         sys.exit("a cluster needs root: it makes namespaces and mounts")
     if not (BIN / "kubelet").exists():
-        sys.exit(f"{KUBERNETES} is not built: tests/harness/setup.sh cluster")
+        sys.exit(f"{KUBERNETES} is missing: tests/harness/setup.sh cluster, or newest")
     if not KUBE.exists():
         sys.exit(f"{KUBE} is missing: tests/harness/setup.sh oldest")
     for path in (KUBERNETES, HERE):

@@ -21,7 +21,7 @@ CACHE = places.CACHE
 KUBERNETES = places.kubernetes()
 BIN = KUBERNETES / "bin"
 # The daemons of Kubernetes itself.
-KUBE = CACHE / f"kubernetes-{places.VERSIONS['OLDEST_KUBERNETES_VERSION']}/bin" if os.environ.get("E2E_OLDEST") == "1" else BIN
+KUBE = CACHE / f"kubernetes-{places.VERSIONS['OLDEST_KUBERNETES_VERSION']}/bin" if os.environ.get("E2E_KUBERNETES") == "oldest" else BIN
 # Address ranges for this many clusters side by side: 10.200.0.0/16 and up.
 CLUSTERS_MAX = 50
 # The size of a node's sparse disk. Images, volumes and logs of a test fit, and a test can fill it without harm to the host.

@@ -14,6 +14,7 @@ JAVA_LIB=$JAVA_DIR/lib
 VENV_DIR=$ZKE_CACHE/venv-kazoo-$KAZOO_VERSION
 DENY_DIR=$ZKE_CACHE/cargo-deny-$CARGO_DENY_VERSION
 HELM_DIR=$ZKE_CACHE/helm-$HELM_VERSION
+PACKAGED_HELM_DIR=$ZKE_CACHE/helm-$PACKAGED_HELM_VERSION
 VERSITYGW_DIR=$ZKE_CACHE/versitygw-$VERSITYGW_VERSION
 AZURITE_DIR=$ZKE_CACHE/azurite-$AZURITE_VERSION
 PROMETHEUS_DIR=$ZKE_CACHE/prometheus
@@ -29,12 +30,12 @@ KAFKA_DIR=$ZKE_CACHE/kafka-$KAFKA_VERSION
 SOLR_DIR=$ZKE_CACHE/solr-$SOLR_VERSION
 ZOOKEEPER_SUITE_DIR=$ZKE_CACHE/suite-zookeeper-$ZOOKEEPER_VERSION
 CURATOR_SUITE_DIR=$ZKE_CACHE/suite-curator-$CURATOR_VERSION
-# Named after all that it is built from too: clusters of other branches run on while one is built.
-KUBERNETES_DIR=$ZKE_CACHE/kubernetes-$(
+# These two are named after all that they are made of, so clusters of other branches run on while one is made.
+PACKAGED_KUBERNETES_DIR=$ZKE_CACHE/kubernetes-$KUBERNETES_VERSION-$(cd "$REPO_DIR/tests/cluster" && cat setup.sh pause.c | sha256sum | head -c 8)
+NEWEST_KUBERNETES_DIR=$ZKE_CACHE/kubernetes-$(
   cd "$REPO_DIR/tests/cluster" || exit
-  sed -n 's|^require k8s.io/kubernetes v||p' modules/kubernetes/go.mod | tr '
-' -
-  LC_ALL=C cat build.sh modules/*/* | sha256sum | head -c 8
+  sed -n 's|^require k8s.io/kubernetes v||p' modules/kubernetes/go.mod | tr '\n' -
+  LC_ALL=C cat build.sh pause.c modules/*/* | sha256sum | head -c 8
 )
 
 say() { printf 'setup: %s\n' "$*"; }

@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
 # Installs what the two commands need and a fresh Debian-like machine lacks. Safe to run again: what is there is left alone.
 #
-#   setup.sh build     Rust toolchain and C linker                                            (make quickstart, make check)
+#   setup.sh build     Rust toolchain and C linker                                            (make quickstart)
+#   setup.sh check     the above, and a Python venv with pytest and kazoo                     (make check)
 #   setup.sh bench     the above, JDK 17, Maven, the Java oracle's jars, chdb-core            (make bench)
-#   setup.sh test      the above, a Python venv with kazoo, Helm                              (make test)
-#   setup.sh full      the above and all that follows                                         (make test-full)
+#   setup.sh test      JDK, Maven and those jars, the venv, Helm, the test cluster            (make test)
+#   setup.sh full      the above and all that follows, except the tools of a release          (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
 #   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/acceptance       (make acceptance)
 #   setup.sh applications  JDK, Maven, the Python venv, and the applications of tests/applications
-#   setup.sh cluster   Go, and a Kubernetes built with it once (about 10 minutes)
-#   setup.sh oldest    the above, and the oldest Kubernetes that the chart supports
+#   setup.sh cluster   a Kubernetes from conda-forge and Debian if micromamba is installed, else the next
+#   setup.sh newest    Go, and the newest Kubernetes built with it once (about 10 minutes)
+#   setup.sh oldest    the oldest Kubernetes that the chart supports
 #   setup.sh image     Rust, and the tools that write images                                  (make image)
 #   setup.sh deploy    the above and Helm; with REGISTRY also skopeo and a cross compiler     (make deploy)
 #   setup.sh release   the above, syft, cosign                                                (make release, make publish)
-#   setup.sh release-tests  the above, a registry, an emulator of arm64, actionlint
+#   setup.sh release-tests  the above, all of `test`, a registry, an emulator of arm64, actionlint  (make test-release)
 #   setup.sh site      mdBook                                                                 (make site)
 #   setup.sh debian    a minimal system with systemd for the tests of the package, made once (about 2 minutes)
 #   setup.sh helm      Go, and Helm built with it once (about 3 minutes)
@@ -31,8 +33,8 @@ set -euo pipefail
 . "$REPO_DIR/tests/applications/setup.sh"
 # shellcheck source=../../packaging/setup.sh
 . "$REPO_DIR/packaging/setup.sh"
-# shellcheck source=../cluster/oldest.sh
-. "$REPO_DIR/tests/cluster/oldest.sh"
+# shellcheck source=../cluster/setup.sh
+. "$REPO_DIR/tests/cluster/setup.sh"
 
 apt_updated=
 apt_update() {
@@ -53,6 +55,23 @@ apt_install() {
 }
 
 apt_has() { [ -n "$(apt-cache policy "$1" 2>/dev/null | sed -n 's/^ *Candidate: *//p' | grep -v '(none)')" ]; }
+
+# from_conda "PACKAGE=VERSION.." "PROGRAM.." DIR: the programs that come this way are linked to nothing in their prefix.
+from_conda() {
+  # shellcheck disable=SC2086 # the lists are split on purpose
+  have micromamba && micromamba create --quiet --yes --no-deps --override-channels -c conda-forge -p "$3/prefix" $1 >/dev/null &&
+    (cd "$3/prefix/bin" && install -D -t "$3/bin" $2)
+  local status=$?
+  rm -rf "$3/prefix"
+  return $status
+}
+
+# unpack_packages PACKAGE...: puts their files into the working directory.
+unpack_packages() {
+  apt-get download -qq -o APT::Sandbox::User=root "$@" || return 1
+  local package
+  for package in *.deb; do dpkg -x "$package" . && rm "$package" || return 1; done
+}
 
 # The channel of rust-toolchain.toml is the only one the project is built with.
 rust_channel() { sed -n 's/^channel *= *"\(.*\)"/\1/p' "$REPO_DIR/rust-toolchain.toml"; }
@@ -102,7 +121,7 @@ setup_java() {
 }
 
 PYTHON_PACKAGES="kazoo==$KAZOO_VERSION pure-sasl==$PURE_SASL_VERSION pytest==$PYTEST_VERSION pytest-timeout==$PYTEST_TIMEOUT_VERSION
-PyYAML==$PYYAML_VERSION ruff==$RUFF_VERSION mypy==$MYPY_VERSION"
+pytest-xdist==$PYTEST_XDIST_VERSION PyYAML==$PYYAML_VERSION ruff==$RUFF_VERSION mypy==$MYPY_VERSION"
 
 # A venv is bound to its path, so it is made in place. A file that is written last lists its packages. New packages are added
 # to the existing venv, because other runs may be using it.
@@ -173,23 +192,6 @@ setup_debian() {
   fill "$DEBIAN_DIR" make_debian || die "debootstrap failed"
 }
 
-setup_cluster() {
-  setup_image
-  local need=()
-  have cc || need+=(build-essential)
-  have pkg-config || need+=(pkg-config)
-  have python3 || need+=(python3)
-  have ip || need+=(iproute2)
-  have openssl || need+=(openssl)
-  have nft || need+=(nftables)
-  have mkfs.xfs || need+=(xfsprogs)
-  [ -e /usr/include/seccomp.h ] || need+=(libseccomp-dev)
-  apt_install "${need[@]}"
-  setup_go
-  "$REPO_DIR/tests/cluster/build.sh"
-  say "test cluster ready: $KUBERNETES_DIR"
-}
-
 build_helm() {
   say "building Helm $HELM_VERSION (once; about 3 minutes)"
   GOBIN=$1 CGO_ENABLED=0 go install -trimpath -ldflags "-s -w" "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION"
@@ -200,6 +202,11 @@ setup_helm() {
   fill "$HELM_DIR" build_helm || die "Helm could not be built"
   say "Helm ready: $HELM_DIR/helm"
 }
+
+fetch_helm() { from_conda "kubernetes-helm=$PACKAGED_HELM_VERSION" helm "$1" && mv "$1/bin/helm" "$1" && rmdir "$1/bin"; }
+
+# A release is packed with the newest Helm. For the tests, a built one is enough.
+setup_any_helm() { [ -d "$HELM_DIR" ] || fill "$PACKAGED_HELM_DIR" fetch_helm || setup_helm; }
 
 build_s3() {
   say "building versitygw $VERSITYGW_VERSION (once; about 3 minutes)"
@@ -224,9 +231,7 @@ setup_azure() {
 
 # unpack_programs PACKAGE... DIR: an installation would start a server on this machine.
 unpack_programs() (
-  cd "${!#}" && mkdir packages && cd packages && apt-get download -qq -o APT::Sandbox::User=root "${@:1:$#-1}" || exit 1
-  for package in *.deb; do dpkg -x "$package" . || exit 1; done
-  mv usr/bin/* .. && cd .. && rm -r packages
+  cd "${!#}" && mkdir packages && cd packages && unpack_packages "${@:1:$#-1}" && mv usr/bin/* .. && cd .. && rm -r packages
 )
 
 fetch_prometheus() {
@@ -249,13 +254,8 @@ KERBEROS_PACKAGES="krb5-kdc krb5-admin-server krb5-user libkadm5srv-mit12 libkad
 
 fetch_kerberos() {
   say "fetching Debian's krb5-kdc"
-  (
-    cd "$1" || exit 1
-    # shellcheck disable=SC2086 # the packages are split on purpose
-    apt-get download -qq -o APT::Sandbox::User=root $KERBEROS_PACKAGES || exit 1
-    for package in *.deb; do dpkg -x "$package" . && rm "$package" || exit 1; done
-    rm -rf etc lib
-  )
+  # shellcheck disable=SC2086 # the packages are split on purpose
+  (cd "$1" && unpack_packages $KERBEROS_PACKAGES && rm -rf etc lib)
 }
 
 setup_kerberos() {
@@ -295,24 +295,35 @@ setup_consistency() {
 # For the operator's status page.
 setup_browser() { have chromium || apt_install chromium; }
 
-setup_test() {
+setup_check() {
   setup_build
   have shellcheck || apt_install shellcheck
-  have ip || apt_install iproute2
-  have openssl || apt_install openssl
-  have curl || apt_install curl
-  have nc.openbsd || apt_install netcat-openbsd
+  have mkfs.ext4 || apt_install e2fsprogs
+  setup_python
+}
+
+setup_test() {
+  setup_check
+  local need=()
+  have ip || need+=(iproute2)
+  have openssl || need+=(openssl)
+  have curl || need+=(curl)
+  have nc.openbsd || need+=(netcat-openbsd)
+  apt_install "${need[@]}"
   setup_image
   setup_java
-  setup_python
-  setup_helm
+  setup_any_helm
   setup_prometheus
+  # Without root no cluster can start, and the tests say so.
+  [ -n "${E2E_KUBECONFIG:-}" ] || [ "$(id -u)" != 0 ] || setup_cluster
   say "test tools ready: Java server $ZOOKEEPER_VERSION, kazoo $KAZOO_VERSION"
 }
 
 setup_full() {
   setup_test
   fill_deny
+  setup_helm
+  setup_newest
   setup_oldest
   setup_cert_manager
   setup_released
@@ -324,25 +335,26 @@ setup_full() {
   setup_applications
   setup_browser
   setup_acceptance
-  setup_release_tests
   setup_site
 }
 
 case "${1:-test}" in
 build) setup_build ;;
+check) setup_check ;;
 bench) setup_build && setup_java && setup_python && setup_chdb ;;
 test) setup_test ;;
 full) setup_full ;;
-deny) setup_deny ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_cluster; } ;;
+deny) setup_deny && setup_python ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_newest; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;
+newest) setup_newest ;;
 oldest) setup_oldest ;;
 image) setup_programs ;;
 deploy) setup_deploy ;;
 release) setup_release ;;
-release-tests) setup_release_tests ;;
+release-tests) setup_test && setup_release_tests ;;
 site) setup_site ;;
 debian) setup_debian ;;
 helm) setup_helm ;;
@@ -351,5 +363,5 @@ azure) setup_azure ;;
 prometheus) setup_prometheus ;;
 kerberos) setup_kerberos ;;
 released) setup_build && setup_released ;;
-*) die "usage: setup.sh build|bench|test|full|deny|e2e|acceptance|applications|cluster|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
+*) die "usage: setup.sh build|check|bench|test|full|deny|e2e|acceptance|applications|cluster|newest|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
 esac

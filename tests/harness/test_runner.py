@@ -1,46 +1,118 @@
-"""What the runner reads from the logs of its stages."""
+"""The runner finds each way in which a run could be green without its tests."""
 
+import json
 import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
 
-from runner import dependencies
-from runner.outcome import counted, failures, read_log
-from runner.stages import Level, Stage, stages
+import pytest
+from runner import cargo, dependencies, report, results
+from runner.execution import Ending, run_all
+from runner.progress import Sources
+from runner.results import Result
+from runner.stages import Stage, stages
+from runner.suites import STAGE_OF, Level, may_hold, stages_of
+from zkharness.places import REPO
 
-CARGO = """
-     Running unittests src/operator/lib.rs (target/debug/deps/zk_core-99afd6a3bef718ab)
-test result: ok. 104 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.31s
-     Running tests/server/main.rs (/elsewhere/debug/deps/server-d7d6405d36f86879)
-test acts::a_drain ... FAILED
-test result: FAILED. 43 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.18s
-"""
-PYTEST = """
-FAILED tests/client_kazoo/test_nodes.py::test_a_node[a b] - AssertionError: no
-ERROR tests/client_kazoo/test_nodes.py::test_b
-1 failed, 48 passed, 1 error in 10.88s
-"""
+PASSED, SKIPPED = Result("a.py::passes", "passed"), Result("b.py::needs_root", "skipped", "a cluster needs root")
 
 
-def test_counts_are_summed_over_programs():
-    cargo, pytest = counted(CARGO), counted(PYTEST)
-    assert (cargo.passed, cargo.failed, cargo.skipped) == (147, 1, 2)
-    assert (pytest.passed, pytest.failed, pytest.skipped) == (48, 2, 0)
+def verdicts(found: list[Result], listed: list[str], fault: str = "", strict: bool = False) -> dict[str, str]:
+    return {result.test: result.verdict for result in report.judged("k8s", found, listed, Ending(1, fault), strict)}
 
 
-def test_a_failed_test_comes_with_the_command_that_runs_it_alone():
-    assert failures(CARGO, "cargo test {target} -- {test}") == [("acts::a_drain", "cargo test --test server -- acts::a_drain")]
-    name = "tests/client_kazoo/test_nodes.py::test_a_node[a b]"
-    assert failures(PYTEST, "pytest {test}")[0] == (name, f"pytest '{name}'")
+def test_a_listed_test_that_did_not_run_has_failed():
+    assert verdicts([PASSED], [PASSED.test, "lost"]) == {PASSED.test: "passed", "lost": "failed"}
 
 
-def test_a_stage_that_breaks_without_counting_has_failed():
-    stage = Stage("x", Level.CHECK, ["x"], limit_s=7)
-    assert (read_log(stage, 1, "no such file", 1.0).failed, read_log(stage, 0, "", 1.0).note) == (1, "ran no test")
-    assert read_log(stage, None, CARGO.replace("FAILED", "ok"), 1.0).note == "ended after its limit of 7 s"
+def test_a_stage_that_breaks_without_a_failed_test_has_failed():
+    assert verdicts([PASSED], [PASSED.test], "exit code 2") == {PASSED.test: "passed", "stage k8s": "failed"}
 
 
-def test_each_level_contains_the_one_before():
-    check, test, full = ({stage.name for stage in stages(level)} for level in Level)
-    assert check < test < full
+def test_a_skipped_test_fails_in_ci_and_is_named_last_elsewhere():
+    assert verdicts([SKIPPED], [SKIPPED.test], strict=True) == {SKIPPED.test: "failed"}
+    assert report.closing({"k8s": [PASSED]}, []) == ["1 passed, 0 failed"]
+    closing = report.closing({"k8s": [PASSED, SKIPPED, SKIPPED]}, ["lints"])
+    assert closing == ["1 passed, 0 failed, 2 skipped", "NOT RUN: 2 tests of k8s (a cluster needs root); lints (not selected)"]
+
+
+@pytest.mark.parametrize("markers", [(), ("slice",), ("full",)])
+@pytest.mark.parametrize("file", [*(f"{place}/main.rs" for place in STAGE_OF), "tests/new/test_new.py", "server/cli/src/main.rs"])
+def test_each_level_contains_the_one_before_and_the_full_one_has_each_test(file, markers):
+    check, test, full, release = (stages_of(file, markers, level) for level in Level)
+    assert set(check) <= set(test) <= set(full) and full and not release
+    for level, found in zip(Level, (check, test, full), strict=False):
+        assert set(found) <= {stage.name for stage in stages(level)} and all(may_hold(stage, file) for stage in found)
+
+
+def test_make_test_runs_the_operator_on_kubernetes():
+    assert stages_of("tests/k8s_operator/test_rollout.py", ["slice"], Level.TEST) == ["k8s"]
+
+
+def test_the_tests_of_programs_are_found_like_those_of_libraries():
+    def message(kind: str, test: bool) -> str:
+        built = {"profile": {"test": test}, "executable": "/built", "manifest_path": "/cli/Cargo.toml"}
+        return json.dumps({"reason": "compiler-artifact", "target": {"kind": [kind], "name": "zk-cli", "src_path": f"/{kind}.rs"}} | built, separators=(",", ":"))
+
+    found = cargo.programs("\n".join(["   Compiling zk-cli", message("bin", True), message("lib", True), message("example", False)]))
+    assert {source.name: program.selection.split()[-1] for source, program in found.items()} == {"bin.rs": "--bin=zk-cli", "lib.rs": "--lib"}
+    assert {REPO / "server/cli/src/main.rs", REPO / "tests/load/src/main.rs"} <= cargo.targets()
+
+
+def test_a_stage_waits_for_others_and_does_not_run_without_what_it_needs(tmp_path):
+    chosen = [
+        Stage("late", ["test", "-e", str(tmp_path / "made")], after=("broken",)),
+        Stage("broken", ["sh", "-c", f"sleep 0.3; touch {tmp_path / 'made'}; exit 5"], has_tests=False),
+        Stage("needy", ["true"], needs=("broken",)),
+    ]
+    faults = {name: ending.fault for name, ending in run_all(chosen, tmp_path, lambda *_: None).items()}
+    assert faults == {"late": "", "broken": "exit code 5", "needy": "not run: broken failed"}
+
+
+def test_a_result_that_a_stop_has_cut_is_left_out(tmp_path):
+    file = tmp_path / "results"
+    results.replace(file, [PASSED, SKIPPED])
+    file.write_text(file.read_text()[:-9])
+    assert results.read(file) == [PASSED]
+
+
+FILES = ["server/core/src/client/tests/reads.rs", "tests/harness/zkharness/servers.py", "docs/runbook.md", "server/tests/server/common/ports.rs"]
+TESTS = ["tests/backup/test_agent.py", "tests/k8s_operator/test_runbook.py", "server/tests/server/acts.rs", "tests/tidy/main.rs"]
+
+
+@pytest.mark.parametrize(("changed", "repeated"), [(0, "0123"), (1, "0123"), (2, "13"), (3, "0123"), (4, "03"), (5, "13"), (6, "23")])
+def test_a_change_repeats_the_tests_that_use_the_file_and_no_others(tmp_path, changed, repeated):
+    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
+    for name in FILES + TESTS:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text('"docs/runbook.md"' if "test_runbook" in name else "")
+    before = Sources(tmp_path)
+    passed = [Result(f"{name}::test", "passed", sources=before.of(name)) for name in TESTS]
+    with open(tmp_path / (FILES + TESTS)[changed], "a") as file:
+        file.write("changed")
+    after = Sources(tmp_path)
+    assert "".join(str(number) for number, result in enumerate(passed) if not after.still_holds(result)) == repeated
+    assert not before.still_holds(Result(passed[0].test, "failed", sources=passed[0].sources))
+
+
+def test_programs_under_test_ignore_no_signal_of_a_terminal():
+    check = "import signal, sys; sys.exit(signal.SIG_IGN in map(signal.getsignal, (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT)))"
+    start = f"from runner.plugin import reset_signals; import os; reset_signals(); os.execv({sys.executable!r}, ['python', '-c', {check!r}])"
+    ignoring = ["env", f"--ignore-signal={signal.SIGHUP:d},{signal.SIGINT:d},{signal.SIGQUIT:d}", sys.executable, "-c"]
+    assert [subprocess.run([*ignoring, code], cwd=Path(__file__).parent).returncode for code in (check, start)] == [1, 0]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="the sandbox needs root")
+def test_the_sandbox_has_its_own_disk_and_memory_and_keeps_the_files_of_a_failure(tmp_path):
+    script = 'df --output=size --block-size=G "$TMPDIR" | tail -1; head -1 /proc/meminfo; echo "$TMPDIR"; echo evidence >"$TMPDIR/log"; exit $0'
+    for code in (0, 1):
+        command = [REPO / "tests/harness/sandbox.sh", "sh", "-c", script, str(code)]
+        done = subprocess.run(command, env=os.environ | {"TMPDIR": str(tmp_path)}, capture_output=True, text=True)
+        size, _, memory, _, folder = done.stdout.split()
+        assert (done.returncode, size, int(memory)) == (code, "63G", 16 << 20), done.stderr
+        assert [file.read_text() for file in Path(folder).glob("log")] == ["evidence\n"] * code
 
 
 def test_changed_manifests_begin_with_the_newest_dependencies_of_their_toolchain(tmp_path, monkeypatch):

@@ -1,16 +1,11 @@
 """The ensembles in which the incidents happen."""
 
-import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-
-# The relays are those of the tests of consistency.
-sys.path.append(str(Path(__file__).resolve().parents[1] / "consistency"))
-
-from scene import Scene  # noqa: E402
-from zkharness.servers import OURS, Ensemble  # noqa: E402
+from scene import Scene
+from zkharness.servers import OURS, Ensemble
 
 
 @pytest.fixture(scope="session")

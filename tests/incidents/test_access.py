@@ -32,8 +32,7 @@ NEW_SCREEN = "\x1b[H\x1b[J"
 def on_terminal(zoo: Scene, command: str, *arguments: str) -> str:
     """What a terminal gets. At the second screen of a live command, the user presses Ctrl-C."""
     screen, terminal = pty.openpty()
-    # A background job of a script ignores SIGINT, and so do its children. A command that a user types does not.
-    words = ["env", "--default-signal=INT", server_binary(), command, *zoo.target, *arguments]
+    words = [server_binary(), command, *zoo.target, *arguments]
     with subprocess.Popen(words, cwd=zoo.folder, stdout=terminal, stderr=terminal) as process, open(screen, "rb", 0) as file:
         os.close(terminal)
         shown = b""

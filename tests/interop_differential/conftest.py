@@ -1,14 +1,8 @@
 """Two servers that should not differ."""
 
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-
-from zkharness import servers  # noqa: E402
+from zkharness import servers
 
 
 @pytest.fixture

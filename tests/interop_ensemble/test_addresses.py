@@ -26,10 +26,11 @@ def accepts(host: str, port: int) -> bool:
 def own_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = tmp_path / "hosts"
     hosts.write_text(f"{HOSTS}127.0.0.1 {socket.gethostname()}\n")
-    prefix = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts)]
+    # Without RESOLV_MULTI, the machine's host.conf decides whether a name may have two lines.
+    prefix = ["env", "RESOLV_MULTI=on", "unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts)]
     found = subprocess.run([*prefix, "getent", "ahosts", "both"], capture_output=True, text=True)
     if not {"::1", "127.0.0.1"} <= set(found.stdout.split()):
-        pytest.skip(f"needs a user namespace, IPv6, and `multi on` in /etc/host.conf: {found.stderr}")
+        pytest.skip(f"needs a user namespace and IPv6: {found.stderr}")
     command = servers.command
     monkeypatch.setattr(servers, "command", lambda impl, config: [*prefix, *command(impl, config)])
 

@@ -107,6 +107,10 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path):
             reader.note_time()
             zk.delete("/precious")
         wait_until(lambda: zoo.status()["backup"]["lastRecoverabilityPoint"] >= reader.values[TIME], 120, "the time is copied", pause_s=1)
+        reader.run("kubectl apply -f examples/restore.yaml")
+        restored = ZkEnsemble(namespace, "restored").wait()
+        assert restored.served_by("restored-0", "/precious") == b"here"
+        restored.delete()
         assert "restored: " in reader.follow("Under the old name")
         assert {zoo.served_by(pod, "/precious") for pod in zoo.pods()} == {b"here"}
         zoo.wait("BackupHealthy")

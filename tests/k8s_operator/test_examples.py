@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
@@ -22,17 +23,35 @@ ZONE = "topology.kubernetes.io/zone"
 REFUSED = (AuthFailedError, ConnectionLoss, KazooTimeoutError, SessionClosedRequireSaslError)
 
 
+# These need Secrets, a store or another ensemble. Every other file must start as it is.
+STARTED_BY = {
+    "applications/clickhouse.yaml": "test_applications.py::test_an_application_gets_a_chroot_that_outlives_the_resource",
+    "applications/with-proxy.yaml": "test_sidecar.py::test_the_application_of_the_example_keeps_its_connection_in_a_rollout",
+    "backup.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
+    "migration.yaml": "test_migration.py::test_the_example_follows_the_old_ensemble",
+    "production.yaml": "test_examples.py::test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls",
+    "restore-same-name.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
+    "restore.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
+    "tls.yaml": "test_cert_manager.py::test_members_form_a_quorum_clients_verify_their_names_and_the_ensemble_grows",
+}
+# tests/drop_in starts each zoo.cfg.
+MANIFESTS = sorted(str(path.relative_to(EXAMPLES)) for path in EXAMPLES.rglob("*") if path.is_file() and path not in EXAMPLES.glob("*.cfg"))
+
+
 @pytest.mark.slice
 def test_the_api_server_takes_every_example(crd, namespace):
-    for path in sorted(EXAMPLES.glob("*.yaml")):
-        namespace.kubectl("apply", "--dry-run=server", "--validate=strict", "-f", path)
+    namespace.kubectl("apply", "--dry-run=server", "--validate=strict", *(f"--filename={EXAMPLES / name}" for name in MANIFESTS))
+    for name, test in STARTED_BY.items():
+        file, _, function = test.partition("::")
+        assert name in MANIFESTS and f"def {function}(" in Path(__file__).with_name(file).read_text(), test
 
 
-def test_the_least_there_is_to_say_is_enough(operator, namespace):
-    namespace.kubectl("apply", "-f", EXAMPLES / "minimal.yaml")
-    namespace.kubectl("wait", "--for=condition=Ready", "zke/zoo", "--timeout=120s", timeout_s=130)
-    with client(namespace.service_address("zoo")) as zk:
-        assert zk.exists("/zookeeper")
+@pytest.mark.parametrize("name", [name for name in MANIFESTS if name not in STARTED_BY])
+def test_an_example_starts_as_it_is(operator, namespace, name):
+    namespace.kubectl("apply", "-f", EXAMPLES / name)
+    (ensemble,) = namespace.list("zke")
+    with client(ZkEnsemble(namespace, ensemble).wait().address()) as zk:
+        assert zk.get(zk.create("/written", b"here"))[0] == b"here"
 
 
 @pytest.fixture

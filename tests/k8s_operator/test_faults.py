@@ -7,7 +7,7 @@ from zkharness.divergence import make_divergent
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 
 def an_end_of_a_session(address):
@@ -24,7 +24,6 @@ def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(op
     with writing(zoo.address(), 2) as writers:
         volume = make_divergent(zoo)
         zoo.wait_resynced(volume.pod)
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert {"MembersDivergent", "MemberFenced", "MemberResyncing"} <= set(namespace.reasons("zoo"))
     assert "quarantine" in volume.shell("ls ..") and zoo.served_by(volume.pod, "/lost") == b"by one"
     counted = f'zk_ensemble_resyncs_total{{namespace="{namespace.name}",ensemble="zoo",result="done"}} 1'

@@ -8,10 +8,12 @@ from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.kubernetes import secret
 from zkharness.resources import ZkEnsemble
-from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.servers import REPO, wait_until
+from zkharness.writers import assert_nothing_lost, writing
 
 PATIENT = {"timeout": 60, "connection_retry": {"max_tries": -1, "delay": 0.1, "max_delay": 0.5}}
+# The session timeout of writers while Java servers stop. It is shorter than the hook of a voter that lingers.
+PROMOTION_S = 20
 CONFIG = {"maxSessionTimeout": "60000", "syncLimit": "20", "initLimit": "40"}
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule required"
 JAAS = f'QuorumServer {{ {MODULE} user_peer="pw"; }};\nQuorumLearner {{ {MODULE} username="peer" password="pw"; }};\n'
@@ -20,6 +22,17 @@ JAAS = f'QuorumServer {{ {MODULE} user_peer="pw"; }};\nQuorumLearner {{ {MODULE}
 def wait_writes(writers):
     before = [writer.history.acknowledged() for writer in writers]
     wait_until(lambda: all(w.history.acknowledged() > count + 30 for w, count in zip(writers, before, strict=True)), 90, "further writes")
+
+
+def test_the_example_follows_the_old_ensemble(operator, namespace):
+    old = Bitnami(namespace)
+    old.apply([*old.servers(), "tickTime=2000"]).wait_modes()
+    with client(old.address()) as zk:
+        zk.create("/old", b"data")
+    namespace.kubectl("apply", "-f", "-", stdin=(REPO / "examples/migration.yaml").read_text().replace(".default.svc", f".{namespace.name}.svc"))
+    zoo = ZkEnsemble(namespace).wait_message("Progressing", "move all clients to the Service zoo", 180)
+    with client(zoo.address()) as zk:
+        assert zk.get("/old")[0] == b"data"
 
 
 @pytest.mark.timeout(900)
@@ -33,7 +46,7 @@ def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, n
         wait_until(lambda: zoo.status()["rollout"]["updated"] == "3/3" and zoo.status()["readyReplicas"] == 3, 120, "all follow", pause_s=0.5)
         wait_until(lambda: "clients on old servers: 1" in namespace.zk("status", "zoo"), 30, "the old client is shown", pause_s=0.5)
         assert "serving, migrating" in operator.get("/") and "Lag behind the old ensemble" in operator.get("/")
-    with writing(zoo.address(), 2, "there") as there, client(zoo.address(), **PATIENT) as holder:
+    with writing(zoo.address(), 2, "there", timeout=PROMOTION_S) as there, client(zoo.address(), **PATIENT) as holder:
         holder.create("/lock", ephemeral=True)
         namespace.zk("promote", "zoo")
         zoo.wait_message("Progressing", f"scale statefulset {NAME} --replicas=0")
@@ -43,7 +56,6 @@ def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, n
         zoo.wait_rolled_out()
         wait_writes(there)
         assert holder.retry(holder.exists, "/lock").ephemeralOwner == holder.client_id[0]
-    print(f"longest gap of a writer during the promotion: {longest_gap_s(there) * 1000:.0f} ms")
     assert zoo.status()["configuration"]["voters"] == [81, 82, 83]
     assert_old_voters_stay_apart(old, zoo)
     back = go_back(namespace, old, zoo)
@@ -57,13 +69,12 @@ def test_the_members_take_over_while_the_last_old_voter_lingers(operator, namesp
     old.apply(old.servers()).wait_modes()
     zoo = ZkEnsemble(namespace, config=CONFIG, bootstrap={"ensemble": {"servers": old.servers()}, "promote": True})
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
-    with writing(zoo.address(), 2) as writers:
+    with writing(zoo.address(), 2, timeout=PROMOTION_S) as writers:
         wait_writes(writers)
         old.scale(0)
         wait_until(lambda: zoo.status().get("leader"), 90, "a leader", pause_s=0.5)
         assert f"{NAME}-0" in namespace.list("pods")
         wait_writes(writers)
-    print(f"longest gap of a writer during the promotion: {longest_gap_s(writers) * 1000:.0f} ms")
     assert_nothing_lost(zoo.wait_rolled_out().address(), [writer.history for writer in writers])
 
     zoo.delete()
@@ -89,7 +100,7 @@ def go_back(namespace, old, zoo):
     namespace.kubectl("delete", "pvc", *SELECTOR)
     ours = namespace.get("configmap", "zoo-members")["data"]["zoo.cfg.dynamic"].splitlines()
     old.apply([line.split(";")[0] for line in ours] + old.servers(":observer")).wait_modes(["observer"] * 3)
-    with writing(old.address(), 2, "back") as writers:
+    with writing(old.address(), 2, "back", timeout=PATIENT["timeout"]) as writers:
         wait_writes(writers)
         namespace.zk("pause", "zoo")
         for pod in sorted(set(zoo.pods()) - {zoo.leader()}):
@@ -100,7 +111,6 @@ def go_back(namespace, old, zoo):
         old.scale(0).wait_gone()
         old.apply(old.servers()).wait_modes()
         wait_writes(writers)
-    print(f"longest gap of a writer on the way back: {longest_gap_s(writers) * 1000:.0f} ms")
     return writers
 
 
@@ -117,7 +127,8 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     source = {"servers": old.servers(), "tls": {"secretName": "old-tls"}, "auth": {"secretName": "old-auth"}}
     zoo = ZkEnsemble(namespace, config=CONFIG, observers=1, tls={"quorum": {"secretName": "new-tls"}}, bootstrap={"ensemble": source, "promote": True})
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
-    with writing(zoo.address(), 1) as writers:
+    # All old voters are down at once.
+    with writing(zoo.address(), 1, outage=True) as writers:
         namespace.kubectl("delete", "pod", *SELECTOR)
         old.wait_modes()
         wait_writes(writers)
@@ -137,7 +148,7 @@ def test_the_newest_volume_of_a_stopped_ensemble_is_taken_over(operator, namespa
     old.apply(old.servers())
     zoo = ZkEnsemble(namespace, bootstrap={"volumes": {"preset": "Confluent", "name": NAME}}).apply()
     zoo.wait_message("Progressing", f"has 0 claims called datadir-{NAME}-N: correct name, preset")
-    with writing(old.wait_modes().address(), 1) as writers:
+    with writing(old.wait_modes().address(), 1, timeout=PROMOTION_S) as writers:
         zoo.apply(bootstrap={"volumes": {"preset": "Bitnami"}}).wait_message("Progressing", "scale the old ensemble to 0")
         wait_writes(writers)
         old.scale(2).wait_modes(["follower", "leader"])

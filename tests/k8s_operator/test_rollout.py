@@ -5,7 +5,7 @@ import json
 import pytest
 from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 NO_SUCH_IMAGE = "ghcr.io/zkensemble/zk-server:never-built"
 
@@ -22,7 +22,6 @@ def test_a_restart_takes_the_leader_last_and_costs_writers_moments(operator, nam
         zoo.annotate("restartedAt", "once")
         wait_until(lambda: len(zoo.restarted()) == 3, 180, "three restarts", pause_s=0.5)
         zoo.wait_rolled_out()
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert sorted(zoo.restarted()) == [1, 2, 3] and zoo.restarted()[-1] == last
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     for name in zoo.pods():
@@ -39,7 +38,6 @@ def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules
         zoo.wait("QuorumSynced")
         namespace.kubectl("delete", "pod", old, "--grace-period=0", "--force")
         zoo.wait_rolled_out()
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert len(set(revisions(zoo).values())) == 1
     restarted = zoo.restarted()
     assert len(restarted) == len(set(restarted)), f"no member twice: {restarted}"
@@ -55,7 +53,6 @@ def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespa
         operator.kill()
         operator.start()
         zoo.wait_rolled_out()
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert sorted(zoo.restarted()) == [1, 2, 3]
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 

@@ -6,7 +6,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 
 def scale(zoo, replicas):
@@ -28,14 +28,13 @@ def test_members_come_and_go_while_clients_write(operator, namespace, sizes):
     with writing(zoo.address(), 2) as writers:
         for replicas in sizes[1:]:
             scale(zoo, replicas)
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert sorted(namespace.list("pvc")) == [f"data-zoo-{ordinal}" for ordinal in range(max(sizes))]
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
 def test_all_pods_deleted_at_once_come_back_with_everything(operator, namespace):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
-    with writing(zoo.address(), 2) as writers:
+    with writing(zoo.address(), 2, outage=True) as writers:
         time.sleep(2)
         namespace.kubectl("delete", "pod", *zoo.pods(), "--wait=false")
         wait_until(lambda: zoo.condition("Available")["status"] != "True", 60, "no member serves", pause_s=0.1)

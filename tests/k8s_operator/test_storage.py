@@ -5,7 +5,7 @@ from zkharness.kubernetes import machine
 from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 
 def capacities(namespace):
@@ -102,7 +102,6 @@ def test_a_leader_whose_disk_fills_hands_over_and_its_volume_grows(operator, nam
         wait_until(lambda: capacities(namespace)[f"data-{leader}"] == "256Mi", 90, "the volume has grown", pause_s=0.5)
         wait_until(lambda: zoo.condition("StorageHealthy")["status"] == "True", 90, "room again", pause_s=0.5)
         zoo.wait_rolled_out()
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     # It may grow before its member has found its disk full.
     assert "VolumeGrowing" in namespace.reasons("zoo")
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])

@@ -8,7 +8,7 @@ from zkharness import certificates
 from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.resources import ZkEnsemble
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 SECRET = "zoo-tls"
 ADMIN_PORT = 8080
@@ -59,7 +59,6 @@ def test_a_running_ensemble_comes_to_tls_while_clients_write(operator, namespace
         options = certificates.options(authority, identity)
         with writing(secure_address(namespace), 1, "secure", **options) as protected:
             zoo.apply(tls={"quorum": {"secretName": SECRET}}).wait_rolled_out(600)
-    print(f"longest gap of a writer: {longest_gap_s(plain + protected) * 1000:.0f} ms")
     # Once for the port of clients, and three times on the way to TLS between members.
     assert len(zoo.restarted()) == 12
     assert_nothing_lost(zoo.address(), [writer.history for writer in plain + protected])

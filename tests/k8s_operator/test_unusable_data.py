@@ -7,7 +7,7 @@ from zkharness.clients import client
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 # Each damage to a volume, with the message of its member.
 DAMAGE = {
@@ -38,7 +38,6 @@ def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, name
         message = zoo.wait_reason("EpochFilesHealthy", "DataUnusable")
         assert f"member {member_id(volume.pod)}: its data cannot be used: history has a gap" in message, message
         zoo.wait_resynced(volume.pod)
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     assert zoo.served_by(volume.pod, "/lost") == b"later" and "quarantine" in volume.shell("ls ..")
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 

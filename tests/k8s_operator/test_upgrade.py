@@ -12,7 +12,7 @@ from zkharness.kubernetes import secret
 from zkharness.places import REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 
 @pytest.fixture(scope="module", params=["8d58c3f", "fc38864"])
@@ -53,7 +53,6 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
         # Only the user starts the upgrade of a pinned server.
         pinned.apply(version=None)
         pinned.wait_restarted(3)
-    print(f"longest gap of a writer: {longest_gap_s([*writers, *others]) * 1000:.0f} ms")
     assert release(pinned) == release(changed[0])
     assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pinned.pods().values()}.isdisjoint({commit})
     assert_nothing_lost(changed[0].address(), [writer.history for writer in writers])

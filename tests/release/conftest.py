@@ -1,7 +1,6 @@
 """A release of this checkout, and a registry."""
 
 import os
-import signal
 import subprocess
 from pathlib import Path
 
@@ -38,8 +37,3 @@ def start_registry(tmp_path):
     yield start
     for registry in started:
         registry.stop()
-
-
-@pytest.fixture(scope="session", autouse=True)
-def fixtures_end_on_sigterm():
-    signal.signal(signal.SIGTERM, lambda *_: pytest.exit("stopped", 128 + signal.SIGTERM))

@@ -11,7 +11,7 @@ from zkharness.ports import free_port
 from zkharness.servers import listens, wait_until
 
 # The first of these tests waits for the build of the release.
-WITH_A_BUILD = [pytest.mark.full, pytest.mark.timeout(7200)]
+WITH_A_BUILD = [pytest.mark.release, pytest.mark.timeout(7200)]
 USER, PASSWORD = "publisher", "secret"
 # The password with bcrypt.
 HASH = "$2b$04$eGwMzleMMhLfULJACbm8x.m4Sd7q21DF1IFL9wGmn7mm0KgkMqIqK"

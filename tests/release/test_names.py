@@ -82,7 +82,7 @@ def test_the_chart_has_no_ignored_file_and_no_time(tmp_path, monkeypatch):
     assert chart.archive(Registry.parse("example.com"), VERSION, tmp_path).read_bytes() == content
 
 
-@pytest.mark.full
+@pytest.mark.release
 def test_the_workflows_are_valid_and_call_only_make():
     workflows = sorted((REPO / ".github/workflows").iterdir())
     call("actionlint", *workflows)

@@ -1,4 +1,4 @@
-//! Tests that the documents match the repository, and that each example and scenario is used.
+//! Tests that the documents match the repository, and that each scenario is used.
 //!
 //! A map is the fenced block under the heading `## Map`: the first word of each line is a path, from the root of the
 //! repository or from the document's own folder.
@@ -72,7 +72,7 @@ fn files_below(folder: &str) -> Vec<String> {
     source::all().into_iter().map(|s| s.path).filter(|path| path.starts_with(&prefix)).collect()
 }
 
-/// Source that may make use of an example or a scenario: tests, and code that holds tests.
+/// Source that may make use of a scenario: tests, and code that holds tests.
 fn is_test_source(file: &Source) -> bool {
     let code = file.has_extension(&["rs", "py", "java"]);
     code && !file.path.starts_with("tests/tidy/")
@@ -99,34 +99,10 @@ fn unused_files(folder: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_example_is_used_by_a_test() {
-    assert!(!files_below("examples").is_empty(), "examples/ is empty");
-    let unused = unused_files("examples");
-    assert!(unused.is_empty(), "no test uses: {}", unused.join(", "));
-}
-
-#[test]
 fn every_scenario_is_played_by_a_test() {
     assert!(!files_below("server/sim/scenarios").is_empty(), "there are no scenarios");
     let unused = unused_files("server/sim/scenarios");
     assert!(unused.is_empty(), "no test plays: {}", unused.join(", "));
-}
-
-#[test]
-fn every_folder_of_python_tests_is_a_stage_of_the_runner() {
-    let stages = std::fs::read_to_string(root().join("tests/harness/runner/stages.py")).expect("the stages");
-    let is_test = |path: &&String| {
-        path.ends_with(".py") && path.rsplit('/').next().is_some_and(|n| n.starts_with("test_"))
-    };
-    for path in files_below("tests").iter().filter(is_test) {
-        let folder = path.rsplit_once('/').map(|(dir, _)| dir).expect("a folder");
-        let name = folder.trim_start_matches("tests/");
-        let named = [format!("\"{name}\""), format!("\"{folder}\"")];
-        assert!(
-            named.iter().any(|call| stages.contains(call)),
-            "{folder} is in no stage of runner/stages.py"
-        );
-    }
 }
 
 #[test]

@@ -11,9 +11,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from zkharness.places import CACHE, REPO
-
-from .stages import TARGET
+from zkharness.places import CACHE, REPO, TARGET
 
 BUILDS = CACHE / "dependencies"
 SIZE_MAX = 6 << 30

@@ -1,43 +1,54 @@
-"""Which stages of the full level have passed for the present sources, so that a run that was stopped goes on where it was."""
+"""Which files a test depends on. A test of the full level that has passed runs again only after one of them has changed."""
 
 import hashlib
-import json
+import re
 import subprocess
-from dataclasses import asdict
+from functools import cached_property
+from pathlib import Path
 
-from zkharness.places import REPO
+from .results import Result
 
-from .outcome import Outcome
-from .stages import LOGS
-
-FILE = LOGS / "full.json"
-
-
-def sources() -> str:
-    """A hash of all files that are not ignored, or an empty text outside a git checkout. Runs write into documents, so these do not count."""
-    listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=REPO, capture_output=True)
-    if listed.returncode != 0:
-        return ""
-    found = hashlib.sha256()
-    for name in sorted(set(filter(None, listed.stdout.split(b"\0")))):
-        path = REPO / name.decode()
-        if path.suffix == ".md":
-            continue
-        found.update(name + b"\0" + (hashlib.sha256(path.read_bytes()).digest() if path.is_file() else b""))
-    return found.hexdigest()
+SUITE = re.compile(r"(?:.*/)?tests/[^/]+(?=/)")
+# Tests of other folders use these files too.
+SHARED = re.compile(r"tests/(cluster|load|client_java/dev)/|tests/(harness|consistency)/(?!test_)|.*/(common|golden)/")
+# These read all files.
+OF_EVERYTHING = ("tests/docs", "tests/lints", "tests/tidy")
+# Runs write into it.
+COUNTS = "docs/compatibility.md"
 
 
-def passed_before() -> dict[str, Outcome]:
-    """The stages that passed in an earlier run of the same sources."""
-    known = json.loads(FILE.read_text()) if FILE.exists() else {}
-    present = sources()
-    if not known or not present or known["sources"] != present:
-        return {}
-    return {name: Outcome(**outcome) for name, outcome in known["passed"].items()}
+def suite_of(file: str) -> str:
+    """The folder of tests that has this file, or an empty text for a file of the product."""
+    found = SUITE.match(file)
+    return found[0] if found and (file.startswith("tests/") or "/src/" not in found[0]) else ""
 
 
-def remember(name: str, outcome: Outcome) -> None:
-    if outcome.failed or not outcome.passed:
-        return
-    passed = passed_before() | {name: outcome}
-    FILE.write_text(json.dumps({"sources": sources(), "passed": {name: asdict(one) for name, one in passed.items()}}, indent=1))
+class Sources:
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self.hashes: dict[str, str] = {}
+
+    @cached_property
+    def files(self) -> dict[str, bytes]:
+        """All files that git does not ignore. Outside a checkout there are none."""
+        listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=self.root, capture_output=True, text=True)
+        return {name: (self.root / name).read_bytes() for name in sorted(set(listed.stdout.split("\0"))) if (self.root / name).is_file()}
+
+    def used_by(self, suite: str) -> list[str]:
+        if suite in OF_EVERYTHING:
+            return list(self.files)
+        code = [name for name in self.files if not name.endswith(".md") and (suite_of(name) in ("", suite) or SHARED.match(name))]
+        reads_documents = any(b'.md"' in self.files[name] for name in code if suite_of(name) == suite)
+        return code + [name for name in self.files if reads_documents and name.endswith(".md") and name != COUNTS]
+
+    def of(self, test: str) -> str:
+        suite = suite_of(test.partition("::")[0])
+        if suite not in self.hashes:
+            found = hashlib.sha256()
+            for name in self.used_by(suite):
+                found.update(name.encode() + b"\0" + hashlib.sha256(self.files[name]).digest())
+            self.hashes[suite] = found.hexdigest()[:16] if self.files else ""
+        return self.hashes[suite]
+
+    def still_holds(self, result: Result) -> bool:
+        return result.verdict == "passed" and result.sources != "" and result.sources == self.of(result.test)

@@ -1,6 +1,6 @@
 """Kubernetes as tests use it: kubectl with a limit on every call, a namespace for each test, and what to look at when one fails.
 
-The cluster is the one that E2E_KUBECONFIG names; `tests/cluster/cluster.py run` sets it.
+The cluster is the one that E2E_KUBECONFIG names; tests/k8s_operator/conftest.py sets it.
 """
 
 import contextlib

@@ -10,9 +10,12 @@ REPO = Path(__file__).resolve().parents[3]
 CACHE = Path(os.environ.get("ZKE_CACHE", Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "zkensemble"))
 VERSION: str = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 VERSIONS: dict[str, str] = dict(re.findall(r"^(\w+)=(\S+)$", (REPO / "tests/harness/versions.env").read_text(), re.M))
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
+VENV_PYTHON = CACHE / f"venv-kazoo-{VERSIONS['KAZOO_VERSION']}" / "bin" / "python"
 
 
 def kubernetes() -> Path:
-    """The folder of the cluster's programs. Its name depends on all that they are built from."""
-    script = REPO / "tests/harness/common.sh"
-    return Path(subprocess.check_output(["bash", "-c", '. "$0" && echo "$KUBERNETES_DIR"', str(script)], text=True).strip())
+    """The folder of the cluster's programs: the packaged ones, unless there are none or E2E_KUBERNETES=newest."""
+    script = '. "$0" && echo "$PACKAGED_KUBERNETES_DIR" && echo "$NEWEST_KUBERNETES_DIR"'
+    packaged, newest = map(Path, subprocess.check_output(["bash", "-c", script, str(REPO / "tests/harness/common.sh")], text=True).splitlines())
+    return packaged if packaged.exists() and os.environ.get("E2E_KUBERNETES") != "newest" else newest

@@ -4,11 +4,11 @@ import contextlib
 import threading
 import time
 
-from kazoo.client import KazooClient
+from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError
 from kazoo.handlers.threading import KazooTimeoutError
 
-from .clients import batches, client
+from .clients import SESSION_TIMEOUT_S, batches, client
 from .history import OK, UNKNOWN, WriterHistory, check
 from .servers import wait_until
 
@@ -28,25 +28,33 @@ def paths(name):
 class Writer(threading.Thread):
     """Creates numbered nodes, sequence nodes and counts, until told to stop."""
 
-    def __init__(self, name, hosts, **options):
+    def __init__(self, name, hosts, timeout=SESSION_TIMEOUT_S, **options):
         super().__init__(name=name, daemon=True)
         self.history = WriterHistory(name)
         self.hosts = hosts
+        self.timeout_s = timeout
         self.options = options
         self.stopping = threading.Event()
         self.failure = None
         self.longest_gap_s = 0.0
+        self.expired = False
 
     def run(self):
-        zk = KazooClient(hosts=self.hosts, timeout=8.0, connection_retry={"max_tries": -1, "delay": 0.02, "max_delay": 0.2}, randomize_hosts=True, **self.options)
+        retry = {"max_tries": -1, "delay": 0.02, "max_delay": 0.2}
+        zk = KazooClient(hosts=self.hosts, timeout=self.timeout_s, connection_retry=retry, randomize_hosts=True, **self.options)
         try:
             zk.start(timeout=60)
+            zk.add_listener(self._on_state)
             self._write(zk)
         except BaseException as error:  # noqa: BLE001 the test reports it
             self.failure = error
         finally:
+            zk.remove_listener(self._on_state)
             zk.stop()
             zk.close()
+
+    def _on_state(self, state):
+        self.expired |= state == KazooState.LOST
 
     def _write(self, zk):
         for path in paths(self.name):
@@ -59,6 +67,7 @@ class Writer(threading.Thread):
                 now = time.monotonic()
                 self.longest_gap_s, last = max(self.longest_gap_s, now - last), now
             time.sleep(PAUSE_S)
+        self.longest_gap_s = max(self.longest_gap_s, time.monotonic() - last)
 
     def _create(self, zk, number):
         """Repeats the create until an answer is known: `exists` after a lost answer means that it was done."""
@@ -129,9 +138,10 @@ def found(zk, names):
 
 
 @contextlib.contextmanager
-def writing(hosts, count, name="writer", **options):
+def writing(hosts, count, name="writer", outage=False, **options):
     """Writers that write while the caller disturbs their servers. They have stopped, and none has failed, when the block is over.
 
+    No session has expired, and no writer has paused for as long as its session timeout, unless the caller causes an `outage`.
     `options` are those of their kazoo clients."""
     writers = [Writer(f"{name}-{n}", hosts, **options) for n in range(count)]
     for writer in writers:
@@ -149,11 +159,10 @@ def writing(hosts, count, name="writer", **options):
         assert not writer.is_alive(), f"{writer.name} hangs"
         if writer.failure:
             raise writer.failure
-
-
-def longest_gap_s(writers):
-    """The longest time for which a writer had no write acknowledged."""
-    return max(writer.longest_gap_s for writer in writers)
+        print(f"longest pause of {writer.name}: {writer.longest_gap_s * 1000:.0f} ms")
+        if not outage:
+            assert not writer.expired, f"the session of {writer.name} has expired; its longest pause was {writer.longest_gap_s:.1f} s"
+            assert writer.longest_gap_s < writer.timeout_s, f"{writer.name} paused for {writer.longest_gap_s:.1f} s, which is beyond its session timeout"
 
 
 def assert_nothing_lost(hosts, histories):

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from zkharness.kubernetes import machine
 from zkharness.servers import mode, wait_until
-from zkharness.writers import assert_nothing_lost, longest_gap_s, writing
+from zkharness.writers import assert_nothing_lost, writing
 
 MEMBERS = Path(__file__).with_name("members.yaml")
 
@@ -24,7 +24,6 @@ def members(namespace):
 
 
 def assert_each_has_all(pods, writers):
-    print(f"longest gap of a writer: {longest_gap_s(writers) * 1000:.0f} ms")
     for pod in pods.values():
         assert_nothing_lost(f"{pod['status']['podIP']}:2181", [writer.history for writer in writers])
 

@@ -1,6 +1,0 @@
-"""The shared package is on the path."""
-
-import sys
-from pathlib import Path
-
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / "harness"), str(Path(__file__).resolve().parent)]

@@ -1,0 +1,20 @@
+"""Each worker of pytest has a cluster of its own, because tests drain nodes and change the definitions."""
+
+import os
+from collections.abc import Iterator
+
+import pytest
+from cluster import for_tests
+
+
+@pytest.fixture(scope="session", autouse=True)
+def cluster() -> Iterator[None]:
+    if os.environ.get("E2E_KUBECONFIG"):
+        yield
+        return
+    if os.geteuid() != 0:
+        pytest.skip("a cluster needs root")
+    with for_tests() as environment, pytest.MonkeyPatch.context() as patch:
+        for name, value in environment.items():
+            patch.setenv(name, value)
+        yield
