@@ -1,15 +1,10 @@
-#!/usr/bin/env python3
-"""Draws the throughput of standalone servers from the JSON of bench.py.
+"""Draws the throughput of standalone servers."""
 
-    bench_chart.py FIGURES.json > CHART.svg
-"""
-
-import json
-import sys
 from html import escape
-from pathlib import Path
 
 from bench_figures import NAMES, RATE, Figures
+from bench_servers import FLOOR
+from zkharness.servers import JAVA, OURS
 
 PANELS = {
     "standalone get 100 B, 1 x 1": "Reads, one at a time",
@@ -21,11 +16,11 @@ PANELS = {
     "standalone mixed 100 B, 16 x 32": "90 % reads, 16 sessions x 32 in flight",
     "ClickHouse-like, full speed": "ClickHouse-like mix, 64 sessions",
 }
-MARGIN, TOP, PANEL, LABEL, BAR, LINE = 20, 84, 400, 76, 235, 19
+MARGIN, TOP, PANEL, LABEL, BAR, LINE = 20, 84, 400, 88, 223, 19
 # The chart has its own background, because the theme of a page can differ from that of the browser.
-STYLE = """text{font:13px system-ui,sans-serif;fill:#1f2328}.strong{font-weight:600}.page{fill:#fff}
+STYLE = """text{font:13px system-ui,sans-serif;fill:#1f2328}line{stroke:#1f2328}.strong{font-weight:600}.page{fill:#fff}
 .floor{fill:#afb8c1}.ours{fill:#1f77d0}.before{fill:#86b8ea}.java{fill:#e08a1e}.etcd{fill:#3a9e78}
-@media(prefers-color-scheme:dark){text{fill:#e6edf3}.page{fill:#0d1117}.floor{fill:#656c76}}"""
+@media(prefers-color-scheme:dark){text{fill:#e6edf3}line{stroke:#e6edf3}.page{fill:#0d1117}.floor{fill:#656c76}}"""
 
 
 def text(x: float, y: float, words: str, strong: bool = False) -> str:
@@ -33,41 +28,35 @@ def text(x: float, y: float, words: str, strong: bool = False) -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}"{style}>{escape(words)}</text>'
 
 
-def draw(figures: Figures) -> str | None:
+def panel(x: int, y: int, title: str, figures: Figures, row: str, names: dict[str, str]) -> list[str]:
+    parts = [text(x, y, title + ": a tie with Java" * figures.ties(row, OURS, JAVA), strong=True)]
+    scale, left = BAR / max(1, *(max(passes) for passes in figures.rows[row].values())), x + LABEL
+    for server, rate in figures.medians(row).items():
+        y += LINE
+        low, high = (left + scale * pick(figures.rows[row][server]) for pick in (min, max))
+        parts.append(f'<rect class="{server}" x="{left}" y="{y - 11}" width="{max(1, scale * rate):.1f}" height="13"/>')
+        parts.append(f'<line x1="{low:.1f}" x2="{high:.1f}" y1="{y - 4.5}" y2="{y - 4.5}"/>')
+        parts += [text(x, y, names[server]), text(high + 6, y, f"{float(f'{rate:.3g}'):,.0f}")]
+    return parts
+
+
+def draw(figures: Figures, names: dict[str, str] = NAMES) -> str | None:
     """The SVG, or None if the figures have no row for it."""
-    panels = [(title, figures.medians(row + RATE)) for row, title in PANELS.items() if row + RATE in figures.rows]
+    panels = {row + RATE: title for row, title in PANELS.items() if row + RATE in figures.rows}
     if not panels:
         return None
-    step = (max(len(rates) for _, rates in panels) + 2) * LINE
-    width, height = MARGIN + 2 * PANEL, TOP + (len(panels) + 1) // 2 * step - LINE
+    notes = ["A bar is the median. Its line runs from the lowest to the highest pass. Each group has its own linear scale."]
+    if any(FLOOR in figures.rows[row] for row in panels):
+        notes.append("The floor is a program that only answers and syncs a log.")
+    top, step = TOP + (len(notes) - 1) * LINE, (max(len(figures.rows[row]) for row in panels) + 2) * LINE
+    width, height = MARGIN + 2 * PANEL, top + (len(panels) + 1) // 2 * step - LINE
     heading = "Operations a second of one server, with fsync. Longer is better."
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}" role="img">',
         f'<title>{heading}</title><style>{STYLE}</style><rect class="page" width="{width}" height="{height}" rx="6"/>',
         text(MARGIN, 28, heading, strong=True),
-        text(MARGIN, 28 + LINE, "The floor is a program that only answers and syncs a log. Each group has its own linear scale."),
+        *(text(MARGIN, 28 + number * LINE, note) for number, note in enumerate(notes, 1)),
     ]
-    for number, (title, rates) in enumerate(panels):
-        x, y = MARGIN + number % 2 * PANEL, TOP + number // 2 * step
-        parts.append(text(x, y, title, strong=True))
-        for server, rate in rates.items():
-            y += LINE
-            length = max(1, BAR * rate / max(1, *rates.values()))
-            parts.append(f'<rect class="{server}" x="{x + LABEL}" y="{y - 11}" width="{length:.1f}" height="13"/>')
-            parts += [text(x, y, NAMES[server]), text(x + LABEL + length + 6, y, f"{float(f'{rate:.3g}'):,.0f}")]
+    for number, (row, title) in enumerate(panels.items()):
+        parts += panel(MARGIN + number % 2 * PANEL, top + number // 2 * step, title, figures, row, names)
     return "\n".join([*parts, "</svg>\n"])
-
-
-def main() -> None:
-    if len(sys.argv) != 2 or not Path(sys.argv[1]).is_file():
-        raise SystemExit(__doc__)
-    figures = Figures()
-    figures.rows = json.loads(Path(sys.argv[1]).read_text())["rows"]
-    chart = draw(figures)
-    if not chart:
-        raise SystemExit(f"{sys.argv[1]} has no throughput of a standalone server; run bench.py --only standalone")
-    sys.stdout.write(chart)
-
-
-if __name__ == "__main__":
-    main()

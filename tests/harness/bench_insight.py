@@ -172,13 +172,7 @@ def main() -> None:
         parser.error("the part unused needs --before")
     if arguments.before and not os.access(arguments.before, os.X_OK):
         parser.error(f"--before {arguments.before}: give the path of a zk-server")
-    if arguments.programs:
-        server, load = (arguments.programs.absolute() / name for name in ("zk-server", "zk-load"))
-        if not (os.access(server, os.X_OK) and os.access(load, os.X_OK)):
-            parser.error(f"--programs {arguments.programs}: give a directory with zk-server and zk-load")
-        os.environ["ZK_SERVER_BIN"], LOAD.binary = str(server), str(load)
-    else:
-        Builds(None).use(OURS)
+    Builds(None, arguments.programs).use(OURS)
     figures = Figures()
     try:
         for part in parts * arguments.passes:

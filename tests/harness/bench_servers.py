@@ -32,13 +32,20 @@ def some_of(names: Collection[str]) -> Callable[[str], list[str]]:
 
 
 class Builds:
-    """Builds what is out of date. `before` is a further zk-server."""
+    """Builds what is out of date, unless the folder `programs` has zk-server and zk-load. `before` is a further zk-server."""
 
-    def __init__(self, before: Path | None) -> None:
+    def __init__(self, before: Path | None, programs: Path | None = None) -> None:
         if before and not os.access(before, os.X_OK):
             raise SystemExit(f"--before {before}: give the path of a zk-server")
-        given = os.environ.get("ZK_SERVER_BIN")
-        subprocess.run(["cargo", "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
+        given = str(programs / "zk-server") if programs else os.environ.get("ZK_SERVER_BIN")
+        if programs:
+            if not all(os.access(programs / name, os.X_OK) for name in ("zk-server", "zk-load")):
+                raise SystemExit(f"--programs {programs}: give a directory with zk-server and zk-load")
+            LOAD.binary = str(programs.absolute() / "zk-load")
+        else:
+            subprocess.run(["cargo", "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
+        # A program does not say which profile built it, so only the build above counts as a release build.
+        self.release = not given
         self.paths = ({BEFORE: before} if before else {}) | {OURS: Path(given or TARGET / "release" / "zk-server")}
 
     def use(self, server: str) -> None:
@@ -49,6 +56,7 @@ class Builds:
 @contextlib.contextmanager
 def scratch() -> Iterator[Path]:
     """A directory on the disk of the build, since /tmp may be in memory. Its members end with it."""
+    TARGET.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="bench-", dir=TARGET) as root:
         try:
             yield Path(root)

@@ -1,0 +1,256 @@
+"""The measurements of bench.py."""
+
+import argparse
+import contextlib
+import shutil
+import statistics
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+
+from bench_figures import RATE, Figures
+from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, memory_mib, other
+from zkharness import java
+from zkharness.chdb import Chdb
+from zkharness.load import Load, Report, Target, faultless
+from zkharness.proxy import Proxy
+from zkharness.servers import JAVA, OURS, Ensemble, Member
+
+# The default collector and all compilers.
+JVM = "-Xmx4g -Dzookeeper.admin.enableServer=false"
+# The warm-up of a JVM ends when three windows in a row are less than 5 % faster than the best one before them.
+WINDOW_S, STEADY_WINDOWS, STEADY_GAIN, WINDOWS_MAX = 5, 3, 1.05, 48
+# The other servers compile nothing while they run, so they need less.
+SHORT_WARM_UP_S = 1
+# Each pass starts with this much unmeasured load, because its server was idle.
+LEAD_IN_S = 0.5
+# The probe starts this long before the leader ends, and stops this long after. The two ends of a pass take 10 s together.
+BEFORE_END_S, AFTER_END_S = 1, 4
+# The Java client picks its member at random. With this many sessions, nearly each run has one at the leader.
+PROBE_SESSIONS = 9
+SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
+# Operation, bytes, sessions and requests in flight.
+Point = tuple[str, int, int, int]
+# Each list has this load, and the memory is read after each of its passes.
+PIPELINED_WRITES = ("set", 100, 16, 32)
+# Creates come last: a faster server leaves a larger tree, whose snapshots would slow its later rows.
+ROWS: dict[str, list[Point]] = {
+    "short": [("get", 100, 16, 32), ("set", 100, 1, 1), PIPELINED_WRITES],
+    "medium": [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 100, 16, 1), PIPELINED_WRITES, ("mixed", 100, 16, 32), ("create", 100, 16, 32)],
+    "full": [(op, 100, s, d) for op in ("get", "set", "mixed") for s, d in ((1, 1), (16, 1), (128, 1), (1, 32), (16, 32), (128, 32))]
+    + [(op, size, s, d) for op, size in (("set", 1024), ("create", 100)) for s, d in ((1, 1), (16, 1), (16, 32))],
+}
+THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
+SERVERS = (FLOOR, OURS, JAVA, ETCD)
+ZOOKEEPERS = (OURS, BEFORE, JAVA)
+# The servers that each part can measure.
+PARTS = {"ensemble": ZOOKEEPERS, "failover": ZOOKEEPERS, "standalone": (*SERVERS, BEFORE), "clickhouse": ZOOKEEPERS, "keepermap": ZOOKEEPERS, "start": ZOOKEEPERS, "proxy": (OURS,)}
+CPU = ": server CPU s per 1,000 ops"
+
+
+def rss_mib(members: Sequence[Target]) -> float:
+    return statistics.mean(memory_mib(member.pid) for member in members)
+
+
+def check_jvm(member: Member) -> None:
+    """With the options of the tests, the Java server would be several times slower."""
+    arguments = Path(f"/proc/{member.pid}/cmdline").read_text().split("\0")
+    tuning = [argument for argument in arguments if argument.startswith("-X") and not argument.startswith("-XX:SharedArchiveFile=")]
+    if tuning != [option for option in JVM.split() if option.startswith("-X")]:
+        raise RuntimeError(f"{member} runs with {' '.join(tuning)}, and not with {JVM}")
+
+
+class Bench:
+    """Measures one part. The caller ends the members that still run afterwards."""
+
+    def __init__(self, arguments: argparse.Namespace, root: Path, builds: Builds, etcd: Load | None) -> None:
+        self.arguments = arguments
+        self.secs: float = arguments.secs
+        self.root = root
+        self.builds = builds
+        self.etcd = etcd
+        self.figures = Figures()
+        self.other_cores: list[float] = []
+
+    def run(self, part: str) -> None:
+        servers = [server for server in self.arguments.servers if server in PARTS[part]]
+        print(f"{part}: {', '.join(servers)}", flush=True)
+        if part == "ensemble":
+            self.throughput(servers, 3, "3 members")
+        elif part == "standalone":
+            self.throughput(servers, 1, "standalone")
+        elif part == "failover":
+            self.failover(servers)
+        else:
+            one_pass = {"clickhouse": self.clickhouse, "keepermap": self.keeper_map, "start": self.restarts, "proxy": self.proxy}[part]
+            for server in self.turns(servers):
+                one_pass(server)
+
+    def turns(self, servers: list[str]) -> list[str]:
+        """The servers alternate, so that a slow minute of the machine affects all of them."""
+        return [server for _ in range(self.arguments.passes) for server in servers]
+
+    def empty_directory(self, server: str) -> Path:
+        directory = self.root / server
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir()
+        return directory
+
+    def fresh(self, server: str, members: int) -> list[Member]:
+        impl = JAVA if server == JAVA else OURS
+        if members == 1:
+            return [Member(self.empty_directory(server), impl, settings=SETTINGS)]
+        return list(Ensemble(self.empty_directory(server), [impl] * members, SETTINGS).members)
+
+    def start(self, server: str, members: list[Member]) -> float:
+        """Starts all and returns the milliseconds until the last of them served."""
+        self.builds.use(server)
+        began = time.monotonic()
+        for member in members:
+            member.launch()
+        for member in members:
+            member.wait_ready()
+        took = time.monotonic() - began
+        if server == JAVA:
+            check_jvm(members[0])
+        return took * 1000
+
+    def started(self, server: str, count: int) -> list[Member]:
+        members = self.fresh(server, count)
+        self.start(server, members)
+        return members
+
+    def drive(self, server: str, targets: Sequence[Target], point: Point, secs: float, lead_in: float = 0) -> Report:
+        op, size, sessions, depth = point
+        load = self.etcd if server == ETCD and self.etcd else LOAD
+        return load.run(targets, secs, op, sessions, depth, size, warm=lead_in)
+
+    def warm_up(self, server: str, load: Callable[[float], Report]) -> None:
+        """Gives the compilers of a JVM time until the rate is steady."""
+        if server != JAVA:
+            load(min(SHORT_WARM_UP_S, self.secs))
+            return
+        rates: list[float] = []
+        while len(rates) <= STEADY_WINDOWS or max(rates[-STEADY_WINDOWS:]) > STEADY_GAIN * max(rates[:-STEADY_WINDOWS]):
+            if len(rates) == WINDOWS_MAX:
+                raise RuntimeError(f"the rate still rises: {rates}")
+            rates.append(load(min(WINDOW_S, self.secs))["ops_per_sec"])
+        print(f"  warm-up: {' '.join(f'{rate:,.0f}' for rate in rates)}", flush=True)
+
+    def note(self, row: str, server: str, report: Report) -> None:
+        faultless(report, f"{server} {row}")
+        if server != ETCD:
+            self.other_cores.append(report["other_cores"])
+        self.figures.add(row + RATE, server, report["ops_per_sec"])
+        for key in ("p50", "p99", "p999"):
+            self.figures.add(f"{row}: {key} ms", server, report[f"{key}_ms"])
+        self.figures.add(row + CPU, server, report["server_cpu_secs_per_kop"])
+        print(f"  {server} {row}: {report['ops_per_sec']:,.0f}/s p50 {report['p50_ms']:.2f} p99 {report['p99_ms']:.2f} ms", flush=True)
+
+    def throughput(self, servers: list[str], count: int, name: str) -> None:
+        """Each server starts once and is idle during the passes of the others, so a JVM warms up only once."""
+        with contextlib.ExitStack() as stack:
+            running: dict[str, Sequence[Target]] = {}
+            for server in (server for server in servers if server != FLOOR):
+                running[server] = [stack.enter_context(other(ETCD, self.empty_directory(ETCD)))] if server == ETCD else self.started(server, count)
+                self.warm_up(server, partial(self.drive, server, running[server], ("mixed", 100, 16, 32)))
+            for point in ROWS[self.arguments.rows]:
+                # A JVM compiles again when the load changes.
+                for server, targets in running.items():
+                    self.drive(server, targets, point, self.secs if server == JAVA else min(SHORT_WARM_UP_S, self.secs))
+                for server in self.turns(servers):
+                    with self.floor() if server == FLOOR else contextlib.nullcontext(running[server]) as targets:
+                        self.note("{} {} {} B, {} x {}".format(name, *point), server, self.drive(server, targets, point, self.secs, LEAD_IN_S))
+                    if point == PIPELINED_WRITES and server in ZOOKEEPERS:
+                        self.figures.add(f"{name}: RSS of a member after the writes, MiB", server, rss_mib(running[server]))
+
+    @contextlib.contextmanager
+    def floor(self) -> Iterator[Sequence[Target]]:
+        """The floor starts anew for each pass, because the used part of its log costs less to sync than the fresh part."""
+        with other(FLOOR, self.empty_directory(FLOOR)) as process:
+            yield [process]
+
+    def failover(self, servers: list[str]) -> None:
+        """In each pass, the leader is killed once and stopped once."""
+        classes = java.compiled(self.empty_directory("classes"))
+        running = {server: self.started(server, 3) for server in servers}
+        for server in self.turns(servers):
+            for how, end in (("killed", Member.kill), ("stopped (SIGTERM)", Member.stop)):
+                # The member that started last is a new JVM, so a single warm-up at the start would not last.
+                self.drive(server, running[server], ("set", 100, 16, 1), min(WINDOW_S if server == JAVA else SHORT_WARM_UP_S, self.secs))
+                self.end_leader(server, running[server], classes, f"leader {how}", end)
+
+    def end_leader(self, server: str, members: list[Member], classes: str, row: str, end: Callable[[Member], object]) -> None:
+        """Notes the longest time without an acknowledged write. The Java client waits before it connects again, and zk-load does not."""
+        command = java.command(classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+            try:
+                if "ready\n" not in (client.stdout or ()):
+                    raise RuntimeError(f"{server}: the Java client ended before it wrote")
+                leader = next(member for member in members if member.mode() == "leader")
+                probe = LOAD.start_probe(members, secs=BEFORE_END_S + AFTER_END_S)
+                time.sleep(BEFORE_END_S)
+                end(leader)
+                report = probe.finish()
+                gaps = [int(line) for line in client.communicate(timeout=60)[0].splitlines() if line.isdecimal()]
+            finally:
+                client.kill()
+        if len(gaps) != PROBE_SESSIONS:
+            raise RuntimeError(f"{server}, {row}: a session of the Java client failed")
+        self.figures.add(f"{row}: pause of the Java client, median session, ms", server, statistics.median(gaps))
+        self.figures.add(f"{row}: pause of the Java client, slowest session, ms", server, max(gaps))
+        self.figures.add(f"{row}: longest pause of a client that reconnects at once, ms", server, report["max_gap_ms"])
+        print(f"  {server} {row}: Java client {sorted(gaps)} ms, zk-load {report['max_gap_ms']} ms", flush=True)
+        self.start(server, [leader])
+
+    def clickhouse(self, server: str) -> None:
+        members, secs, nodes, rate = self.started(server, 1), self.secs, self.arguments.znodes, self.arguments.rate
+        LOAD.fill(members[0], nodes, multi=100)
+        self.figures.add(f"ClickHouse-like: RSS with {nodes:,} znodes, MiB", server, rss_mib(members))
+        self.warm_up(server, lambda secs: LOAD.run(members, secs, "clickhouse", 64, 1, warm=0, tree=nodes))
+        self.note(f"ClickHouse-like, {rate:,} a second", server, LOAD.run(members, secs, "clickhouse", 226, 16, warm=secs / 5, tree=nodes, rate=rate))
+        self.note("ClickHouse-like, full speed", server, LOAD.run(members, secs, "clickhouse", 64, 1, warm=secs / 5, tree=nodes))
+        members[0].stop()
+
+    def keeper_map(self, server: str) -> None:
+        """The real ClickHouse creates, fills, reads and drops a table."""
+        (member,) = self.started(server, 1)
+        with Chdb(self.empty_directory("chdb"), member.address) as database:
+
+            def runs(secs: float) -> list[float]:
+                end = time.monotonic() + secs
+                times: list[float] = []
+                while not times or time.monotonic() < end:
+                    times.append(database.keeper_map()[1])
+                return times
+
+            runs(0)
+            self.figures.add("KeeperMap of 500 rows: requests, with those of a new session", server, int(member.metrics()["zk_packets_received"]))
+            self.warm_up(server, lambda secs: {"ops_per_sec": 1 / statistics.mean(runs(secs))})
+            self.figures.add("KeeperMap of 500 rows: create, insert, select and drop, ms", server, 1000 * statistics.median(runs(self.secs)))
+        member.stop()
+
+    def restarts(self, server: str) -> None:
+        """The time until a server serves: without data, and with 100,000 znodes on disk."""
+        (member,) = members = self.fresh(server, 1)
+        self.figures.add("start without data, ms", server, self.start(server, members))
+        self.figures.add("RSS without data, MiB", server, rss_mib(members))
+        LOAD.run(members, 0, op="create", sessions=8, depth=64, warm=0, count=100_000)
+        member.kill()
+        self.figures.add("restart after kill -9 with a log of 100,000 creates, ms", server, self.start(server, members))
+        member.stop()
+        self.figures.add("restart with 100,000 nodes after a clean stop, ms", server, self.start(server, members))
+        member.stop()
+
+    def proxy(self, server: str) -> None:
+        """The same server without and with the proxy. The rows have no counterpart with Java."""
+        (member,) = self.started(server, 1)
+        with Proxy(self.root, member.address) as proxy:
+            for point in THROUGH_PROXY:
+                row = "{} {:,} B, {} x {}".format(*point)
+                for way, target in (("direct", member), ("proxy", proxy)):
+                    self.note(f"{row}, {way}", server, self.drive(server, [target], point, self.secs, LEAD_IN_S))
+                self.figures.add(f"{row}: most memory of the proxy, MiB", server, memory_mib(proxy.pid, "VmHWM:"))
+        member.stop()
