@@ -5,7 +5,12 @@ on:
 permissions:
   contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+  test-release:
+    uses: ./.github/workflows/test-release.yaml
   publish:
+    needs: [test, test-release]
     runs-on: ubuntu-24.04
     # The images take their libraries from the package sources of the machine that builds them.
     container: rust:bookworm

@@ -5,7 +5,6 @@ import os
 import re
 import shlex
 import shutil
-from pathlib import Path
 
 import pytest
 from making import WITH_A_BUILD, call, make, one
@@ -84,9 +83,4 @@ def test_the_commands_of_getting_started_print_what_the_page_shows(cluster, tmp_
     (tmp_path / "kind").write_text(KIND)
     (tmp_path / "kind").chmod(0o755)
     config = shutil.copy(os.environ["KUBECONFIG"], tmp_path / "kubeconfig")
-    page = Path(REPO, "docs/getting-started.md").read_text().partition("\n## Other clusters")[0]
-    script = "\n".join(re.findall(r"```sh\n(.*?)```", page, re.S))
-    printed = call("bash", "-exc", script, folder=REPO, KUBECONFIG=str(config), PATH=f"{tmp_path}:{os.environ['PATH']}")
-    print(printed)
-    for expected in (r"^zoo +True +3 +3 ", "^world$", "3 of 3 voters synced", r"^zoo +True +5 +5 "):
-        assert re.search(expected, printed, re.M), expected
+    print(call(REPO / "tests/release/getting_started.py", KUBECONFIG=str(config), PATH=f"{tmp_path}:{os.environ['PATH']}"))

@@ -80,13 +80,3 @@ def test_the_chart_has_no_ignored_file_and_no_time(tmp_path, monkeypatch):
     (tmp_path / "charts/zk-operator/templates/.deployment.yaml.swp").write_text("{{")
     monkeypatch.setattr(chart, "REPO", tmp_path)
     assert chart.archive(Registry.parse("example.com"), VERSION, tmp_path).read_bytes() == content
-
-
-@pytest.mark.release
-def test_the_workflows_are_valid_and_call_only_make():
-    workflows = sorted((REPO / ".github/workflows").iterdir())
-    call("actionlint", *workflows)
-    steps = [step for path in workflows for job in yaml.safe_load(path.read_text())["jobs"].values() for step in job["steps"]]
-    targets = {re.fullmatch(r"(?:sudo [^;&|]* )?make ([a-z-]+)[^;&|\n]*", step["run"])[1] for step in steps if "run" in step}
-    assert targets == {"advisories", "publish", "test"}
-    call("make", "--dry-run", *targets, folder=REPO)

@@ -35,7 +35,7 @@ def test_a_published_release_is_signed_and_its_tags_keep_their_content(dist, key
         verify(f"{name}/{repository}:{tag}", key)
     index = registry.manifest(f"{name}/zk-server:{tag}")
     assert [entry["platform"]["architecture"] for entry in json.loads(index)["manifests"]] == list(Architecture)
-    (command,) = re.findall(r"^cosign verify-blob .*", (REPO / "docs/releasing.md").read_text(), re.M)
+    (command,) = re.findall(r"^cosign verify-blob --key .*", (REPO / "docs/releasing.md").read_text(), re.M)
     call(*command.replace("cosign.pub", str(key.with_suffix(".pub"))).split(), folder=TARGET / "dist")
 
     other = [one(dist, "zk-operator-*-arm64.tar")]

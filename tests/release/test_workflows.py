@@ -1,0 +1,67 @@
+"""The workflows of GitHub, and the script with which one of them follows the manual. These tests build nothing."""
+
+import re
+from typing import Any
+
+import getting_started
+import pytest
+import yaml
+from making import call
+from project import REPO
+
+WORKFLOWS = sorted((REPO / ".github/workflows").iterdir())
+GOOD_OUTPUT = "echo 'zoo  True  3  3  zoo-2'; echo world; echo 3 of 3 voters synced; echo 'zoo  True  5  5  zoo-2'"
+
+
+def jobs(workflow: str) -> dict[str, Any]:
+    found: dict[str, Any] = yaml.safe_load((REPO / workflow).read_text())["jobs"]
+    return found
+
+
+def commands(job: dict[str, Any]) -> list[str]:
+    """The commands that must pass for the job to pass, including those of a workflow that it calls."""
+    if "if" in job or "continue-on-error" in job:
+        return []
+    if "uses" in job:
+        return [command for called in jobs(job["uses"]).values() for command in commands(called)]
+    return [step["run"] for step in job["steps"] if "run" in step and "if" not in step and "continue-on-error" not in step]
+
+
+def test_a_release_needs_the_tests() -> None:
+    release = jobs(".github/workflows/release.yaml")
+    assert any(command.startswith("make publish ") for command in commands(release["publish"]))
+    needed = "\n".join(command for name in release["publish"]["needs"] for command in commands(release[name]))
+    for pattern in (r" CI=true make test$", r"^make test-release$", r"^tests/release/getting_started\.py"):
+        assert re.search(pattern, needed, re.M), pattern
+    assert release["attach"]["needs"] == "publish" and "if" not in release["attach"]
+
+
+def test_the_release_is_tested_in_the_image_that_builds_it() -> None:
+    assert jobs(".github/workflows/test-release.yaml")["test-release"]["container"]["image"] == jobs(".github/workflows/release.yaml")["publish"]["container"]
+
+
+def test_the_workflows_call_targets_that_exist() -> None:
+    called = {target for path in WORKFLOWS for target in re.findall(r"run: .*\bmake ([a-z-]+)", path.read_text())}
+    assert called == {"advisories", "publish", "test", "test-release"}
+    assert called <= set(re.findall(r"^([a-z-]+):", (REPO / "Makefile").read_text(), re.M))
+
+
+@pytest.mark.release
+def test_the_workflows_are_valid() -> None:
+    call("actionlint", *WORKFLOWS, folder=REPO)
+
+
+def test_the_script_takes_its_commands_from_getting_started() -> None:
+    page = getting_started.PAGE.read_text()
+    first, *rest = getting_started.commands(page, install_packages=True).strip().splitlines()
+    assert first.startswith("sudo apt-get install ")
+    assert rest == getting_started.commands(page, install_packages=False).strip().splitlines()
+    assert (rest[:2], rest[-1]) == (["kind create cluster", "make deploy"], "kind delete cluster")
+
+
+def test_the_script_fails_if_a_command_fails_or_prints_something_else() -> None:
+    getting_started.follow(GOOD_OUTPUT)
+    with pytest.raises(SystemExit, match="exit code 1"):
+        getting_started.follow(f"false\n{GOOD_OUTPUT}")
+    with pytest.raises(SystemExit, match="world"):
+        getting_started.follow(GOOD_OUTPUT.replace("world", "nothing"))
