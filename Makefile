@@ -9,7 +9,7 @@ CARGO ?= cargo
 SETUP := tests/harness/setup.sh
 RUN_TESTS := python3 tests/harness/run_tests.py
 
-# Seconds of measurement for each row of the benchmark.
+# Seconds of measurement in each pass of the benchmark.
 BENCH_SECS ?= 10
 
 .DEFAULT_GOAL := help
@@ -71,7 +71,7 @@ site: ## the manual as a web site with search, in target/site
 package: build ## a Debian package and a tar archive of the server, with upstream's scripts
 	@python3 packaging/package.py --binaries $(TARGET)/release --output $(TARGET)/packages
 
-bench: setup-bench ## our server beside the floor, the Java server and etcd, with a chart
+bench: setup-bench ## our server beside the Java server; writes the published tables
 	@python3 tests/harness/bench.py --secs $(BENCH_SECS)
 
 fmt: setup-build ## rewrite the sources in the project's format

@@ -17,7 +17,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # Without micromamba, the set-up builds Kubernetes, Helm and cargo-nextest from source.
+      # Without micromamba, the set-up builds Kubernetes and Helm from source.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

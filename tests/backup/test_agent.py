@@ -16,6 +16,7 @@ from zkharness.clients import client, tree_at
 from zkharness.clocks import DAY, Clock
 from zkharness.s3 import S3
 from zkharness.servers import JAVA, REPO, Member, wait_until
+from zkharness.variants import slow
 from zkharness.writers import assert_nothing_lost, writing
 
 
@@ -38,7 +39,7 @@ def test_two_agents_lose_nothing_while_each_member_is_killed(zoo, tmp_path):
     java.stop()
 
 
-@pytest.mark.parametrize("purged", [False, True])
+@pytest.mark.parametrize("purged", [False, slow(True)])
 def test_an_agent_goes_on_from_what_another_has_written(zoo, tmp_path, purged):
     """Faults: it reported a failure and paused for up to 20 s. After a purge, it reported a gap that the store did not have."""
     with zoo.backups() as agent:
@@ -87,7 +88,7 @@ def test_a_backup_without_pieces_is_restored_with_those_of_the_last_one(zoo, tmp
         assert int(agent.wait("tree")["zxid"], 16) >= copied > int(newest.name.partition("-")[2], 16)
 
 
-@pytest.mark.parametrize("damage", ["snapshot", "log", "missing", "purged"])
+@pytest.mark.parametrize("damage", ["snapshot", "log", "missing", slow("purged")])
 def test_a_broken_backup_is_reported_and_replaced(zoo, tmp_path, damage):
     with zoo.backups() as agent:
         first = agent.wait("firstRecoverabilityPoint")

@@ -1,6 +1,7 @@
 """The operator's chart: what it renders, and what it refuses. CHART_SNAPSHOTS=write renews the snapshots."""
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -46,6 +47,8 @@ def test_lint_finds_nothing(case):
 def test_it_renders_as_it_did(case):
     kept = HERE / f"snapshots/{case}.yaml"
     rendered = without_files(render("--values", HERE / f"values/{case}.yaml"))
+    # Versions of Helm differ in the empty lines at the end of an object.
+    rendered = re.sub(r"\n+(?=\n---\n|\n\Z)", "", rendered)
     if os.environ.get("CHART_SNAPSHOTS") == "write":
         kept.write_text(rendered)
     assert rendered == kept.read_text(), "if it should be so: CHART_SNAPSHOTS=write, and look at the difference"

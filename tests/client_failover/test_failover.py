@@ -8,10 +8,11 @@ from java_writer import JavaWriter
 from zkharness import java, servers
 from zkharness.clients import SESSION_TIMEOUT_S, assert_equal_trees, assert_no_digest_mismatch, client
 from zkharness.history import OK, UNKNOWN, WriterHistory, check
+from zkharness.variants import AT_FULL_LEVEL
 from zkharness.writers import assert_nothing_lost, writing
 
 WRITERS = 4
-ROUNDS = 5
+ROUNDS = 5 if AT_FULL_LEVEL else 2
 # Seconds of load between two failures.
 QUIET_S = 1.5
 
@@ -58,6 +59,7 @@ def test_no_write_is_lost_or_doubled_when_leaders_are_stopped_and_the_stop_is_cl
     run_through(ensemble, stop_and_restart)
 
 
+@pytest.mark.full
 def test_no_write_of_the_java_client_is_lost_or_doubled_when_leaders_are_killed_and_stopped(make_ensemble, tmp_path):
     ensemble = make_ensemble([servers.implementation()] * 3)
     ensemble.start()

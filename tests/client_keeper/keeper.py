@@ -31,7 +31,7 @@ def announces(port: int) -> bool:
 
 def in_dialect(port: int) -> wire.Connection:
     """A connection that has been given the flags."""
-    connection = wire.Connection(port, timeout_ms=10_000, reply_timeout_s=60)
+    connection = wire.Connection(port, timeout_ms=10_000, reply_timeout_s=60, pings=True)
     wait_until(lambda: data_of(connection, FLAGS), 30, "the flags")
     return connection
 

@@ -13,7 +13,7 @@ from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.security import make_acl
 from zkharness import certificates, servers
 from zkharness.clients import client
-from zkharness.ports import free_port
+from zkharness.ports import base_port
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -33,7 +33,7 @@ class Local:
 
     def __init__(self, folder):
         self.folder = folder
-        self.base = free_port()
+        self.base = base_port()
         self.hosts = self.ports(0)
         self.log = folder / "log"
         self.say()
@@ -110,6 +110,7 @@ def refuses_plain(port):
         return True
 
 
+@pytest.mark.full
 def test_a_running_ensemble_comes_to_tls_and_back_while_clients_write(local, tmp_path, authority, client_store):
     first = local.wait_for("")
     put(tmp_path / "zoo-tls", authority.secret(authority.issue("zoo")))

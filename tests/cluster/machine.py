@@ -171,7 +171,8 @@ class Machine:
         """Starts a daemon, which is started again whenever it ends. Its log is NAME.log in the machine's directory."""
         again = 'n=$1; shift; while :; do "$@"; echo "== $n ended with $?, starting it again"; sleep 0.5; done &'
         with open(self.dir / f"{name}.log", "ab") as log:
-            environment = dict(os.environ, PATH=f"{BIN}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+            # The daemons share two cores with the tests, and memory is plentiful.
+            environment = dict(os.environ, GOGC="300", PATH=f"{BIN}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
             subprocess.run(
                 self.command("setsid", "sh", "-c", again, "sh", name, *command),
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, check=True,

@@ -27,6 +27,7 @@ def java(engine, host):
     return engine.spawn(host, [JAVA_SERVER, "run", config], os.environ | {"ZKE_JVM_OPTS": f"{JVM_OPTIONS} -Djdk.net.hosts.file={engine.hosts}"})
 
 
+@pytest.mark.full
 def test_an_ensemble_changes_its_image_member_by_member_and_back(engine):
     """Fault: the three members became three empty standalone servers."""
     members = {host: java(engine, host) for host in HOSTS}

@@ -37,7 +37,9 @@ zk.create("/a")
 def secrets(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     """A volume with stores, passwords and JAAS files."""
     folder = tmp_path_factory.mktemp("secrets")
-    Authority(folder).issue("zoo", hosts=[f"IP:{HOSTS['zoo1']}", *(f"DNS:{host}" for host in ("localhost", *HOSTS))])
+    authority = Authority(folder)
+    identity = authority.issue("zoo", hosts=[f"IP:{HOSTS['zoo1']}", *(f"DNS:{host}" for host in ("localhost", *HOSTS))])
+    assert Path(identity["jks"]).exists() and Path(authority.trust["jks"]).exists()
     (folder / "store-password").write_text(f"{PASSWORD}\n")
     (folder / "passwords").write_text(f"{SECRET},other\n")
     (folder / "server.jaas").write_text(f'Server {{ {MODULE} user_bob="other"; }};')
@@ -150,6 +152,7 @@ def write_data(engine: Engine, data: Path, log: Path) -> None:
     kill(writer)
 
 
+@pytest.mark.full
 def test_existing_data_is_found_whatever_the_variables(engine, tmp_path):
     both, data, log = tmp_path / "bitnami/data", tmp_path / "data", tmp_path / "log"
     write_data(engine, both, both)

@@ -24,7 +24,7 @@ mount -o loop,nobarrier,noinit_itable,discard "$folder/image" "$disk" || echo "s
 chmod 1777 "$disk"
 sed -E "s/^(MemTotal:) +[0-9]+/\1 $MEMORY_KIB/" /proc/meminfo >"$folder/meminfo"
 mount --bind "$folder/meminfo" /proc/meminfo
-rm "$folder/image" "$folder/meminfo"
+rm "$folder/image"
 
 # The command gets these signals too, and this script cleans up after it.
 trap : INT TERM

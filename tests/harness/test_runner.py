@@ -38,7 +38,7 @@ def test_a_skipped_test_fails_in_ci_and_is_named_last_elsewhere():
     assert closing == ["1 passed, 0 failed, 2 skipped", "NOT RUN: 2 tests of k8s (a cluster needs root); lints (not selected)"]
 
 
-@pytest.mark.parametrize("markers", [(), ("slice",), ("full",)])
+@pytest.mark.parametrize("markers", [(), ("slice",), ("oldest",), ("full",)])
 @pytest.mark.parametrize("file", [*(f"{place}/main.rs" for place in STAGE_OF), "tests/new/test_new.py", "server/cli/src/main.rs"])
 def test_each_level_contains_the_one_before_and_the_full_one_has_each_test(file, markers):
     check, test, full, release = (stages_of(file, markers, level) for level in Level)

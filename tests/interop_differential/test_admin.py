@@ -48,7 +48,7 @@ def pair(tmp_path):
 
 def history(member):
     """Every kind of change that is audited, those that fail among them; the connection stays."""
-    connection = wire.Connection(member.port)
+    connection = wire.Connection(member.port, 8000)
     connection.call("auth", wire.auth("digest", b"ann:pw"), xid=-4)
     steps = [
         ("create", wire.create("/a", b"12345")),

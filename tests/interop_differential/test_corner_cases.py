@@ -5,6 +5,7 @@ import struct
 import pytest
 from scripts import assert_script_is_same
 from zkharness import wire
+from zkharness.variants import slow
 
 GOOD = [("create", wire.create("/g", b"")), ("setData", wire.set_data("/g", b"x")), ("delete", wire.path_version("/g"))]
 # Each kind of operation that a multi may hold, with each way to fail that it has.
@@ -95,11 +96,11 @@ PERSISTENT, RECURSIVE = 0, 1
 @pytest.mark.parametrize(
     "watches",
     [
-        [add_watch("/r", RECURSIVE)],
-        [add_watch("/r", PERSISTENT), add_watch("/r/a", RECURSIVE)],
-        [add_watch("/r", PERSISTENT), add_watch("/r", RECURSIVE)],
+        slow([add_watch("/r", RECURSIVE)]),
+        slow([add_watch("/r", PERSISTENT), add_watch("/r/a", RECURSIVE)]),
+        slow([add_watch("/r", PERSISTENT), add_watch("/r", RECURSIVE)]),
         [add_watch("/r", RECURSIVE), add_watch("/r", PERSISTENT), ("exists", wire.path_watch("/r/a", True))],
-        [add_watch("/", RECURSIVE), ("exists", wire.path_watch("/r/a/b", True)), ("getData", wire.path_watch("/", True))],
+        slow([add_watch("/", RECURSIVE), ("exists", wire.path_watch("/r/a/b", True)), ("getData", wire.path_watch("/", True))]),
         [add_watch("/", RECURSIVE), add_watch("/r/a", PERSISTENT), ("getChildren", wire.path_watch("/", True))],
     ],
     ids=["recursive", "persistent above recursive", "recursive after persistent", "persistent after recursive", "at the root", "all kinds"],

@@ -7,13 +7,14 @@ from history import History
 from scripts import assert_same, assert_script_is_same
 from transcript import Transcript
 from zkharness import wire
+from zkharness.variants import slow
 
 # ZK_DIFF_SEEDS=100:200 looks further.
 SEEDS = range(*map(int, os.environ.get("ZK_DIFF_SEEDS", "1:7").split(":")))
 REQUESTS = 1500
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*SEEDS[:2], *map(slow, SEEDS[2:])])
 def test_a_random_history_gets_the_same_replies_stats_errors_and_events(pair, seed):
     requests = list(History(seed).requests(REQUESTS))
     # Each begins when it is its turn: sessions that wait for the other server would expire.

@@ -3,6 +3,7 @@
 import pytest
 from zkharness import servers, wire
 from zkharness.servers import wait_until
+from zkharness.variants import slow
 
 NEW, AGAIN = "a new session", "the first session again"
 # Nothing flows into the bucket while a test looks.
@@ -72,7 +73,7 @@ def answers(member, count=300):
 
 @pytest.mark.parametrize(
     "limits",
-    [{"globalOutstandingLimit": 1}, {"request_throttle_max_requests": 1}, {"globalOutstandingLimit": 2, "request_throttle_max_requests": 1}],
+    [slow({"globalOutstandingLimit": 1}), slow({"request_throttle_max_requests": 1}), {"globalOutstandingLimit": 2, "request_throttle_max_requests": 1}],
     ids=str,
 )
 def test_requests_above_a_limit_wait_and_none_is_lost(limited, limits):

@@ -24,7 +24,7 @@ class Transcript:
         self.entries = []
 
     def _new(self):
-        connection = wire.Connection(self.port, SESSION_TIMEOUT_MS)
+        connection = wire.Connection(self.port, SESSION_TIMEOUT_MS, pings=True)
         self.sessions[connection.session] = f"session-{self.made}"
         self.made += 1
         return connection
@@ -81,7 +81,7 @@ class Transcript:
         return "reattach", connection.timeout_ms, len(connection.connect_response)
 
     def _take_up(self, index, old):
-        connection = wire.Connection(self.port, SESSION_TIMEOUT_MS, old.session, old.password)
+        connection = wire.Connection(self.port, SESSION_TIMEOUT_MS, old.session, old.password, pings=True)
         assert connection.session == old.session, f"{self.sessions[old.session]} was not taken up"
         connection.xid = old.xid
         self.connections[index] = connection

@@ -8,6 +8,7 @@ from kazoo.security import READ_ACL_UNSAFE, make_digest_acl
 from zkharness import servers, wire
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client, tree_at
 from zkharness.servers import JAVA, Member
+from zkharness.variants import slow
 
 OURS = servers.implementation()
 # Several log files and snapshots for the history below.
@@ -32,7 +33,7 @@ def write_history(member, label):
         transaction.set_data(f"/{label}/n1", b"multi")
         transaction.delete(f"/{label}/n2")
         transaction.commit()
-    raw = wire.Connection(member.port, timeout_ms=9000)
+    raw = wire.Connection(member.port, timeout_ms=9000, pings=True)
     assert raw.call("createContainer", wire.create(f"/{label}/container", b"c", wire.CONTAINER)).error == 0
     assert raw.call("createTTL", wire.create(f"/{label}/ttl", b"t", wire.TTL, ttl=3_600_000)).error == 0
     assert raw.call("create", wire.create(f"/{label}/ephemeral", b"e", wire.EPHEMERAL)).error == 0
@@ -47,7 +48,7 @@ def write_more(member, label):
         return zk.create(f"/{label}/s-", b"", sequence=True)
 
 
-@pytest.mark.parametrize("end", ("kill", "stop"))
+@pytest.mark.parametrize("end", ("kill", slow("stop")))
 @pytest.mark.parametrize("order", ((JAVA, OURS), (OURS, JAVA)), ids=("java-then-ours", "ours-then-java"))
 def test_a_standalone_data_directory_changes_hands_there_and_back(tmp_path, order, end):
     first_impl, second_impl = order
@@ -78,7 +79,7 @@ def test_a_standalone_data_directory_changes_hands_there_and_back(tmp_path, orde
     back.stop()
 
 
-@pytest.mark.parametrize("method", ("gz", "snappy"))
+@pytest.mark.parametrize("method", (slow("gz"), "snappy"))
 @pytest.mark.parametrize("order", ((JAVA, OURS), (OURS, JAVA)), ids=("java-then-ours", "ours-then-java"))
 def test_compressed_snapshots_are_read_by_the_other(tmp_path, order, method):
     settings = {"snapCount": SNAP_COUNT, "snapshot.compression.method": method}
@@ -114,6 +115,7 @@ def test_a_copied_data_directory_starts_at_another_place(tmp_path, order):
     second.stop()
 
 
+@pytest.mark.full
 def test_members_of_an_ensemble_change_implementation_one_at_a_time_and_back(make_ensemble):
     """The live migration: a Java ensemble becomes ours member by member, serves all the while, and returns."""
     ensemble = make_ensemble([JAVA, JAVA, JAVA])

@@ -9,6 +9,7 @@ from kazoo.retry import KazooRetry
 from zkharness import servers, wire
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client
 from zkharness.servers import JAVA, wait_until
+from zkharness.variants import slow
 
 OURS = servers.implementation()
 WRITES = 40
@@ -79,9 +80,9 @@ def lead_with(ensemble, sid):
 
 MIXES = {
     "two-of-ours-java-leads": [OURS, OURS, JAVA],
-    "one-of-ours-java-leads": [OURS, JAVA, JAVA],
+    "one-of-ours-java-leads": slow([OURS, JAVA, JAVA]),
     "two-of-ours-leads": [JAVA, OURS, OURS],
-    "one-of-ours-leads": [JAVA, JAVA, OURS],
+    "one-of-ours-leads": slow([JAVA, JAVA, OURS]),
 }
 
 
@@ -115,7 +116,7 @@ def test_a_member_that_missed_much_is_brought_up_to_date_by_a_snapshot(make_ense
     finish(ensemble)
 
 
-@pytest.mark.parametrize("impls", ([OURS, OURS, JAVA], [JAVA, JAVA, OURS]), ids=("java-leads", "ours-leads"))
+@pytest.mark.parametrize("impls", ([OURS, OURS, JAVA], slow([JAVA, JAVA, OURS])), ids=("java-leads", "ours-leads"))
 def test_a_wiped_member_gets_everything_again(make_ensemble, impls):
     ensemble = make_ensemble(impls)
     lead_with(ensemble, 3)
@@ -142,7 +143,7 @@ def begin_again_without_the_first(ensemble):
 
 
 @pytest.mark.skipif(OURS == JAVA, reason="the Java server serves a mixture of both histories")
-@pytest.mark.parametrize("count", (2, 80), ids=("shorter", "longer"))
+@pytest.mark.parametrize("count", (2, slow(80)), ids=("shorter", "longer"))
 def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, count):
     ensemble = make_ensemble([OURS, JAVA, JAVA])
     ensemble.start()

@@ -1,5 +1,6 @@
 """A plain ensemble with a Java member comes to speak TLS in upstream's three steps, while clients write."""
 
+import pytest
 from zkharness import servers
 from zkharness.certificates import Authority
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch
@@ -15,6 +16,7 @@ STEPS = (
 )
 
 
+@pytest.mark.full
 def test_an_ensemble_migrates_to_tls_without_downtime(make_ensemble, tmp_path):
     authority = Authority(tmp_path)
     stores = authority.issue("member").settings("ssl.quorum.keyStore", "jks") | authority.trust.settings("ssl.quorum.trustStore", "jks")

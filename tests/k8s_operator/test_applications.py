@@ -35,7 +35,7 @@ def reads(zk, path):
         return False
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_an_application_gets_a_chroot_that_outlives_the_resource(chart, namespace):
     namespace.kubectl("apply", "-f", EXAMPLE)
     expect(namespace, "spec.ensemble: this namespace has no ZkEnsemble zoo")

@@ -71,7 +71,7 @@ def test_a_history_in_s3_is_restored_at_three_times(operator, namespace, tmp_pat
         assert not s3.overwritten()
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_the_chart_backs_up_to_a_volume_and_a_file_is_restored(namespace, tmp_path):
     kubectl("label", "namespace", namespace.name, "pod-security.kubernetes.io/enforce=restricted")
     release, authority = Release(namespace, f"watchNamespaces={{{namespace.name}}}"), Authority(tmp_path)

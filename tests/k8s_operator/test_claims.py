@@ -40,7 +40,7 @@ def with_a_node(zoo):
     return zoo
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_the_claims_outlive_their_statefulset_and_go_with_the_resource(operator, namespace):
     """Fault: with the policy Delete, `kubectl delete statefulset` deleted all data of a living ensemble."""
     zoo = with_a_node(ZkEnsemble(namespace, replicas=1, observers=1, storage=DELETE | {"log": {"size": "128Mi"}}))

@@ -12,7 +12,7 @@ from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import wait_until
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_an_ensemble_is_looked_at_held_and_a_member_sent_away(operator, namespace, tmp_path):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     shown = namespace.zk("status", "zoo").splitlines()

@@ -12,7 +12,7 @@ from zkharness.servers import wait_until
 IDLE_S = 60
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_an_ensemble_is_applied_served_deleted_and_comes_back_with_its_data(operator, namespace):
     zoo = ZkEnsemble(namespace).apply().wait()
     head, row = namespace.kubectl("get", "zke").splitlines()

@@ -19,7 +19,7 @@ def scale(zoo, replicas):
 
 
 @pytest.mark.parametrize(
-    "sizes", [pytest.param((1, 3, 1), marks=pytest.mark.slice), (3, 5, 3, 5, 3), (1, 3, 5, 3, 1)], ids=lambda sizes: "-".join(map(str, sizes))
+    "sizes", [pytest.param((1, 3, 1), marks=pytest.mark.oldest), (3, 5, 3, 5, 3), (1, 3, 5, 3, 1)], ids=lambda sizes: "-".join(map(str, sizes))
 )
 def test_members_come_and_go_while_clients_write(operator, namespace, sizes):
     """Traps: members that begin as voters without data, pods that are gone before they have left the configuration, and volumes

@@ -70,7 +70,7 @@ def test_a_service_that_is_refused_holds_nothing_else_up(operator, namespace):
     wait_until(lambda: "exceeded quota" in zoo.condition("Progressing")["message"], 60, "the status names the quota", pause_s=0.5)
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_the_api_server_says_what_is_wrong_with_a_service(crd, namespace):
     """The operator would learn it only when it applies the Service."""
     balancer = {"type": "LoadBalancer", "loadBalancerSourceRanges": ["203.0.113.7"]}

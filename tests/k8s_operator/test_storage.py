@@ -12,7 +12,7 @@ def capacities(namespace):
     return {name: claim["status"]["capacity"]["storage"] for name, claim in namespace.list("pvc").items()}
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_volumes_grow_in_use_when_the_resource_asks_for_more(operator, namespace):
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
     before = zoo.pods()["zoo-0"]["metadata"]["uid"]

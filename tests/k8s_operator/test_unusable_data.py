@@ -28,7 +28,7 @@ def lose_one(zoo, volume):
         assert volume.drop(stat.czxid, stat.czxid) == 1
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, namespace):
     """Risk: a process that ends and is started again for ever, and that takes no request."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()

@@ -28,7 +28,7 @@ def assert_each_has_all(pods, writers):
         assert_nothing_lost(f"{pod['status']['podIP']}:2181", [writer.history for writer in writers])
 
 
-@pytest.mark.slice
+@pytest.mark.oldest
 def test_members_whose_pods_are_deleted_drain_first(namespace, members):
     """Fault: the hook that drains was killed by the server's end, and each deletion was reported as a failed hook."""
     pods = members

@@ -11,6 +11,7 @@ from zkharness.places import CACHE, REPO, TARGET, VERSIONS
 # With an empty build folder, cargo first checks all dependencies.
 pytestmark = pytest.mark.timeout(3600)
 TYPED = ["tests/harness/run_tests.py", "tests/harness/runner", "packaging/release.py", "tests/docs/reference.py", "tests/docs/preprocessor.py"]
+TYPED += ["tests/release/getting_started.py", "tests/lints"]
 
 
 def check(*command: str | Path, **environment: str) -> None:

@@ -265,6 +265,7 @@ fn assert_had_room(member: &Member) {
 
 /// `ZK_OVERWRITE_MIB=7200` runs an hour's worth of 2 MiB a second.
 #[test]
+#[ignore = "slow"]
 fn overwrites_of_many_times_the_volume_all_succeed() {
     let mebibytes = std::env::var("ZK_OVERWRITE_MIB").map_or(300, |text| text.parse().expect("a number"));
     let dir = tempfile::tempdir().expect("directory");

@@ -69,6 +69,7 @@ fn grow(client: &mut Client) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_load_gets_a_member_killed_and_deletes_bring_the_service_back() {
     // The pages of a file system in memory would count towards the limit.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("directory");

@@ -12,7 +12,6 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: zk-operator-0.2.0
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -216,7 +215,6 @@ rules:
     verbs:
     - create
     - patch
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -236,7 +234,6 @@ rules:
   - apiGroups: [zkensemble.dev]
     resources: [zknodes, zkensembles, zkensembles/scale]
     verbs: ["create","delete","deletecollection","patch","update"]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -255,7 +252,6 @@ rules:
   - apiGroups: [zkensemble.dev]
     resources: [zknodes, zkensembles]
     verbs: ["get","list","watch"]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -277,7 +273,6 @@ subjects:
   - kind: ServiceAccount
     name: zk-operator
     namespace: operators
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -301,7 +296,6 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -324,7 +318,6 @@ subjects:
   - kind: ServiceAccount
     name: zk-operator
     namespace: operators
-
 ---
 # Source: zk-operator/templates/service.yaml
 apiVersion: v1
@@ -347,7 +340,6 @@ spec:
     - name: metrics
       port: 8080
       targetPort: metrics
-
 ---
 # Source: zk-operator/templates/deployment.yaml
 apiVersion: apps/v1

@@ -21,7 +21,6 @@ spec:
   ingress:
     - ports:
         - port: metrics
-
 ---
 # Source: zk-operator/templates/poddisruptionbudget.yaml
 apiVersion: policy/v1
@@ -42,7 +41,6 @@ spec:
     matchLabels:
       app.kubernetes.io/name: zk-operator
       app.kubernetes.io/instance: zk-operator
-
 ---
 # Source: zk-operator/templates/serviceaccount.yaml
 apiVersion: v1
@@ -57,7 +55,6 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: zk-operator-0.2.0
-
 ---
 # Source: zk-operator/templates/dashboard.yaml
 apiVersion: v1
@@ -76,23 +73,18 @@ metadata:
 data:
   zkensemble.json: |
     # files/dashboard.json
-
-
 ---
 # Source: zk-operator/templates/extra.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: 'zk-operator-extra'
-
 ---
 # Source: zk-operator/templates/extra.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: text-of-operators
-
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -296,7 +288,6 @@ rules:
     verbs:
     - create
     - patch
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 # To ask the API server whose token a request has, and what that user may see.
@@ -318,7 +309,6 @@ rules:
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 # For Prometheus and for people who look at the status page.
@@ -336,7 +326,6 @@ metadata:
 rules:
   - nonResourceURLs: [/metrics, /]
     verbs: [get]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -356,7 +345,6 @@ rules:
   - apiGroups: [zkensemble.dev]
     resources: [zknodes, zkensembles, zkensembles/scale]
     verbs: ["create","delete","deletecollection","patch","update"]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -375,7 +363,6 @@ rules:
   - apiGroups: [zkensemble.dev]
     resources: [zknodes, zkensembles]
     verbs: ["get","list","watch"]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -397,7 +384,6 @@ subjects:
   - kind: ServiceAccount
     name: zk-operator
     namespace: operators
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -419,7 +405,6 @@ subjects:
   - kind: ServiceAccount
     name: zk-operator
     namespace: operators
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -443,7 +428,6 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -466,7 +450,6 @@ subjects:
   - kind: ServiceAccount
     name: zk-operator
     namespace: operators
-
 ---
 # Source: zk-operator/templates/service.yaml
 apiVersion: v1
@@ -489,7 +472,6 @@ spec:
     - name: metrics
       port: 9090
       targetPort: metrics
-
 ---
 # Source: zk-operator/templates/deployment.yaml
 apiVersion: apps/v1
@@ -580,7 +562,6 @@ spec:
         - key: dedicated
           operator: Exists
       priorityClassName: system-cluster-critical
-
 ---
 # Source: zk-operator/templates/monitors.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -608,7 +589,6 @@ spec:
       relabelings:
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]
           targetLabel: ensemble
-
 ---
 # Source: zk-operator/templates/prometheusrule.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -625,8 +605,6 @@ metadata:
     helm.sh/chart: zk-operator-0.2.0
 spec:
   # files/alerts.yaml
-
-
 ---
 # Source: zk-operator/templates/monitors.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -188,7 +188,6 @@ rules:
     verbs:
     - create
     - patch
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -379,7 +378,6 @@ rules:
     verbs:
     - create
     - patch
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -402,7 +400,6 @@ subjects:
   - kind: ServiceAccount
     name: somebody
     namespace: operators
-
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -425,7 +422,6 @@ subjects:
   - kind: ServiceAccount
     name: somebody
     namespace: operators
-
 ---
 # Source: zk-operator/templates/deployment.yaml
 apiVersion: apps/v1

@@ -17,6 +17,8 @@ from .progress import Sources
 from .rust_tests import RustProgram, RustTest
 from .suites import Level, may_hold, stages_of
 
+# With these a stage changes what a test does.
+VARIABLES = ("ZK_TEST_LEVEL", "E2E_KUBERNETES", "SIM_SEEDS", "PLANNER_WALK_SEEDS", "BACKUP_SEEDS")
 PROGRAMS = pytest.StashKey[dict[Path, cargo.Program]]()
 REPORTS = pytest.StashKey[list[pytest.TestReport]]()
 SOURCES = pytest.StashKey[str]()
@@ -90,7 +92,7 @@ def verdict_of(reports: list[pytest.TestReport]) -> tuple[results.Verdict, str]:
 
 
 def command_of(item: pytest.Item) -> str:
-    chosen = [f"{name}={os.environ[name]}" for name in ("E2E_KUBERNETES", "SIM_SEEDS", "PLANNER_WALK_SEEDS", "BACKUP_SEEDS") if name in os.environ]
+    chosen = [f"{name}={os.environ[name]}" for name in VARIABLES if name in os.environ]
     return " ".join([*chosen, item.command() if isinstance(item, RustTest) else shlex.join([sys.executable, "-m", "pytest", item.nodeid])])
 
 

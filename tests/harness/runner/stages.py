@@ -66,7 +66,7 @@ def stages(level: Level) -> list[Stage]:
     # Each worker starts a cluster of its own.
     clusters = 2 if full and not os.environ.get("E2E_KUBECONFIG") else 1
     table += [
-        Stage("processes", [SANDBOX, *pytest(level, "processes", min(2 * cores, 12), 300)], needs=("programs",)),
+        Stage("processes", [SANDBOX, *pytest(level, "processes", min(2 * cores, 12), 300)], needs=("programs",), environment={"ZK_TEST_LEVEL": level}),
         Stage("k8s", pytest(level, "k8s", clusters, 300), needs=("programs",), environment={"E2E_KUBERNETES": "newest"} if full else {}),
     ]
     if full:

@@ -32,6 +32,7 @@ STAGE_OF = {
     "tests/acceptance/test_suites.py": "acceptance",
     # These measure the server, or their members elect another leader when they get no time to run.
     "server/tests/hostile": "alone",
+    "tests/incidents/test_load.py": "alone",
     "tests/applications": "alone",
     "tests/overload": "alone",
     "tests/page": "alone",
@@ -60,7 +61,7 @@ def stages_of(file: str, markers: Collection[str], level: Level) -> list[str]:
     if level == Level.RELEASE:
         return ["release"]
     stage = stage_of(file)
-    return [stage, "k8s_oldest"] if stage == "k8s" and level == Level.FULL and "slice" in markers else [stage]
+    return [stage, "k8s_oldest"] if stage == "k8s" and level == Level.FULL and ("slice" in markers or "oldest" in markers) else [stage]
 
 
 def may_hold(stage: str, file: str) -> bool:

@@ -1,7 +1,9 @@
 """Keys and certificates of a test's own, in each format that servers and clients read."""
 
 import subprocess
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 PASSWORD = "changeit"
@@ -19,8 +21,12 @@ class Store:
     """Files of one content: `base.pem`, `base.p12`, `base.jks`. Java's have PASSWORD."""
 
     base: Path
+    # Each run of keytool starts a JVM, so its files are written when a test first asks for them.
+    pending: dict[str, Callable[[], None]] = field(default_factory=dict, compare=False)
 
     def __getitem__(self, kind):
+        if kind in self.pending:
+            self.pending.pop(kind)()
         return f"{self.base}.{kind}"
 
     def settings(self, key, kind):
@@ -43,7 +49,8 @@ class Authority:
         self.key = self.directory / "authority.key"
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", self.key, "-out", self.trust["pem"], "-days", "30", "-subj", "/CN=authority")
         for kind, name in (("p12", "PKCS12"), ("jks", "JKS")):
-            run("keytool", "-importcert", "-noprompt", "-alias", "authority", "-file", self.trust["pem"], "-keystore", self.trust[kind], "-storetype", name, "-storepass", PASSWORD)
+            store = ("-keystore", self.trust[kind], "-storetype", name, "-storepass", PASSWORD)
+            self.trust.pending[kind] = partial(run, "keytool", "-importcert", "-noprompt", "-alias", "authority", "-file", self.trust["pem"], *store)
 
     def issue(self, name, subject=None, hosts=HOSTS, extensions=()):
         """A key and its certificate; `extensions` are lines as openssl has them."""
@@ -54,8 +61,8 @@ class Authority:
         run("openssl", "x509", "-req", "-in", request, "-CA", self.trust["pem"], "-CAkey", self.key, "-CAcreateserial", "-days", "30", "-extfile", said, "-out", certificate)
         Path(store["pem"]).write_text(key.read_text() + certificate.read_text())
         run("openssl", "pkcs12", "-export", "-inkey", key, "-in", certificate, "-name", name, "-out", store["p12"], "-passout", f"pass:{PASSWORD}")
-        run("keytool", "-importkeystore", "-noprompt", "-srckeystore", store["p12"], "-srcstoretype", "PKCS12", "-srcstorepass", PASSWORD,
-             "-destkeystore", store["jks"], "-deststoretype", "JKS", "-deststorepass", PASSWORD)
+        store.pending["jks"] = partial(run, "keytool", "-importkeystore", "-noprompt", "-srckeystore", store["p12"], "-srcstoretype", "PKCS12",
+                                       "-srcstorepass", PASSWORD, "-destkeystore", store["jks"], "-deststoretype", "JKS", "-deststorepass", PASSWORD)
         return store
 
     def secret(self, store):

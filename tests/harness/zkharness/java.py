@@ -29,7 +29,8 @@ def compiled(directory):
     """Compiles the programs into `directory` and returns the class path to run them with."""
     jars = class_path()
     files = sorted(str(p) for p in SOURCES.rglob("*.java"))
-    done = subprocess.run(["javac", "-Xlint:all,-processing,-classfile,-try", "-Werror", "-d", str(directory), "-cp", jars, *files], capture_output=True, text=True)
+    javac = ["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]
+    done = subprocess.run([*javac, "-Xlint:all,-processing,-classfile,-try", "-Werror", "-d", str(directory), "-cp", jars, *files], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     return f"{directory}{os.pathsep}{jars}"
 

@@ -6,13 +6,17 @@ block between the choice and the server's own bind. `server/tests/server/common/
 
 import os
 import socket
+from collections import deque
 
 # Below the range from which the system takes ports for outgoing connections.
 FIRST = 20_000
 BLOCK = 200
 BLOCKS = 60
+# A worker of pytest runs hundreds of tests. After this many blocks it begins again with its first, so that other processes get some too.
+OWN_BLOCKS_MAX = 4
 
-_held: list[socket.socket] = []
+_held: deque[socket.socket] = deque()
+_held_for_local_mode: list[socket.socket] = []
 _free: list[int] = []
 
 
@@ -29,18 +33,27 @@ def _bound(port: int) -> socket.socket | None:
     return holder
 
 
+def _hold(first: int, size: int, count: int) -> socket.socket:
+    for step in range(count):
+        if holder := _bound(first + (os.getpid() + step) % count * size):
+            return holder
+    raise RuntimeError(f"other processes hold all {count} blocks of ports from {first} on")
+
+
 def _take_block() -> None:
-    for step in range(BLOCKS):
-        base = FIRST + (os.getpid() + step) % BLOCKS * BLOCK
-        if holder := _bound(base):
-            _held.append(holder)
-            _free.extend(range(base + BLOCK - 1, base, -1))
-            return
-    raise RuntimeError(f"other processes hold all {BLOCKS} blocks of ports from {FIRST} on")
+    _held.append(_held.popleft() if len(_held) == OWN_BLOCKS_MAX else _hold(FIRST, BLOCK, BLOCKS))
+    base = _held[-1].getsockname()[1]
+    _free.extend(range(base + BLOCK - 1, base, -1))
+
+
+def base_port() -> int:
+    """The base port for `zk-operator local`, whose members take ports up to 400 higher. `tests/local/support/ports.rs` has the same blocks."""
+    _held_for_local_mode.append(_hold(10_000, 500, 20))
+    return int(_held_for_local_mode[-1].getsockname()[1]) + 20
 
 
 def free_port() -> int:
-    """A port that nothing listens on and that this process has not handed out before."""
+    """A port that nothing listens on and that this process has not handed out lately."""
     while True:
         if not _free:
             _take_block()

@@ -3,8 +3,12 @@
 Why: a library hides what differs (error codes, null against empty, bytes left over). Every decoder consumes its whole reply, or fails.
 """
 
+import contextlib
 import socket
 import struct
+import threading
+import time
+import weakref
 from dataclasses import dataclass
 
 OP = {
@@ -217,26 +221,58 @@ class Closed(Exception):
     """The server closed the connection."""
 
 
-class Connection:
-    """One connection. `session` and `password` take up a session; 0 asks for a new one."""
+def _keep_alive(reference):
+    """The reference is weak, so a connection that a test has dropped still closes."""
+    while (connection := reference()) and connection.ping_if_idle():
+        del connection
+        time.sleep(0.5)
 
-    def __init__(self, port, timeout_ms=8000, session=0, password=bytes(16), last_zxid=0, reply_timeout_s=10.0):
+
+class Connection:
+    """One connection. `session` and `password` take up a session; 0 asks for a new one.
+
+    It sends pings while it is idle, so that a busy machine ends no session. With a `timeout_ms` of its own, it does so only with `pings`."""
+
+    def __init__(self, port, timeout_ms=None, session=0, password=bytes(16), last_zxid=0, reply_timeout_s=30.0, pings=False):
+        pings, timeout_ms = (True, 8000) if timeout_ms is None else (pings, timeout_ms)
         self.socket = socket.create_connection(("127.0.0.1", port), reply_timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.settimeout(reply_timeout_s)
         self.input = bytearray()
         self.events = []
         self.xid = 0
+        self.sending = threading.RLock()
+        self.own_pings = 0
         self.send_frame(struct.pack(">iqiq", 0, last_zxid, timeout_ms, session) + buffer(password) + b"\0")
         self.connect_response = self.read_frame()
         reader = Reader(self.connect_response)
         self.protocol, self.timeout_ms = reader.int(), reader.int()
         self.session, self.password = reader.long(), reader.buffer()
+        if pings and self.timeout_ms > 0:
+            threading.Thread(target=_keep_alive, args=(weakref.ref(self),), daemon=True).start()
 
     def send_frame(self, body):
-        self.socket.sendall(struct.pack(">i", len(body)) + body)
+        with self.sending:
+            self.socket.sendall(struct.pack(">i", len(body)) + body)
+            self.last_sent = time.monotonic()
+
+    def ping_if_idle(self):
+        """Returns whether the connection is still open."""
+        with self.sending, contextlib.suppress(OSError):
+            if time.monotonic() - self.last_sent > self.timeout_ms / 3000:
+                self.own_pings += 1
+                self.send("ping", xid=XID_PING)
+            return self.socket.fileno() >= 0
+        return False
 
     def read_frame(self):
+        """The next frame that does not answer a ping of `ping_if_idle`."""
+        while (frame := self._read_frame()).startswith(struct.pack(">i", XID_PING)) and self.own_pings:
+            with self.sending:
+                self.own_pings -= 1
+        return frame
+
+    def _read_frame(self):
         def need(size):
             while len(self.input) < size:
                 try:
