@@ -41,6 +41,7 @@ fn stopped(zxids: &[i64]) -> World {
             oom_killed_at: None,
             last_end: None,
             unready: None,
+            server_ready: true,
             facts: Some(facts),
             node: None,
         };

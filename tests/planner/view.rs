@@ -1,9 +1,9 @@
 //! Tests answers that members gave at different moments, and answers of foreign servers.
 
 use zk_crd::ConditionType;
-use zk_plan::{MemberFacts, MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Role, Zxid};
+use zk_plan::{MemberFacts, MemberId, Plan, Revision, Role, Zxid};
 
-use crate::fake::{Fake, Quality, State, TICK, ensemble};
+use crate::fake::{Fake, OUTAGE_SECONDS, Quality, State, TICK, ensemble};
 
 /// Transactions between two passes of a busy ensemble.
 const BUSY: i64 = 100_000;
@@ -91,15 +91,30 @@ fn the_time_without_a_leader_begins_when_no_voter_may_serve() {
     for member in fake.members.values_mut() {
         member.unreachable = u32::MAX;
     }
-    let old = Revision::of(&fake.ensemble);
     fake.edit(2000, Quality::Good);
-    let ticks = usize::try_from(NO_LEADER_GRACE_SECONDS / TICK).expect("few ticks");
+    let ticks = usize::try_from(OUTAGE_SECONDS / TICK).expect("few ticks");
     fake.run(2 * ticks);
-    fake.quality.insert(old, Quality::BadSidecar);
+    (1..=3).for_each(|id| fake.hang(MemberId(id), u32::MAX));
     fake.run(ticks - 1);
     assert_eq!(fake.restarted(), [0; 0]);
-    fake.run(2);
+    fake.run(1);
     assert_eq!(fake.restarted().len(), 1);
+}
+
+/// Fault: a silent voter counted as down although only its sidecar was not ready. So the operator restarted members of an
+/// ensemble that served.
+#[test]
+fn a_silent_voter_whose_server_is_ready_may_serve_whatever_its_sidecar_does() {
+    let mut fake = settled();
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.members.values_mut().for_each(|member| member.unreachable = 100);
+    fake.edit(2000, Quality::Good);
+    let planned = fake.run(99);
+    assert_eq!(fake.restarted(), [0; 0]);
+    let available = planned.status.condition(ConditionType::Available).expect("it is computed");
+    assert_eq!((available.status.as_str(), available.reason.as_str()), ("Unknown", "MembersUnreachable"));
+    fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
 }
 
 /// Fault: a leader of other voters was believed when it named the synced ones.
@@ -107,7 +122,7 @@ fn the_time_without_a_leader_begins_when_no_voter_may_serve() {
 fn a_leader_of_other_voters_is_no_leader_and_no_lack_of_one() {
     let mut fake = settled();
     fake.edit(2000, Quality::Good);
-    let ticks = usize::try_from(NO_LEADER_GRACE_SECONDS / TICK).expect("few ticks") * 2;
+    let ticks = usize::try_from(OUTAGE_SECONDS / TICK).expect("few ticks") * 2;
     for _ in 0..ticks {
         for (id, member) in &mut fake.members {
             member.lie = Some(match id.0 {

@@ -242,9 +242,9 @@ fn walk(seed: u64) -> usize {
     );
 }
 
-/// The only voter leads, and has been silent and not ready for so long that it gets the unproven template of an observer.
+/// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
 #[test]
-fn a_leader_that_cannot_be_known_counts_as_none() {
+fn a_silent_leader_gets_no_unproven_template() {
     assert!(walk(909) > 0);
 }
 

@@ -23,6 +23,7 @@ pub(super) fn observed(pod: &Pod, facts: Option<MemberFacts>, now: Timestamp) ->
         oom_killed_at: oom_killed_at(pod),
         last_end: last_end(pod),
         unready: unready(pod),
+        server_ready: server_ready(pod),
         facts,
         node: None,
     }
@@ -50,6 +51,7 @@ pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
         oom_killed_at: None,
         last_end: None,
         unready: Some("its pod is gone".to_owned()),
+        server_ready: false,
         facts: None,
         node: None,
     }
@@ -110,6 +112,16 @@ fn unready(pod: &Pod) -> Option<String> {
     let stuck = lists.into_iter().flatten().flatten().find_map(|containers| stuck(containers));
     let message = if message.is_empty() { "its pod is not ready" } else { message };
     Some(stuck.unwrap_or_else(|| message.to_owned()))
+}
+
+/// Whether the server passes its readiness probe. If a node stops answering, Kubernetes marks only the pod as not ready,
+/// and the containers keep their last state. So that state counts only if the kubelet gave the reason.
+fn server_ready(pod: &Pod) -> bool {
+    const OF_THE_KUBELET: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let Some(ready) = conditions.find(|condition| condition.type_ == "Ready") else { return false };
+    let current = ready.reason.as_deref().is_some_and(|reason| OF_THE_KUBELET.contains(&reason));
+    ready.status == "True" || current && container(pod).is_some_and(|container| container.ready)
 }
 
 /// Why any pod does not run, if it does not.
@@ -277,6 +289,29 @@ mod tests {
         assert_eq!(failed.unready.as_deref(), Some("container first: CrashLoopBackOff"));
         for (first, server) in [(&fails, &runs), (&runs, &waits), (&done, &waits)] {
             assert_eq!(detail(&observed(first.clone(), server.clone())), "running", "{first} {server}");
+        }
+    }
+
+    #[test]
+    fn a_server_is_ready_beside_a_sidecar_that_is_not_but_not_on_a_lost_node() {
+        for (status, reason, container_ready, expected) in [
+            ("True", None, true, true),
+            ("False", Some("ContainersNotReady"), true, true),
+            ("False", Some("ReadinessGatesNotReady"), true, true),
+            ("False", Some("ContainersNotReady"), false, false),
+            // The node does not answer.
+            ("False", None, true, false),
+        ] {
+            let container = |name, ready| json!({ "name": name, "image": "i", "imageID": "", "ready": ready, "restartCount": 0 });
+            let state = json!({
+                "conditions": [{ "type": "Ready", "status": status, "reason": reason }],
+                "containerStatuses": [container("sidecar", !container_ready), container(CONTAINER, container_ready)],
+            });
+            assert_eq!(
+                server_ready(&pod(json!({}), state)),
+                expected,
+                "{status} {reason:?} {container_ready}"
+            );
         }
     }
 

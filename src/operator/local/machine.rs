@@ -266,6 +266,7 @@ fn observed(keeper: &Keeper, facts: Option<MemberFacts>) -> ObservedMember {
         // On one machine, no network can fail between this process and the member. So if there is no answer, the member
         // does not serve clients either.
         unready: facts.is_none().then(|| "it does not answer".to_owned()),
+        server_ready: facts.is_some(),
         facts,
         node: None,
     }

@@ -130,9 +130,9 @@ impl Bootstrap<'_> {
     }
 
     /// Restarts a member with an earlier template, which may be what keeps it from beginning. No member serves yet,
-    /// unless the platform sends clients to one that does not answer.
+    /// unless one does not answer and the platform reports its server as ready.
     fn left_behind(&self) -> Option<Step> {
-        let serves = |seat: &Seat<'_>| seat.facts().map_or(seat.unready().is_none(), |facts| facts.synced);
+        let serves = |seat: &Seat<'_>| seat.facts().map_or(seat.server_ready(), |facts| facts.synced);
         let due =
             |seat: &&Seat<'_>| seat.outdated && !seat.stops() && !serves(seat) && self.may_have_data(seat);
         let seat = self.view.seats.iter().find(due)?;

@@ -365,7 +365,7 @@ fn leaderless(
     let idle = candidates.iter().find(|seat| match seat.facts() {
         Some(facts) => facts.role == Role::Looking && !seat.held(),
         // The member does not answer, so the platform's report counts, as in `History::leaderless_for_long`.
-        None => seat.unready().is_some(),
+        None => !seat.server_ready(),
     })?;
     let reason = "there has been no leader for long, and it takes no part";
     Some(Rollout::act(Phase::Progressing, restart(idle, None, reason).into_iter().collect()))

@@ -151,8 +151,8 @@ impl History {
         self.stranded
     }
 
-    /// For how many seconds no member has led, none has followed, no silent voter was ready, and no voter was about to
-    /// be restarted by the platform. None if one of these is false.
+    /// For how many seconds no member has led, none has followed, no silent voter had a ready server, and no voter was
+    /// about to be restarted by the platform. None if one of these is false.
     #[must_use]
     pub fn leaderless_seconds(&self, now: Timestamp) -> Option<i64> {
         self.leaderless_since.map(|since| now.duration_since(since).as_secs())

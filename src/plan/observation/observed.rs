@@ -193,6 +193,9 @@ pub struct ObservedMember {
     /// Why the platform sends it no clients, whatever `facts` say. None if it does. Kubernetes sends none to a pod with
     /// a container that is not ready, even if that container is a sidecar.
     pub unready: Option<String>,
+    /// Whether the platform finds the server itself ready. Such a server may have a quorum and clients, even if it does
+    /// not answer the operator and a sidecar keeps its pod from being ready.
+    pub server_ready: bool,
     /// The member's answer. None if it did not answer.
     pub facts: Option<MemberFacts>,
     /// The node that it runs on, if the platform reports one.

@@ -222,8 +222,8 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Whether a voter does not answer the operator, and the platform reports it as ready. It may follow a leader that the
-    /// operator cannot reach.
+    /// Whether a voter does not answer the operator, and the platform reports its server as ready. It may follow a leader
+    /// that the operator cannot reach.
     pub(crate) fn may_hide_leader(&self) -> bool {
         self.unreachable().any(|seat| seat.voter)
     }
@@ -233,9 +233,9 @@ impl<'a> View<'a> {
         self.someone_follows() || self.may_hide_leader()
     }
 
-    /// Members that do not answer the operator, although the platform reports them as ready.
+    /// Members that do not answer the operator, although the platform reports their servers as ready.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = &Seat<'a>> + '_ {
-        self.seats.iter().filter(|seat| seat.standing == Standing::Silent && seat.unready().is_none())
+        self.seats.iter().filter(|seat| seat.standing == Standing::Silent && seat.server_ready())
     }
 
     /// Whether some member follows a leader. There may be a quorum then, even if the operator cannot reach the leader.
@@ -259,6 +259,11 @@ impl<'a> Seat<'a> {
     #[must_use]
     pub fn unready(&self) -> Option<&'a str> {
         self.observed?.unready.as_deref()
+    }
+
+    /// Whether the platform reports its server as ready, whatever the state of its sidecars is.
+    pub(crate) fn server_ready(&self) -> bool {
+        self.observed.is_some_and(|member| member.server_ready)
     }
 
     /// Whether it has joined and the platform sends it clients.

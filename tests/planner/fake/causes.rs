@@ -69,9 +69,7 @@ impl Fake {
                 m.state != State::Synced || m.unreachable > 0 || m.lag > 0 || m.epoch_files_error.is_some()
             });
         let differ = any(&|m| m.store.data != 0);
-        // If no pod is ready, nothing tells the operator of a leader that it cannot reach.
-        let no_quorum =
-            self.leader.is_none() || any(&|m| m.unreachable > 0 && self.sidecar_fault(m).is_some());
+        let no_quorum = self.leader.is_none();
         [
             (Reason::QuorumServing, self.leader.is_some()),
             (Reason::QuorumLost, no_quorum),

@@ -5,9 +5,11 @@
 mod admission;
 mod begin;
 mod causes;
+mod clock;
 mod life;
 mod observe;
 mod origin;
+mod restarts;
 mod settings;
 mod steps;
 
@@ -17,10 +19,12 @@ use std::sync::LazyLock;
 use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
-    Certificate, History, Hold, MemberFacts, MemberId, Membership, NO_LEADER_GRACE_SECONDS, Observed, Plan,
-    Refusal, Release, Reloaded, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
+    Certificate, History, Hold, MemberFacts, MemberId, Membership, Observed, Plan, Refusal, Release,
+    Reloaded, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
 };
 
+use self::clock::Clock;
+pub(crate) use self::clock::OUTAGE_SECONDS;
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 pub(crate) use self::settings::REFUSED;
 
@@ -190,7 +194,9 @@ pub(crate) struct Fake {
     pub(crate) epoch: i64,
     pub(crate) zxid: i64,
     pub(crate) now: Timestamp,
+    /// The planner's memory. No oracle reads it.
     pub(crate) history: History,
+    clock: Clock,
     /// The revision that the last plan gives to members that come back.
     pub(crate) target: Revision,
     /// Members we took down that have not rejoined since.
@@ -273,6 +279,7 @@ impl Fake {
             zxid: 0,
             now: Timestamp::from_second(1_800_000_000).expect("a time"),
             history: History::default(),
+            clock: Clock::default(),
             target: Revision::default(),
             down_by_us: BTreeSet::new(),
             joined: BTreeSet::new(),
@@ -481,9 +488,7 @@ impl Fake {
             "a member refuses the session passwords of another:\n{}",
             self.picture()
         );
-        let leaderless = self.history.leaderless_seconds(self.now);
-        let stranded = leaderless.is_some_and(|seconds| seconds >= NO_LEADER_GRACE_SECONDS);
-        self.parted = apart > 1 && (self.parted || stranded);
+        self.parted = apart > 1 && (self.parted || self.clock.long_outage());
         assert!(
             self.recorded.is_none() || apart <= 1 || self.parted,
             "members cannot understand each other:\n{}",

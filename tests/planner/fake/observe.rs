@@ -12,6 +12,7 @@ use super::{Fake, FakeMember, State};
 impl Fake {
     /// What an adapter would see now.
     pub(crate) fn observe(&mut self) -> Observed {
+        self.read_clock();
         let members =
             self.members.iter().map(|(id, member)| (*id, self.observe_member(*id, member))).collect();
         // As adapters do: they look up only Secrets that members need.
@@ -55,6 +56,7 @@ impl Fake {
         };
         let answers = matches!(member.state, State::Looking | State::Synced | State::Terminating(_));
         let facts = (answers && member.unreachable == 0 && !member.node_lost).then(|| self.facts(id, member));
+        let server_ready = if self.local { facts.is_some() } else { answers };
         let node = member.store.node.unwrap_or(id.0);
         ObservedMember {
             uid: member.uid.to_string(),
@@ -65,10 +67,11 @@ impl Fake {
             oom_killed_at: member.oom_killed_at,
             last_end: (member.restarts > 0).then(|| format!("ended {} times", member.restarts)),
             unready: match self.sidecar_fault(member) {
-                None if if self.local { facts.is_some() } else { answers } => None,
+                None if server_ready => None,
                 None => Some("it does not answer".to_owned()),
                 fault => fault,
             },
+            server_ready,
             facts,
             // Nodes 11 and 12 are in zone 1.
             node: (!self.local).then(|| Node {

@@ -1,12 +1,16 @@
-//! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth.
+//! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth. Restarts are in
+//! `restarts`.
 
 use zk_crd::RESYNC;
-use zk_plan::{Change, MemberId, NO_LEADER_GRACE_SECONDS, ResyncPhase, Revision, Step, Zxid};
+use zk_plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
 
-use super::{Fake, FakeMember, State, Store};
+use super::{Fake, State, Store};
 
 impl Fake {
     pub(super) fn carry_out(&mut self, step: &Step) {
+        if let Step::Resign { member, .. } = step {
+            self.clock.count_handover(*member);
+        }
         let on_member = !matches!(step, Step::Record { .. } | Step::Start { .. } | Step::Remove { .. });
         if on_member && self.refusals > 0 {
             self.refusals -= 1;
@@ -81,149 +85,19 @@ impl Fake {
         self.create(id, revision.clone());
     }
 
-    /// A member that was elected after a long outage and has not answered since cannot be known as the leader.
-    fn knowable_leader(&self) -> Option<MemberId> {
-        let outage = self.history.leaderless_seconds(self.now) >= Some(NO_LEADER_GRACE_SECONDS);
-        let silent = |id: &MemberId| self.members.get(id).is_some_and(|member| member.unreachable > 0);
-        self.leader.filter(|id| !(outage && silent(id)))
-    }
-
-    /// While a leader exists, no step gives a second member an unproven template, with which no member ever joined. Guests
-    /// do not count. If the cluster refuses a member at the proven template, there is no other.
-    fn check_unproven(&self, id: MemberId, revision: &Revision) {
-        let target = self.target.clone();
-        let members = self.wanted();
-        let unproven = |revision: &Revision| usize::from(!self.joined.contains(revision));
-        let deadline = i64::from(self.ensemble.spec.rollout.progress_deadline_seconds);
-        let copies_since = self.members.get(&id).and_then(|member| member.store.copies_since());
-        let stuck = copies_since.is_some_and(|since| self.now.duration_since(since).as_secs() >= deadline);
-        let counts = |(other, member): (&MemberId, &FakeMember)| match member.state {
-            _ if !members.contains(*other) => 0,
-            // It comes back at whatever template there is by then.
-            State::Terminating(_) if member.node_lost => 0,
-            // It runs nowhere.
-            _ if member.store.stranded => 0,
-            // It can join only after the copy of `id` has ended. Both are down already.
-            State::Looking if stuck && *other != id && member.store.unusable && member.unreachable == 0 => 0,
-            State::Terminating(_) => unproven(&target),
-            _ => unproven(&member.revision),
-        };
-        let before: usize = self.members.iter().map(counts).sum();
-        let own = if members.contains(id) { unproven(revision) } else { 0 };
-        let after = before - self.members.get(&id).map_or(0, |member| counts((&id, member))) + own;
-        // If the platform reports a silent leader as ready, the planner must assume that it serves.
-        let unready = |id| self.members.get(&id).is_some_and(|member| self.sidecar_fault(member).is_some());
-        let refuses_member =
-            |old| self.known_refusals.get(old).is_some_and(|(it, _)| members.contains(it.member));
-        assert!(
-            self.leader.is_none()
-                || self.knowable_leader().is_none() && self.leader.is_some_and(unready)
-                || after <= before.max(1)
-                || self.joined.iter().any(refuses_member),
-            "member {id} is given revision {revision}, and {after} members now run a template with which no member joined:\n{}",
-            self.picture()
-        );
-    }
-
-    /// Restarts a member and checks the promises against the truth.
-    fn restart(&mut self, id: MemberId, uid: &str, successor: Option<MemberId>) {
-        let membership = self.wanted();
-        let (quorum, before) = (membership.quorum(), self.sound());
-        let target = self.target.clone();
-        let member = self.members.get(&id).expect("only a member that exists is restarted").clone();
-        assert_eq!(member.uid.to_string(), uid, "a step names the instance that it is for");
-        let grows = self.volumes.get(&id).is_some_and(|volume| volume.awaits_pod.is_some());
-        assert!(member.revision != target || grows, "only an outdated member is restarted");
-        assert!(!matches!(member.state, State::Terminating(_)), "a stopping member is left alone");
-        let told = member.store.fenced.is_some() && member.state == State::Looking && member.unreachable == 0;
-        assert!(!told, "a fenced member is left alone");
-        let dead = matches!(member.state, State::Dead(_));
-        assert!(dead || self.refuses(&target, true).is_none(), "no member stops for a pod that is refused");
-        self.check_unproven(id, &target);
-        if self.knowable_leader() == Some(id) {
-            self.check_leader_last(id);
-            assert_eq!(
-                successor.is_some(),
-                membership.voters.len() > 1,
-                "the leader has someone to hand over to"
-            );
-            let asked = self.ensemble.status.as_ref().and_then(|status| status.handover.as_ref());
-            let vain = asked.is_some_and(|asked| asked.member == id.0 && asked.times >= 3);
-            assert!(vain || successor.is_none(), "a leader hands over before it is restarted");
-        }
-        if let State::Dead(_) = member.state {
-            self.create(id, target);
-            return;
-        }
-        if !membership.contains(id) {
-            self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
-            return;
-        }
-        if self.leader.is_some() {
-            self.check_health(id);
-        }
-        if member.state == State::Synced {
-            self.take_down(id);
-        }
-        self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
-        self.check_quorum(before, quorum);
-        if self.leader == Some(id) {
-            match successor.filter(|_| self.synced() >= quorum) {
-                Some(next) => self.lead(next),
-                None => self.lose_leader(),
-            }
-        }
-    }
-
     /// Counts a member that we take down: there is one at a time.
-    fn take_down(&mut self, id: MemberId) {
+    pub(super) fn take_down(&mut self, id: MemberId) {
         self.down_by_us.insert(id);
         let down = &self.down_by_us;
         assert!(down.len() <= 1, "{down:?} are down because of us:\n{}", self.picture());
     }
 
     /// Our act left a quorum, if there was one.
-    fn check_quorum(&self, before: usize, quorum: usize) {
+    pub(super) fn check_quorum(&self, before: usize, quorum: usize) {
         if self.wanted().voters.len() > 1 && before >= quorum {
             let left = self.sound();
             assert!(left >= quorum, "our act left {left} synced of {quorum}:\n{}", self.picture());
         }
-    }
-
-    fn check_leader_last(&self, id: MemberId) {
-        let target = self.target.clone();
-        let members = self.wanted();
-        let others = self.members.iter().filter(|(other, _)| **other != id && members.contains(**other));
-        let due = |m: &FakeMember| m.revision != target && !m.node_lost && !m.store.stranded;
-        let outdated: Vec<_> = others.filter(|(_, m)| due(m)).map(|(id, _)| id.0).collect();
-        assert!(
-            outdated.is_empty(),
-            "the leader goes last, and {outdated:?} are still to go:\n{}",
-            self.picture()
-        );
-    }
-
-    /// No live member is restarted while those that stay differ, or the quorum among them rests on a full disk.
-    fn check_health(&self, id: MemberId) {
-        let members = self.wanted();
-        let heard = |m: &&FakeMember| {
-            let sound = m.unreachable == 0 && m.lag == 0 && m.epoch_files_error.is_none();
-            m.state == State::Synced && m.lie.is_none() && sound
-        };
-        let all = self.members.iter().filter(|(id, _)| members.contains(**id));
-        let all: Vec<&FakeMember> = all.map(|(_, member)| member).filter(heard).collect();
-        let same = |key: fn(&FakeMember) -> u64| all.windows(2).all(|pair| key(pair[0]) == key(pair[1]));
-        assert!(same(|m| m.store.data), "member {id} is restarted while members hold different data");
-        assert!(
-            same(|m| m.config_version.unsigned_abs()),
-            "member {id} is restarted while configuration versions differ"
-        );
-        let mut others =
-            members.voters.iter().filter(|other| **other != id).filter_map(|id| self.members.get(id));
-        assert!(
-            !others.any(|m| heard(&m) && m.store.disk_low),
-            "member {id} is restarted while the quorum rests on a disk that is nearly full"
-        );
     }
 
     fn remove(&mut self, id: MemberId, uid: &str) {
@@ -339,17 +213,25 @@ impl Fake {
             return;
         }
         let right = self.members[&leader].store.data;
-        let holds = |other: &&MemberId| {
-            self.members
-                .get(*other)
-                .is_some_and(|m| m.store.data == right && !m.store.no_history && !m.store.unusable)
+        let holders = |data: u64| {
+            let holds = |store: &Store| store.data == data && !store.no_history && !store.unusable;
+            let voters = members.voters.iter().copied();
+            voters
+                .filter(|other| self.members.get(other).is_some_and(|m| holds(&m.store)))
+                .collect::<Vec<_>>()
         };
-        let agree = members.voters.iter().filter(|other| **other != id).filter(holds).count();
+        if self.resync_asked(id) {
+            return;
+        }
+        let (own, quorum) = (self.members[&id].store.data, members.quorum());
+        let alike = holders(own);
         assert!(
-            self.resync_asked(id) || agree >= members.quorum(),
-            "member {id} is to copy what {agree} voters hold:\n{}",
+            own == right || !alike.contains(&id) || alike.len() < quorum,
+            "member {id} gives up the data of the majority:\n{}",
             self.picture()
         );
+        let agree = holders(right).into_iter().filter(|other| *other != id).count();
+        assert!(agree >= quorum, "member {id} is to copy what {agree} voters hold:\n{}", self.picture());
     }
 
     fn unfence(&mut self, id: MemberId) {
@@ -364,7 +246,8 @@ impl Fake {
         let leader = self.leader.expect("there is a leader to copy from");
         assert_ne!(leader, id, "a leader never gives its data up");
         assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
-        if self.members[&id].store.resync.is_none() {
+        // A resync that is tried again has given up its data already.
+        if matches!(self.members[&id].store.resync, None | Some((ResyncPhase::Done, _))) {
             self.check_source(id, leader);
         }
         let now = self.now;

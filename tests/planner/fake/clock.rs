@@ -1,0 +1,106 @@
+//! The oracle's own clock: for how long each state of the fake ensemble has lasted.
+//!
+//! It reads the truth, and takes its numbers from `docs/rollouts.md`. So a planner that counts wrongly cannot excuse its own
+//! steps. It reads only when the adapter looks, because no operator can know a state that begins and ends between two passes.
+
+use std::collections::BTreeMap;
+
+use zk_plan::{MemberId, Timestamp};
+
+use super::{Fake, FakeMember, State};
+
+/// Seconds without a leader after which there is no service to protect.
+pub(crate) const OUTAGE_SECONDS: i64 = 60;
+/// Passes that must find a member joined before it has settled.
+const SETTLE_PASSES: u32 = 2;
+
+/// A state of one process that each pass has found since `since`.
+#[derive(Clone, Copy)]
+struct Span {
+    boot: u64,
+    since: Timestamp,
+    passes: u32,
+}
+
+type Spans = BTreeMap<MemberId, Span>;
+
+#[derive(Clone, Default)]
+pub(super) struct Clock {
+    /// The time of the last pass.
+    now: Timestamp,
+    outage_since: Option<Timestamp>,
+    synced: Spans,
+    /// The last leader that the operator could reach, and how often it was asked to hand over.
+    handovers: Option<(MemberId, u32)>,
+}
+
+impl Clock {
+    /// For how many seconds no member has led.
+    pub(super) fn outage_seconds(&self) -> i64 {
+        self.outage_since.map_or(0, |since| self.now.duration_since(since).as_secs())
+    }
+
+    /// Whether there is no service to protect.
+    pub(super) fn long_outage(&self) -> bool {
+        self.outage_seconds() >= OUTAGE_SECONDS
+    }
+
+    /// Whether the member has been synced for `seconds` and two passes.
+    pub(super) fn settled(&self, id: MemberId, seconds: i64) -> bool {
+        self.lasted(self.synced.get(&id), seconds)
+    }
+
+    fn lasted(&self, span: Option<&Span>, seconds: i64) -> bool {
+        span.is_some_and(|span| {
+            span.passes >= SETTLE_PASSES && self.now.duration_since(span.since).as_secs() >= seconds
+        })
+    }
+
+    /// Counts a request to hand over, whether it takes effect or not.
+    pub(super) fn count_handover(&mut self, leader: MemberId) {
+        self.handovers = Some((leader, self.handovers(leader) + 1));
+    }
+
+    /// How often the leader was asked to hand over.
+    pub(super) fn handovers(&self, leader: MemberId) -> u32 {
+        self.handovers.filter(|(id, _)| *id == leader).map_or(0, |(_, times)| times)
+    }
+}
+
+impl Fake {
+    /// Records the truth at the start of a pass.
+    pub(super) fn read_clock(&mut self) {
+        let outage = self.leader.is_none() && !self.outage_begins_anew();
+        let heard = self.leader.filter(|id| self.members.get(id).is_some_and(|it| it.unreachable == 0));
+        self.clock = Clock {
+            now: self.now,
+            outage_since: outage.then(|| self.clock.outage_since.unwrap_or(self.now)),
+            synced: self.spans(&self.clock.synced, |_| true),
+            handovers: heard.map(|id| (id, self.clock.handovers(id))).or(self.clock.handovers),
+        };
+    }
+
+    /// Whether a voter is about to start, or does not answer while its server is ready.
+    fn outage_begins_anew(&self) -> bool {
+        // The operator cannot know a new voter before a member has told it of the change.
+        let known = |id: &&MemberId| self.recorded.as_ref().is_some_and(|known| known.voters.contains(id));
+        self.wanted().voters.iter().filter(known).filter_map(|id| self.members.get(id)).any(|member| {
+            match member.state {
+                State::Dead(_) => member.restarts == 1 && !member.store.stranded,
+                State::Looking | State::Synced => member.unreachable > 0 && !self.local,
+                State::Booting(_) | State::Terminating(_) => false,
+            }
+        })
+    }
+
+    /// Continues the spans of the synced members that `counts` accepts, and ends all others.
+    fn spans(&self, before: &Spans, counts: impl Fn(&FakeMember) -> bool) -> Spans {
+        let synced =
+            self.members.iter().filter(|(_, member)| member.state == State::Synced && counts(member));
+        let span = |id: &MemberId, boot: u64| match before.get(id) {
+            Some(span) if span.boot == boot => Span { passes: span.passes + 1, ..*span },
+            _ => Span { boot, since: self.now, passes: 1 },
+        };
+        synced.map(|(id, member)| (*id, span(id, member.boot))).collect()
+    }
+}
