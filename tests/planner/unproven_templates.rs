@@ -176,6 +176,21 @@ fn a_member_that_joins_and_gets_no_clients_is_the_only_one_with_its_template() {
     assert!(fake.done(), "{:#?}", fake.log);
 }
 
+/// Fault: one pass in which the pod was ready let the rollout go on, so a sidecar that kept failing reached all members.
+#[test]
+fn a_member_that_is_ready_only_for_moments_does_not_settle() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    for _ in 0..5 {
+        fake.edit(2001, Quality::BadSidecar);
+        fake.run(15);
+        fake.edit(2001, Quality::Good);
+        fake.run(4);
+    }
+    assert_eq!(fake.restarted(), [2]);
+    fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
 /// A sidecar may break everywhere at once, long after a rollout.
 #[test]
 fn a_quorum_that_no_client_reaches_is_not_available() {

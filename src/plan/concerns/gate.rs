@@ -208,7 +208,9 @@ fn everyone_back(
             // This member copies data after `id` has had its turn.
             _ if held && seat.unusable() => continue,
             Standing::Joined if observed.history.settled(seat.id, settle, now) => match seat.unready() {
-                None => continue,
+                None if observed.history.served(seat.id, settle, now) => continue,
+                // A sidecar that keeps failing is ready for a moment after each start.
+                None => SETTLING,
                 Some(why) => return Err(Closed::NotReady { member: seat.id, why: why.to_owned() }),
             },
             _ => seat.lacks().unwrap_or(SETTLING),

@@ -39,6 +39,8 @@ pub(crate) enum Trouble {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
     joined: BTreeMap<MemberId, Joined>,
+    /// The same for the time in which a member has also been ready for clients.
+    serving: BTreeMap<MemberId, Joined>,
     troubles: BTreeMap<(MemberId, Trouble), Sighting>,
     mismatches: BTreeMap<MemberId, Mismatches>,
     /// What the leader had committed at the last pass, if there was a leader.
@@ -73,6 +75,12 @@ struct Joined {
     uid: String,
     since: Timestamp,
     samples: u32,
+}
+
+impl Joined {
+    fn has_lasted(&self, seconds: i64, now: Timestamp) -> bool {
+        self.samples >= SAMPLES && now.duration_since(self.since).as_secs() >= seconds
+    }
 }
 
 /// A trouble that every pass has seen since `since`.
@@ -141,9 +149,12 @@ impl History {
     /// Whether `id` has been joined for `settle_seconds`, in at least two passes.
     #[must_use]
     pub fn settled(&self, id: MemberId, settle_seconds: i64, now: Timestamp) -> bool {
-        self.joined.get(&id).is_some_and(|joined| {
-            joined.samples >= SAMPLES && now.duration_since(joined.since).as_secs() >= settle_seconds
-        })
+        self.joined.get(&id).is_some_and(|joined| joined.has_lasted(settle_seconds, now))
+    }
+
+    /// Whether `id` has been joined and ready for clients for `settle_seconds`, in at least two passes.
+    pub(crate) fn served(&self, id: MemberId, settle_seconds: i64, now: Timestamp) -> bool {
+        self.serving.get(&id).is_some_and(|serving| serving.has_lasted(settle_seconds, now))
     }
 
     /// Whether there has been no leader for long.

@@ -30,6 +30,8 @@ pub(super) struct Clock {
     now: Timestamp,
     outage_since: Option<Timestamp>,
     synced: Spans,
+    /// Members that are synced and ready for clients.
+    serving: Spans,
     /// The last leader that the operator could reach, and how often it was asked to hand over.
     handovers: Option<(MemberId, u32)>,
 }
@@ -48,6 +50,11 @@ impl Clock {
     /// Whether the member has been synced for `seconds` and two passes.
     pub(super) fn settled(&self, id: MemberId, seconds: i64) -> bool {
         self.lasted(self.synced.get(&id), seconds)
+    }
+
+    /// Whether the member has also been ready for clients for that time.
+    pub(super) fn served(&self, id: MemberId, seconds: i64) -> bool {
+        self.lasted(self.serving.get(&id), seconds)
     }
 
     fn lasted(&self, span: Option<&Span>, seconds: i64) -> bool {
@@ -76,6 +83,7 @@ impl Fake {
             now: self.now,
             outage_since: outage.then(|| self.clock.outage_since.unwrap_or(self.now)),
             synced: self.spans(&self.clock.synced, |_| true),
+            serving: self.spans(&self.clock.serving, |member| self.sidecar_fault(member).is_none()),
             handovers: heard.map(|id| (id, self.clock.handovers(id))).or(self.clock.handovers),
         };
     }

@@ -122,7 +122,7 @@ impl Fake {
         for (other, member) in others.filter(|(_, member)| member.revision == self.target) {
             let down = member.node_lost || member.store.stranded || self.waits_for_stuck_copy(member, id);
             assert!(
-                down || self.clock.settled(*other, seconds),
+                down || self.clock.served(*other, seconds),
                 "member {id} is restarted before member {other} has settled with the new template:\n{}",
                 self.picture()
             );

@@ -24,6 +24,28 @@ impl Observed {
     }
 }
 
+/// Counts this pass for each member that `counts` accepts, and forgets all other members.
+fn note_joined(
+    all: &mut BTreeMap<MemberId, Joined>,
+    view: &View<'_>,
+    now: Timestamp,
+    counts: fn(&Seat<'_>) -> bool,
+) {
+    all.retain(|id, _| view.seat(*id).is_some_and(counts));
+    for seat in view.seats.iter().filter(|seat| counts(seat)) {
+        let Some((member, facts)) = seat.observed.zip(seat.facts()) else { continue };
+        match all.get_mut(&seat.id) {
+            Some(joined) if joined.boot_id == facts.boot_id && joined.uid == member.uid => {
+                joined.samples = joined.samples.saturating_add(1);
+            }
+            _ => {
+                let (boot_id, uid) = (facts.boot_id.clone(), member.uid.clone());
+                all.insert(seat.id, Joined { boot_id, uid, since: now, samples: 1 });
+            }
+        }
+    }
+}
+
 impl History {
     /// Records one pass's view of the ensemble.
     pub(crate) fn note(&mut self, view: &View<'_>, now: Timestamp) {
@@ -38,26 +60,8 @@ impl History {
         self.note_troubles(view, now);
         self.note_mismatches(view);
         self.note_lost_volumes(view, now);
-        self.joined.retain(|id, _| view.seats.iter().any(|seat| seat.id == *id));
-        for seat in &view.seats {
-            let sample = match (seat.standing, seat.observed, seat.facts()) {
-                (Standing::Joined, Some(member), Some(facts)) => Some((&facts.boot_id, &member.uid)),
-                _ => None,
-            };
-            let Some((boot_id, uid)) = sample else {
-                self.joined.remove(&seat.id);
-                continue;
-            };
-            match self.joined.get_mut(&seat.id) {
-                Some(joined) if joined.boot_id == *boot_id && joined.uid == *uid => {
-                    joined.samples = joined.samples.saturating_add(1);
-                }
-                _ => {
-                    let fresh = Joined { boot_id: boot_id.clone(), uid: uid.clone(), since: now, samples: 1 };
-                    self.joined.insert(seat.id, fresh);
-                }
-            }
-        }
+        note_joined(&mut self.joined, view, now, |seat| seat.standing == Standing::Joined);
+        note_joined(&mut self.serving, view, now, |seat| seat.serves());
     }
 
     fn note_troubles(&mut self, view: &View<'_>, now: Timestamp) {
