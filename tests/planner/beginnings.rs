@@ -230,7 +230,7 @@ fn silent_means_empty(observed: &mut Observed) {
     }
 }
 
-fn all_facts(observed: &mut Observed) -> impl Iterator<Item = &mut MemberFacts> {
+pub(crate) fn all_facts(observed: &mut Observed) -> impl Iterator<Item = &mut MemberFacts> {
     observed.members.values_mut().filter_map(|member| member.facts.as_mut())
 }
 

@@ -21,6 +21,7 @@ mod replace;
 mod requests;
 mod resync;
 mod rollout;
+mod rollout_mutants;
 mod scaling;
 mod sessions;
 mod status;

@@ -1,5 +1,6 @@
 //! Walks random ensembles through random failures and random edits, and holds the planner to its promises at every
 //! step. `beginnings` has the first part of each walk. The promises are asserted where steps are carried out, in `fake`.
+//! `rollout_mutants` shows that those assertions can fail.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -185,7 +186,25 @@ fn give_volumes(fake: &mut Fake, random: &mut Random) {
         Some(AutoExpandSpec { threshold: 80, step: "10Gi".to_owned(), max: "45Gi".to_owned() });
 }
 
-fn walk(seed: u64) -> usize {
+/// Gives one voter of a healthy ensemble other data, which it must give up. The failures of a walk seldom leave all members
+/// joined for as long as such a resync takes.
+fn diverge(fake: &mut Fake, seed: u64) {
+    let voters = Vec::from_iter(fake.wanted().voters);
+    let Some(leader) = fake.leader.filter(|_| voters.len() > 1) else { return };
+    // A request for a resync comes first, and excuses any source.
+    fake.ensemble.metadata.annotations = None;
+    let id = if seed.is_multiple_of(2) { leader } else { Random(seed).pick(&voters) };
+    fake.member(id.0).store.data = 1;
+    let repaired = (0..100).any(|_| {
+        fake.pass();
+        fake.tick();
+        fake.done() && fake.members.values().all(|member| member.store.data == 0)
+    });
+    assert!(repaired, "member {id} keeps other data than the majority:\n{}", fake.picture());
+}
+
+/// `prepare` may change the fake after the ensemble has begun. Returns the number of steps.
+pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
     let mut random = Random(seed);
     let mut fake = begin(new_ensemble(&mut random), &mut random);
     fake.volumes.clear();
@@ -198,6 +217,7 @@ fn walk(seed: u64) -> usize {
     if seed.is_multiple_of(2) {
         fake.limit_memory(256 << 20);
     }
+    prepare(&mut fake);
     for tick in 0..300 {
         fake.data_bytes = (seed + tick) % 100 * (2 << 20);
         edit(&mut fake, &mut random);
@@ -230,6 +250,7 @@ fn walk(seed: u64) -> usize {
             && planned.status.rollout.phase == Phase::Complete
             && planned.status.is_true(ConditionType::Ready)
         {
+            diverge(&mut fake, seed);
             return fake.log.len();
         }
     }
@@ -245,7 +266,7 @@ fn walk(seed: u64) -> usize {
 /// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
 #[test]
 fn a_silent_leader_gets_no_unproven_template() {
-    assert!(walk(909) > 0);
+    assert!(walk(909, |_| {}) > 0);
 }
 
 #[test]
@@ -262,7 +283,7 @@ fn no_walk_breaks_a_promise_and_every_walk_ends() {
             if seed >= from + seeds {
                 return steps;
             }
-            match std::panic::catch_unwind(|| walk(seed)) {
+            match std::panic::catch_unwind(|| walk(seed, |_| {})) {
                 Ok(taken) => steps += taken,
                 Err(_) => {
                     println!("seed {seed} failed");

@@ -197,6 +197,8 @@ pub(crate) struct Fake {
     /// The planner's memory. No oracle reads it.
     pub(crate) history: History,
     clock: Clock,
+    /// Falsifies each observation before the planner remembers it.
+    pub(crate) misreading: Option<fn(&mut Observed)>,
     /// The revision that the last plan gives to members that come back.
     pub(crate) target: Revision,
     /// Members we took down that have not rejoined since.
@@ -280,6 +282,7 @@ impl Fake {
             now: Timestamp::from_second(1_800_000_000).expect("a time"),
             history: History::default(),
             clock: Clock::default(),
+            misreading: None,
             target: Revision::default(),
             down_by_us: BTreeSet::new(),
             joined: BTreeSet::new(),

@@ -41,6 +41,9 @@ impl Fake {
             room: self.room,
         };
         self.tell_refusals(&mut observed);
+        if let Some(misread) = self.misreading {
+            misread(&mut observed);
+        }
         observed.note(&self.ensemble, self.now);
         self.history = observed.history.clone();
         observed

@@ -1,0 +1,334 @@
+//! Shows that the oracles of rollouts can fail. Each mutant is the planner with one wrong decision, and one named check must
+//! catch it. A mutant changes only the input or the output of the planner, so no program contains one.
+//!
+//! A random walk catches the plain mistakes. Walks seldom reach the edge of an exception, so a story leads there.
+
+use std::panic::{UnwindSafe, catch_unwind};
+
+use zk_crd::{ResyncPolicy, ZkEnsemble};
+use zk_plan::{
+    MemberFacts, MemberId, Observed, Plan, Process, ResyncFacts, ResyncPhase, Revision, Role, Step,
+    Timestamp, plan,
+};
+
+use self::Wrong::{Decides, Reads};
+use crate::beginnings::all_facts;
+use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble};
+use crate::walk::walk;
+
+/// Seeds that are played for a mutant at most. A change of the walk or the planner moves the seeds that catch a mutant.
+const SEARCH: u64 = 1000;
+
+// The checks, each by a part of its message.
+const LEADER_LAST: &str = "the leader goes last";
+const HANDOVER: &str = "a leader hands over before it is restarted";
+const QUORUM: &str = "our act left";
+const SETTLED: &str = "has settled with the new template";
+const SETTLED_QUORUM: &str = "other voters have settled";
+const UNPROVEN: &str = "members now run a template with which no member joined";
+const MAJORITY: &str = "gives up the data of the majority";
+const OUTAGE: &str = "s without a leader";
+
+#[derive(Clone, Copy)]
+enum Wrong {
+    /// The planner misreads each observation, and remembers what it read.
+    Reads(fn(&mut Observed)),
+    Decides(Mutant),
+}
+
+impl Wrong {
+    fn put_into(self, fake: &mut Fake) {
+        // A wrong planner also writes a wrong status, and that oracle would fail first.
+        fake.audits = false;
+        match self {
+            Reads(misread) => fake.misreading = Some(misread),
+            Decides(mutant) => fake.origin.mutant = Some(mutant),
+        }
+    }
+}
+
+/// The message of the check that fails in `play`, without the picture of the ensemble.
+fn failure(play: impl FnOnce() + UnwindSafe) -> Option<String> {
+    let panic = catch_unwind(play).err()?;
+    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+    Some(text?.lines().next()?.to_owned())
+}
+
+fn restart(observed: &Observed, member: MemberId, successor: Option<MemberId>) -> Step {
+    let uid = observed.members[&member].uid.clone();
+    Step::Restart { member, uid, successor, reason: "a mutant decided it".to_owned() }
+}
+
+fn leader(observed: &Observed) -> Option<&MemberFacts> {
+    observed.members.values().filter_map(|member| member.facts.as_ref()).find(|facts| facts.leads())
+}
+
+/// The plan, with each step for which `change` has another one replaced.
+fn changed(mut planned: Plan, change: impl Fn(&Step) -> Option<Step>) -> Plan {
+    planned.steps = planned.steps.iter().map(|step| change(step).unwrap_or_else(|| step.clone())).collect();
+    planned
+}
+
+/// The outdated leader and the follower, if `step` restarts a follower.
+fn leader_and_follower(observed: &Observed, step: &Step) -> Option<(MemberId, MemberId)> {
+    let Step::Restart { member, reason, .. } = step else { return None };
+    let leader = leader(observed)?.my_id;
+    let outdated = observed.members[&leader].revision == observed.members[member].revision;
+    (outdated && reason.starts_with("a follower")).then_some((leader, *member))
+}
+
+fn leader_restarts_first(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    changed(plan(ensemble, observed, now), |step| {
+        leader_and_follower(observed, step)
+            .map(|(leader, follower)| restart(observed, leader, Some(follower)))
+    })
+}
+
+fn leader_hands_over_first(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    changed(plan(ensemble, observed, now), |step| {
+        let (member, successor) = leader_and_follower(observed, step)?;
+        Some(Step::Resign { member, successor, reason: "the leader, last".to_owned() })
+    })
+}
+
+fn leader_does_not_hand_over(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    changed(plan(ensemble, observed, now), |step| match step {
+        Step::Resign { member, successor, reason } if reason.starts_with("the leader, last") => {
+            Some(restart(observed, *member, Some(*successor)))
+        }
+        _ => None,
+    })
+}
+
+/// The plan of a planner that lacks the gate which gives the reason `why`.
+fn despite(why: &str, mut planned: Plan, observed: &Observed) -> Plan {
+    let waits = planned.summary.strip_prefix("member ").and_then(|rest| rest.split_once(" must wait: "));
+    let waits = waits.filter(|(_, reason)| reason.split("; ").next().is_some_and(|it| it.contains(why)));
+    if let Some(Ok(id)) = waits.map(|(id, _)| id.parse()) {
+        planned.steps.push(restart(observed, MemberId(id), None));
+    }
+    planned
+}
+
+/// The plan of a planner that waits `less` seconds less for a member to settle.
+fn hasty(less: i32, ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut ensemble = ensemble.clone();
+    ensemble.spec.rollout.settle_seconds = (ensemble.spec.rollout.settle_seconds - less).max(0);
+    plan(&ensemble, observed, now)
+}
+
+fn each_pass_counts_twice(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    observed.note(ensemble, now);
+    plan(ensemble, &observed, now)
+}
+
+fn dead_members_need_no_proof(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut planned = plan(ensemble, observed, now);
+    if planned.steps.is_empty() && planned.summary.contains("has yet to show that it joins") {
+        let dead = observed.members.iter().find(|(_, member)| {
+            matches!(member.process, Process::Failed { .. }) && member.revision != planned.objects.revision
+        });
+        planned.steps.extend(dead.map(|(id, _)| restart(observed, *id, None)));
+    }
+    planned
+}
+
+fn lost_members_need_no_proof(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let planned = plan(ensemble, observed, now);
+    let target = planned.objects.revision.clone();
+    changed(planned, |step| {
+        let Step::Start { member, reason, .. } = step.clone() else { return None };
+        Some(Step::Start { member, revision: target.clone(), reason })
+    })
+}
+
+/// Of the members that differ from the leader, the first counts as divergent, however many they are.
+fn the_leader_is_always_right(observed: &mut Observed) {
+    let Some(leader) = leader(observed).cloned() else { return };
+    let differing = all_facts(observed)
+        .filter(|facts| facts.zxid_logged == leader.zxid_logged && facts.digests != leader.digests);
+    differing.skip(1).for_each(|facts| facts.digests.clone_from(&leader.digests));
+}
+
+fn only_the_pod_can_be_ready(observed: &mut Observed) {
+    observed.members.values_mut().for_each(|member| member.server_ready = member.unready.is_none());
+}
+
+fn silent_means_down(observed: &mut Observed) {
+    observed.members.values_mut().for_each(|member| member.server_ready = member.facts.is_some());
+}
+
+/// Each mutant with the check that must catch it, and the seed that caught it last. If the test has to search for a seed, it
+/// prints the seed. Write it here.
+const IN_WALKS: [(&str, Wrong, &str, u64); 13] = [
+    ("the leader restarts first", Decides(leader_restarts_first), LEADER_LAST, 0),
+    ("the leader hands over first", Decides(leader_hands_over_first), LEADER_LAST, 0),
+    ("the leader does not hand over", Decides(leader_does_not_hand_over), HANDOVER, 0),
+    ("no quorum gate", Decides(|e, o, now| despite("a quorum is", plan(e, o, now), o)), QUORUM, 14),
+    ("no settling", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED, 5),
+    ("the quorum need not settle", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED_QUORUM, 0),
+    ("one pass settles a member", Decides(each_pass_counts_twice), SETTLED, 2),
+    (
+        "a live member is the second",
+        Decides(|e, o, now| despite("not back yet", plan(e, o, now), o)),
+        UNPROVEN,
+        2,
+    ),
+    ("a dead member is the second", Decides(dead_members_need_no_proof), UNPROVEN, 2),
+    ("a lost member is the second", Decides(lost_members_need_no_proof), UNPROVEN, 2),
+    ("a resync of the majority", Reads(the_leader_is_always_right), MAJORITY, 0),
+    ("a sidecar hides the leader", Reads(only_the_pod_can_be_ready), UNPROVEN, 909),
+    ("a silent voter is down", Reads(silent_means_down), OUTAGE, 0),
+];
+
+#[test]
+fn a_walk_catches_each_wrong_decision_with_the_check_for_it() {
+    let missed = IN_WALKS.into_iter().filter(|(name, wrong, check, last)| {
+        let found = (*last..last + SEARCH).find_map(|seed| {
+            let message = failure(|| _ = walk(seed, |fake| wrong.put_into(fake)))?;
+            message.contains(check).then_some((seed, message))
+        });
+        println!("mutant: {name}: {found:?}");
+        found.is_none()
+    });
+    assert_eq!(missed.map(|(name, ..)| name).collect::<Vec<_>>(), [""; 0]);
+}
+
+/// Leads a settled ensemble of three voters and an observer to the edge of a rule.
+type Story = fn(&mut Fake);
+
+/// Passes come at even seconds, so an odd time shows a mistake of one second.
+fn odd_settle_time(fake: &mut Fake) {
+    fake.spec().rollout.settle_seconds = 11;
+    fake.edit(2000, Quality::Good);
+}
+
+fn bad_sidecar(fake: &mut Fake) {
+    fake.edit(2000, Quality::BadSidecar);
+}
+
+/// No member finds the others, and a new template would help.
+fn outage(fake: &mut Fake) {
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Loner);
+    fake.edit(2000, Quality::Good);
+    (1..=3).for_each(|id| fake.hang(MemberId(id), 0));
+    fake.pass();
+    // One pass then comes after 59 s.
+    fake.now += std::time::Duration::from_secs(1);
+}
+
+fn outage_with_a_voter_about_to_start(fake: &mut Fake) {
+    outage(fake);
+    fake.crash(MemberId(3), 50);
+}
+
+/// All members serve, the operator reaches none, and the template changes.
+fn silence(fake: &mut Fake) {
+    fake.members.values_mut().for_each(|member| member.unreachable = u32::MAX);
+    fake.edit(2000, Quality::Good);
+}
+
+fn silence_with_bad_sidecars(fake: &mut Fake) {
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    silence(fake);
+}
+
+/// The old template keeps member 3 from ending its resync. The observer has the new template, and cannot use its data.
+fn stuck_copy(fake: &mut Fake) {
+    fake.spec().rollout.progress_deadline_seconds = 61;
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Loner);
+    let (target, resync) = (fake.edit(2000, Quality::Loner), Some((ResyncPhase::Syncing, fake.now)));
+    let copies = fake.member(3);
+    (copies.state, copies.store) = (State::Looking, Store { no_history: true, resync, ..Store::default() });
+    let waits = fake.member(101);
+    (waits.revision, waits.state, waits.store.unusable) = (target, State::Looking, true);
+}
+
+/// The same, but the observer can use its data. So the new template may be what keeps it from joining.
+fn stuck_copy_beside_a_loner(fake: &mut Fake) {
+    stuck_copy(fake);
+    // Otherwise the rollout stalls at the observer before the resync counts as stuck.
+    let later = fake.now + std::time::Duration::from_secs(20);
+    let waits = fake.member(101);
+    (waits.store.unusable, waits.created_at) = (false, later);
+}
+
+/// The same, but member 3 copies nothing. So the observer does not wait for it.
+fn no_copy(fake: &mut Fake) {
+    stuck_copy(fake);
+    fake.member(3).store = Store::default();
+}
+
+fn resyncs_are_a_second_older(observed: &mut Observed) {
+    all_facts(observed).flat_map(|facts| &mut facts.resync).for_each(|resync| resync.decided_ms_ago += 1000);
+}
+
+fn apart_means_unusable(observed: &mut Observed) {
+    for facts in all_facts(observed).filter(|facts| facts.role == Role::Looking && facts.resync.is_none()) {
+        facts.data_error = Some("it has not joined".to_owned());
+    }
+}
+
+fn apart_means_stuck(observed: &mut Observed) {
+    for facts in all_facts(observed).filter(|facts| facts.role == Role::Looking && facts.data_error.is_none())
+    {
+        let (phase, decided_ms_ago) = (ResyncPhase::Syncing, 3_600_000);
+        facts.resync = Some(ResyncFacts { phase, decided_ms_ago, ..ResyncFacts::default() });
+    }
+}
+
+fn no_voter_is_about_to_start(observed: &mut Observed) {
+    observed.members.values_mut().for_each(|member| member.restarts = 0);
+}
+
+fn a_second_later(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    plan(ensemble, observed, now + std::time::Duration::from_secs(1))
+}
+
+/// Each mutant goes just beyond what a rule allows.
+const AT_EDGES: [(&str, Wrong, &str, Story); 9] = [
+    ("settling ends a second early", Decides(|e, o, now| hasty(1, e, o, now)), SETTLED, odd_settle_time),
+    (
+        "no wait for readiness",
+        Decides(|e, o, now| despite("not ready yet", plan(e, o, now), o)),
+        SETTLED,
+        bad_sidecar,
+    ),
+    ("an outage is long a second early", Decides(a_second_later), "after only 59 s", outage),
+    (
+        "no wait for a voter to start",
+        Reads(no_voter_is_about_to_start),
+        OUTAGE,
+        outage_with_a_voter_about_to_start,
+    ),
+    ("a silent leader is down", Reads(silent_means_down), LEADER_LAST, silence),
+    (
+        "a silent leader with a bad sidecar is down",
+        Reads(only_the_pod_can_be_ready),
+        LEADER_LAST,
+        silence_with_bad_sidecars,
+    ),
+    ("a copy is stuck a second early", Reads(resyncs_are_a_second_older), UNPROVEN, stuck_copy),
+    ("any member waits for a stuck copy", Reads(apart_means_unusable), UNPROVEN, stuck_copy_beside_a_loner),
+    ("any member is a stuck copy", Reads(apart_means_stuck), UNPROVEN, no_copy),
+];
+
+#[test]
+fn a_step_just_beyond_a_rule_fails_the_check_that_the_planner_passes() {
+    for (name, wrong, check, story) in AT_EDGES {
+        let play = |wrong: Option<Wrong>| {
+            failure(move || {
+                let mut fake = Fake::settled(ensemble(3, 1));
+                wrong.into_iter().for_each(|wrong| wrong.put_into(&mut fake));
+                story(&mut fake);
+                fake.run(40);
+            })
+        };
+        assert_eq!(play(None), None, "the planner fails the story of: {name}");
+        let message = play(Some(wrong));
+        println!("mutant: {name}: {message:?}");
+        assert!(message.is_some_and(|message| message.contains(check)), "{check:?} does not catch: {name}");
+    }
+}
