@@ -65,7 +65,7 @@ fn a_kill_is_reported_for_an_hour() {
         (fake.now, format!("(OOMKilled), last at {}: raise the memory in spec.resources", fake.now));
     fake.kill_for_memory(MemberId(2), 3);
     assert_eq!(told(&mut fake).0, "OutOfMemory");
-    assert!(fake.run(1790).status.is_true(ConditionType::Ready));
+    assert!(fake.wait(1790).status.is_true(ConditionType::Ready));
     let (_, lines) = told(&mut fake);
     assert!(lines[0].contains("members [2]") && lines[0].ends_with(&line), "{lines:?}");
     assert!(lines.len() == 2 && lines[1].ends_with("--previous`"), "{lines:?}");

@@ -63,7 +63,7 @@ fn a_move_waits_for_a_free_node_and_for_all_members_and_expires() {
     fake.room = Some(Room { spare_nodes: 1, zones: 3 });
     fake.crash(MemberId(3), 1900);
     assert!(request(&fake.run(10)).1.contains("member 3 takes no full part"));
-    let planned = fake.run(2000);
+    let planned = fake.wait(2000);
     assert!(request(&planned).0 == RequestState::Refused && fake.log.is_empty(), "{:?}", fake.log);
 }
 

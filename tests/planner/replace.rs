@@ -129,7 +129,7 @@ fn a_request_of_the_future_is_refused() {
     let (state, message) = answer(&planned);
     assert_eq!(state, RequestState::Refused);
     assert!(message.contains("is in the future"), "{message}");
-    fake.run(1900);
+    fake.wait(1900);
     assert_eq!(fake.synced(), 2, "it stays refused when its time has come");
 }
 
@@ -176,7 +176,7 @@ fn a_request_expires_after_an_hour_unless_it_was_carried_out() {
     let mut fake = on_local_disks(3);
     fake.lose_node(MemberId(2));
     ask(&mut fake, 2);
-    assert_eq!(answer(&fake.run(1790)).0, RequestState::Waiting);
+    assert_eq!(answer(&fake.wait(1790)).0, RequestState::Waiting);
     fake.run(20);
     fake.strand(MemberId(2));
     let planned = fake.run(30);
@@ -184,7 +184,7 @@ fn a_request_expires_after_an_hour_unless_it_was_carried_out() {
     let (state, message) = answer(&planned);
     assert!(state == RequestState::Refused && message.starts_with("it expired "), "{message}");
     ask(&mut fake, 2);
-    assert_eq!(answer(&fake.run(1900)), (RequestState::Done, ""));
+    assert_eq!(answer(&fake.wait(1900)), (RequestState::Done, ""));
 }
 
 /// Fault: the time counted from the creation of the pod. So a pod that had waited for another reason lost its volume at

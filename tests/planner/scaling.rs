@@ -93,7 +93,12 @@ fn a_size_that_comes_and_goes_ends_where_it_is_asked_to() {
     let mut fake = Fake::settled(ensemble(3, 0));
     for size in [5, 3, 5, 1, 3, 1, 7, 3] {
         fake.spec().replicas = size;
-        fake.run(300);
+        for _ in 0..30 {
+            if !fake.done() {
+                fake.run(10);
+            }
+        }
+        fake.wait(100);
         assert!(fake.done(), "to {size}:\n{}", fake.picture());
     }
 }

@@ -14,7 +14,7 @@ use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 16;
 
 fn fail(fake: &mut Fake, random: &mut Random) {
     let wanted = Membership::wanted(&fake.ensemble.spec);

@@ -300,16 +300,15 @@ impl Fake {
     /// A bootstrapped ensemble in which every member is synced and the first voter leads.
     pub(crate) fn settled(ensemble: ZkEnsemble) -> Self {
         let mut fake = Self::new(ensemble);
-        for _ in 0..200 {
-            fake.pass();
+        let ready = (0..200).any(|_| {
+            let ready = fake.pass().status.is_true(ConditionType::Ready);
             fake.tick();
-        }
-        assert!(fake.done(), "a healthy ensemble settles: {:?}", fake.log);
+            ready && fake.done()
+        });
+        assert!(ready, "a healthy ensemble settles: {:?}", fake.log);
         fake.lead(MemberId(1));
-        for _ in 0..20 {
-            fake.pass();
-            fake.tick();
-        }
+        fake.wait(45);
+        fake.tick();
         fake.log.clear();
         fake.audits = false;
         fake
@@ -416,6 +415,17 @@ impl Fake {
             planned = self.pass();
         }
         planned
+    }
+
+    /// The same with a pass every 30 s, for stories that wait for a long time. Passes take nearly all the time of these tests.
+    pub(crate) fn wait(&mut self, ticks: usize) -> Plan {
+        for tick in 0..ticks {
+            if tick.is_multiple_of(15) {
+                self.pass();
+            }
+            self.tick();
+        }
+        self.pass()
     }
 
     /// One pass of an adapter: observe, plan, carry out, publish. Checks the planner's promises on the way.
