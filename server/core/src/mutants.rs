@@ -88,6 +88,11 @@ pub const ALL: &[(&str, &str)] = &[
         "large_images_time_out",
         "a leader gives up while a large image still moves to the follower that it needs",
     ),
+    (
+        "synced_voters_give_up",
+        "voters that are in sync leave while their leader sends a slow image to another",
+    ),
+    ("own_disk_counts_as_silence", "a follower leaves its leader because its own disk wrote an image slowly"),
     ("epoch_not_entered", "a standalone server logs transactions of an epoch that it has not written down"),
     ("backlog_ends_role", "a leader that clients give too much to do gives up instead of holding them back"),
     ("persistent_watch_once", "a persistent watch is gone after its first event"),

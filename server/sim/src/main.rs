@@ -54,6 +54,9 @@ enum Command {
         /// Plays only seeds in which clients use proxies.
         #[arg(long)]
         proxied: bool,
+        /// Plays only seeds with slow images and at least four voters.
+        #[arg(long)]
+        slow_images: bool,
         /// Goes on after a failure and lists all failing seeds at the end.
         #[arg(long)]
         keep_going: bool,
@@ -80,7 +83,17 @@ fn main() -> Result<()> {
             activate(mutant.as_deref())?;
             run_one(seed, trace.as_deref(), mutant.as_deref())
         }
-        Command::Sweep { seconds, from, count, threads, operated, proxied, keep_going, mutant } => {
+        Command::Sweep {
+            seconds,
+            from,
+            count,
+            threads,
+            operated,
+            proxied,
+            slow_images,
+            keep_going,
+            mutant,
+        } => {
             activate(mutant.as_deref())?;
             let all = Sweep::of(count.unwrap_or(u64::MAX));
             let threads = threads.unwrap_or(all.threads);
@@ -89,6 +102,7 @@ fn main() -> Result<()> {
                 limit: Duration::from_secs(seconds),
                 operated,
                 proxied,
+                slow_images,
                 keep_going,
                 mutant,
                 threads,

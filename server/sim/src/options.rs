@@ -192,7 +192,6 @@ impl Options {
         let (acts, act_every) = choose_acts(seed, calm);
         let (volume, prealloc) = choose_space(seed);
         let (sync_limit, timing) = choose_timing(seed);
-        let image_parts = choose_image_parts(seed);
         let proxied = seed % 8 == 7 || seed % 64 == 49;
         let options = Self {
             seed,
@@ -229,10 +228,10 @@ impl Options {
             sector: *prng.pick(&[1, 16, 512]).unwrap_or(&512) as usize,
             drift_ppm: *prng.pick(&[0, 0, 1_000, 50_000]).unwrap_or(&0),
             safety: prng.between(1_500, 6_000) * MS,
-            liveness: recovery_limit(voters + observers + spares, image_parts),
+            liveness: recovery_limit(voters + observers + spares),
             steps_max: 400_000,
             more,
-            image_parts,
+            image_parts: choose_image_parts(seed),
             epoch_span: choose_epoch_span(seed),
             intake: choose_intake(seed),
             replay_bytes: choose_replay_bytes(seed),
@@ -349,12 +348,9 @@ fn choose_image_parts(seed: u64) -> (u64, Nanos) {
     if Prng::new(seed, "image").chance(125) { (6, 250 * MS) } else { (0, 0) }
 }
 
-/// A leader may send one image at a time, and a learner that has waited too long rests for a second. If the quorum needs a slow
-/// image, the other learners give up before its end. So each slow image may also cost an attempt of a leader.
-/// That takes a quorum of three, and so four members.
-fn recovery_limit(members: u64, (parts, pause): (u64, Nanos)) -> Nanos {
-    let lost_attempts = if members < 4 { 0 } else { members };
-    (2_000 * members).max(8_000) * MS + lost_attempts * parts * pause
+/// A leader may send one slow image at a time, and a learner that has waited too long rests for a second.
+fn recovery_limit(members: u64) -> Nanos {
+    (2_000 * members).max(8_000) * MS
 }
 
 /// In one run of four, epochs end after some dozens of transactions.

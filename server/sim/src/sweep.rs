@@ -20,6 +20,9 @@ pub struct Sweep {
     pub operated: bool,
     /// Plays only seeds in which clients use proxies: a seventh of them.
     pub proxied: bool,
+    /// Plays only seeds with slow images and at least four voters, where a voter can wait for the image of another: one
+    /// of twenty-two.
+    pub slow_images: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,
     /// A named wrong behaviour of the core, switched on for every run (needs the cargo feature `mutants`).
@@ -53,6 +56,7 @@ impl Sweep {
             limit: Duration::MAX,
             operated: false,
             proxied: false,
+            slow_images: false,
             keep_going: false,
             mutant: None,
             threads,
@@ -76,6 +80,14 @@ impl Sweep {
         found
     }
 
+    fn selects(&self, options: &Options) -> bool {
+        let is_operated = !options.acts.is_empty() && options.rules.reconfig_enabled;
+        let waits_for_images = options.image_parts.0 > 0 && options.voters >= 4;
+        (!self.operated || is_operated)
+            && (!self.proxied || options.proxied)
+            && (!self.slow_images || waits_for_images)
+    }
+
     fn work(&self, began: Instant, next: &AtomicU64, over: &AtomicBool, found: &Mutex<Found>) {
         activate(self.mutant.as_deref());
         while !over.load(Ordering::Relaxed) && began.elapsed() < self.limit {
@@ -84,8 +96,7 @@ impl Sweep {
                 return;
             }
             let options = Options::swarm(seed);
-            let is_operated = !options.acts.is_empty() && options.rules.reconfig_enabled;
-            if self.operated && !is_operated || self.proxied && !options.proxied {
+            if !self.selects(&options) {
                 continue;
             }
             let report = run(options, false);

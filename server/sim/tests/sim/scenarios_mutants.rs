@@ -62,6 +62,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("forward_gap", "zk4925_hole_in_the_committed_log", "create a /p"),
     ("forward_gap", "zk4646_crash_after_ack_of_newleader", "MessageLegality"),
     ("large_images_time_out", "large_image_outlasts_initlimit", "expect-sync 1 SNAP"),
+    ("synced_voters_give_up", "synced_voter_waits_for_a_slow_image", "expect-role 4"),
+    ("own_disk_counts_as_silence", "slow_write_of_an_image_costs_no_election", "expect-role 1"),
     ("torn_writes_have_no_holes", "torn_write_with_a_hole", "settle"),
     ("recovery_trusts_cache", "failed_fsync_then_power_cut", "was promised"),
     ("sync_without_quorum", "replaced_leader_answers_no_sync", "SyncIsFresh"),

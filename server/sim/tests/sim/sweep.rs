@@ -68,7 +68,7 @@ fn old_votes_and_named_leaders_mislead_no_member() {
     assert!(report.violation.is_none() && !report.trace.iter().any(|line| line.contains("stop this member")));
 }
 
-/// Two leaders in a row need a slow image for their quorum, and lose their other follower before its end. Each image still counts.
+/// Fault: two leaders in a row needed a slow image for their quorum, and lost their other follower before its end.
 #[test]
 fn members_that_need_slow_images_for_their_quorum_recover() {
     assert_eq!(run(Options::swarm(19_893), false).violation.map(|found| found.to_string()), None);

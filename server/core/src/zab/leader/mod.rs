@@ -17,6 +17,7 @@ mod rounds;
 mod tentative;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -74,6 +75,9 @@ pub(crate) struct Leader {
     /// From the establishment on.
     pub primary: Option<Primary>,
     next_ping: Instant,
+    /// When the learners that wait for UPTODATE get a PING. Set once a transfer has extended `deadline`; unused in
+    /// broadcast.
+    next_early_ping: Option<Instant>,
     /// Until then, members may hold connections that a SNAP would close. So the transactions for a DIFF stay in memory.
     holds_until: Instant,
     rounds: Rounds,
@@ -114,6 +118,7 @@ impl Leader {
             claims: BTreeMap::new(),
             primary: None,
             next_ping: ctx.now.mono,
+            next_early_ping: None,
             holds_until: ctx.base.clients.hold.as_ref().map_or(ctx.now.mono, |hold| hold.until),
             rounds: Rounds::default(),
             barriers: VecDeque::new(),
@@ -400,6 +405,7 @@ impl Leader {
                     self.phase
                 )));
             }
+            self.ping_waiting_learners(ctx);
             return Ok(());
         }
         if self.next_ping <= ctx.now.mono {
@@ -481,7 +487,11 @@ impl Leader {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let phase = if self.phase == Phase::Broadcast { self.next_ping } else { self.deadline };
+        let phase = if self.phase == Phase::Broadcast {
+            self.next_ping
+        } else {
+            self.next_early_ping.map_or(self.deadline, |ping| ping.min(self.deadline))
+        };
         // Nothing is submitted during a handover, so requests that are due need no tick.
         let primary = self.primary.as_ref().filter(|_| !self.is_resigning());
         let expiry = primary.and_then(Primary::next_expiry);

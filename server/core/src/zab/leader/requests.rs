@@ -9,7 +9,6 @@ use super::rounds::Answer;
 use super::{Leader, Phase};
 use crate::effect::{Effect, Observation};
 use crate::input::{LinkEvent, LinkId};
-use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
@@ -44,18 +43,6 @@ impl Leader {
             }
         }
         Ok(())
-    }
-
-    /// A large snapshot is being sent to a learner. A quorum may wait for this learner, so the limits are extended
-    /// while the transfer progresses.
-    fn progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
-        let limit_ms = ctx.base.ticks_ms(ctx.base.config.init_limit);
-        let Some(handler) = self.handlers.get_mut(&link) else { return };
-        handler.transfer_progressed(ctx.now.mono);
-        if ctx.base.quorum().is_voter(handler.sid) && !mutant!("large_images_time_out") {
-            let allowed = ctx.now.mono.plus_ms(limit_ms + handler.extra_time_ms());
-            self.deadline = self.deadline.max(allowed);
-        }
     }
 
     fn accept(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {

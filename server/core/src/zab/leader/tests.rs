@@ -192,6 +192,34 @@ fn a_leader_waits_for_an_image_as_long_as_it_moves_and_as_long_again() {
     assert_eq!(left.why, "no quorum in Synchronization within initLimit");
 }
 
+/// Fault: the voters that were in sync heard nothing while their leader sent an image, and left after initLimit.
+#[test]
+fn only_synchronized_learners_get_pings_and_only_while_the_leader_waits_for_an_image() {
+    let mut harness = Harness::synchronizing(3);
+    harness.introduce(4);
+    harness.agree(4);
+    harness.says(4, bare(PacketType::Ack, Zxid::new(E1, 0))).expect("4 is no voter, so the leader waits");
+    harness.introduce(2);
+    harness.out.clear();
+    harness.at_ms(500, Leader::tick).expect("it waits");
+    assert!(harness.out.is_empty(), "without a transfer, the limit of the learners applies");
+
+    harness.at_ms(1_000, |leader, ctx| leader.link(ctx, LinkId(1), LinkEvent::Progress)).expect("it moves");
+    let mut pings = Vec::new();
+    let end_ms = loop {
+        let ms = harness.leader.next_deadline().expect("a deadline").ms_since(Instant(0));
+        if harness.at_ms(ms, Leader::tick).is_err() {
+            break ms;
+        }
+        pings.extend(harness.out.drain(..).map(|effect| match effect {
+            Effect::Send { link: LinkId(4), packet } if packet.kind == PacketType::Ping => ms,
+            other => panic!("{other:?}"),
+        }));
+    };
+    assert_eq!(end_ms, 4_000, "initLimit after the last progress, and the time of the transfer");
+    assert_eq!(pings, (1_100..4_000).step_by(100).collect::<Vec<_>>());
+}
+
 /// Near the end of its counter a leader left at once, and what was proposed and not committed was never answered.
 #[test]
 fn a_leader_near_the_end_of_its_zxids_commits_what_is_proposed_before_it_leaves() {

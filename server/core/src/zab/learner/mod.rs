@@ -350,6 +350,10 @@ impl Learner {
 
     fn new_leader_durable(&mut self, ctx: &mut Ctx<'_>) {
         self.stage = Stage::AwaitingUpToDate;
+        // The time that the own disk took is no silence of the leader.
+        if !mutant!("own_disk_counts_as_silence") {
+            self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
+        }
         self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
     }
 

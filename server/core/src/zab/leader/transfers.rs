@@ -1,0 +1,43 @@
+//! A new leader whose quorum may wait for a long transfer, and the learners that wait with it.
+//!
+//! A learner that has acknowledged NEWLEADER gets UPTODATE only when a quorum has done so. It leaves after `initLimit`
+//! without a packet, and a Java learner after `syncLimit`. So the leader sends it PINGs for as long as the leader waits
+//! itself. Between NEWLEADER and UPTODATE, each learner ignores a PING and begins its time limit again.
+
+use zk_jute::quorum::PacketType;
+
+use super::Leader;
+use crate::input::LinkId;
+use crate::mutants::mutant;
+use crate::zab::base::Ctx;
+use crate::zab::packets::bare;
+
+impl Leader {
+    /// A large snapshot is being sent to a learner. A quorum may wait for this learner, so the limits are extended
+    /// while the transfer progresses.
+    pub(super) fn progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+        let limit_ms = ctx.base.ticks_ms(ctx.base.config.init_limit);
+        let Some(handler) = self.handlers.get_mut(&link) else { return };
+        handler.transfer_progressed(ctx.now.mono);
+        if ctx.base.quorum().is_voter(handler.sid) && !mutant!("large_images_time_out") {
+            let allowed = ctx.now.mono.plus_ms(limit_ms + handler.extra_time_ms());
+            self.deadline = self.deadline.max(allowed);
+            self.next_early_ping.get_or_insert(ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms));
+        }
+    }
+
+    /// Keeps the synchronized learners from leaving. The PINGs follow the clock and not the transfer, because nothing
+    /// moves while the slow voter writes its snapshot.
+    ///
+    /// No other learner gets one: a Java learner ends its process if a PING comes in place of DIFF, TRUNC or SNAP.
+    pub(super) fn ping_waiting_learners(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(due) = self.next_early_ping.as_mut().filter(|due| **due <= ctx.now.mono) else { return };
+        *due = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
+        if mutant!("synced_voters_give_up") {
+            return;
+        }
+        for handler in self.handlers.values().filter(|handler| handler.is_synced()) {
+            handler.send(bare(PacketType::Ping, self.initial_end), ctx.out);
+        }
+    }
+}
