@@ -174,6 +174,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let moved = written.as_ref() != committed;
     let client = read_client(settings, own_line.as_ref(), moved);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
+    storage.in_ensemble = distributed;
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
@@ -236,6 +237,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         compression: read_compression(settings),
         last_processed: settings.flag("serializeLastProcessedZxid.enabled", true),
         my_id: None,
+        in_ensemble: false,
         member_files: None,
         disk_low,
         disk_critical,

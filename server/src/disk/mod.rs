@@ -50,6 +50,11 @@ use crate::record::Record;
 /// group does not wait long for the last.
 const GROUP_BYTES: usize = 4 << 20;
 
+/// Without this warning, the members of a new ensemble look for a leader and name no cause.
+const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
+    leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
+    members that have data";
+
 /// Appends that are written and wait for their fsync.
 #[derive(Default)]
 struct Group {
@@ -359,6 +364,10 @@ impl Storage {
         })?;
         for repair in &recovered.repairs {
             warn!(%repair, "recovery repaired the data directory");
+        }
+        // A resync empties the directory on request, and a later load would only repeat the warning.
+        if self.config.in_ensemble && recovered.no_history && recovered.resync.is_none() && !self.loaded {
+            warn!("{NO_HISTORY}");
         }
         if let Some(zxid) = recovered.snapshot_zxid {
             *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));

@@ -21,7 +21,7 @@ pub const LONGEST_RECORD: usize = i32::MAX as usize;
 pub struct StoreConfig {
     /// `dataDir`: contains `version-2` with snapshots and epoch files.
     pub data_dir: PathBuf,
-    /// `dataLogDir`: contains `version-2` with logs, and the `initialize` file. Equal to `data_dir` unless split.
+    /// `dataLogDir`: contains `version-2` with logs. Equal to `data_dir` unless split.
     pub log_dir: PathBuf,
     /// `preAllocSize`, in bytes: how far a log is extended at once. 0 switches preallocation off.
     pub prealloc_bytes: u64,

@@ -18,6 +18,7 @@ pub mod file_disk;
 mod files;
 mod footprint;
 mod history;
+mod initialize;
 mod install;
 mod keep;
 mod log_chain;

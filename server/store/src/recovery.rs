@@ -149,6 +149,7 @@ impl<D: Disk> Store<D> {
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
+        self.drop_stale_initialize()?;
         let resync = self.set_aside()?;
         self.check_directories()?;
         let mut repairs = self.finish_install()?;
@@ -472,14 +473,6 @@ impl<D: Disk> Store<D> {
             Marker::At(zxid) if zxid <= last_logged => zxid,
             Marker::At(_) | Marker::Absent | Marker::Unreadable { .. } => Zxid::ZERO,
         })
-    }
-
-    /// Whether this member may not claim the empty history that it has.
-    fn check_initialize(&mut self, resync: bool) -> Result<bool, StoreError> {
-        self.initialize = files::exists(&self.disk, &self.layout.initialize())?;
-        let trusted = (self.initialize || self.cfg.autocreate) && !resync;
-        self.drop_initialize()?;
-        Ok(!self.has_history && !trusted)
     }
 }
 

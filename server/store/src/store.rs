@@ -275,13 +275,4 @@ impl<D: Disk> Store<D> {
         }
         Ok(())
     }
-
-    /// Removes `initialize` once history is durable: from then on an empty directory is a lost one.
-    pub(crate) fn drop_initialize(&mut self) -> Result<(), StoreError> {
-        if self.initialize && self.has_history {
-            files::remove_durably(&self.disk, &self.layout.initialize())?;
-            self.initialize = false;
-        }
-        Ok(())
-    }
 }

@@ -7,6 +7,7 @@ mod deleted_files;
 mod disk;
 mod durable_directories;
 mod golden;
+mod initialize;
 mod keep;
 mod log_piece;
 mod member_files;

@@ -1,0 +1,101 @@
+"""Each `zoo.cfg` of examples/ starts a server or an ensemble that serves."""
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from zkharness.clients import client
+from zkharness.places import REPO
+from zkharness.ports import free_port
+from zkharness.servers import OURS, Member, server_binary, wait_until
+
+EXAMPLES = sorted((REPO / "examples").rglob("*.cfg"))
+SERVER_LINE = re.compile(r"^server\.(\d+)=.*", re.MULTILINE)
+ENSEMBLES = [example for example in EXAMPLES if SERVER_LINE.search(example.read_text())]
+STANDALONE = [example for example in EXAMPLES if example not in ENSEMBLES]
+NO_VOTE = re.compile(r"WARN .*cannot vote.*zk-server initialize")
+
+
+def each(examples):
+    assert examples, "examples/ has no such file"
+    return pytest.mark.parametrize("example", examples, ids=lambda example: example.name)
+
+
+def localized(text, member):
+    """`text` with the paths and ports of `member`."""
+    places = {"dataDir": member.data, "dataLogDir": member.directory / "logs", "clientPort": member.port}
+    # The admin server also listens if the file names no port for it.
+    if "admin.serverPort=" not in text:
+        text += "admin.serverPort=8080\n"
+    text = re.sub(r"^([\w.]+Port)=\d+$", lambda line: f"{line[1]}={free_port()}", text, flags=re.MULTILINE)
+    return re.sub(rf"^({'|'.join(places)})=.*", lambda line: f"{line[1]}={places[line[1]]}", text, flags=re.MULTILINE)
+
+
+@pytest.fixture
+def members(example, tmp_path):
+    """The servers of the example. None of them runs yet."""
+    text = SERVER_LINE.sub(lambda line: re.sub(r"=[^:]+:\d+:\d+", f"=127.0.0.1:{free_port()}:{free_port()}", line[0]), example.read_text())
+    made = [Member(tmp_path / sid, OURS, int(sid)) for sid in SERVER_LINE.findall(text) or ["0"]]
+    for member in made:
+        member.config.write_text(localized(text, member))
+    yield made
+    for member in made:
+        member.kill()
+
+
+@pytest.fixture
+def initialize_script(tmp_path):
+    """zkServer-initialize.sh beside the server under test, as in the archive."""
+    scripts = shutil.copytree(REPO / "packaging/bin", tmp_path / "bin")
+    (scripts / "zk-server").symlink_to(Path(server_binary()).resolve())
+    return scripts / "zkServer-initialize.sh"
+
+
+def run(*command):
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0, done
+
+
+def warnings(member):
+    return NO_VOTE.findall(member.log.read_text())
+
+
+def assert_serve(members):
+    for member in members:
+        member.wait_ready(30)
+    with client(members[0].address) as zk:
+        zk.create("/example", b"written")
+    for member in members:
+        with client(member.address) as zk:
+            zk.sync("/example")
+            assert zk.get("/example")[0] == b"written"
+        assert not list(member.directory.rglob("initialize")), "a member that loses its data must not vote as a new one"
+
+
+@each(STANDALONE)
+def test_a_standalone_server_serves(members):
+    assert_serve([member.launch() for member in members])
+
+
+@each(ENSEMBLES)
+def test_an_ensemble_begins_after_the_script_has_prepared_each_member(members, initialize_script):
+    """Fault: the script wrote `initialize` into dataDir, and the server looked for it only in dataLogDir."""
+    for member in members:
+        run(initialize_script, "--configfile", member.config, "--myid", str(member.sid))
+    assert_serve([member.launch() for member in members])
+    assert not any(map(warnings, members))
+
+
+@each(ENSEMBLES)
+def test_an_ensemble_begins_by_the_command_that_its_members_name(members):
+    """Fault: the members looked for a leader, and their logs named no cause."""
+    for member in members:
+        member.launch()
+    wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
+    assert not any(member.mode() for member in members)
+    for member in members:
+        run(server_binary(), "initialize", member.config)
+    assert_serve(members)
+    assert [len(warnings(member)) for member in members] == [1] * len(members)
