@@ -2,6 +2,7 @@
 //! with a token.
 
 use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::common::client::{Client, http_post};
+use crate::common::client::{Client, SESSION_UNKNOWN, http_post};
 use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{IGNORE_SPACE, Member, eventually, server};
 
@@ -193,23 +194,50 @@ fn purge_removes_what_is_old_now() {
     assert!(snapshots(&member) <= 4, "three are kept, and one may be new");
 }
 
-/// Writes to any of `ports` that accepts writes, until `stop` is set. Returns the number of acknowledged writes, and
-/// the longest time between two of them.
-fn writer(ports: Vec<u16>, stop: &AtomicBool) -> (usize, Duration) {
-    let (mut count, mut longest, mut last) = (0, Duration::ZERO, Instant::now());
-    let mut at = 0;
-    while !stop.load(Ordering::Relaxed) {
-        at += 1;
-        let Ok(mut client) = Client::connect(ports[at % ports.len()]) else {
-            std::thread::sleep(Duration::from_millis(2));
-            continue;
-        };
-        while !stop.load(Ordering::Relaxed) && client.set("/w", count.to_string().as_bytes()).is_ok() {
-            longest = longest.max(last.elapsed());
-            (count, last) = (count + 1, Instant::now());
+/// The timeout of the writer's session. It is the longest that the members of these tests grant.
+const SESSION_TIMEOUT_MS: u16 = 10_000;
+
+/// Creates `PARENT/0`, `PARENT/1` and so on in one session, at any of `ports`, until `stop` is set. Returns the number of
+/// acknowledged writes. Fails if the session expires, or if a write takes as long as its timeout.
+fn writer(ports: &[u16], parent: &str, stop: &AtomicBool) -> usize {
+    let connect = |port: u16, session, password| {
+        Client::over(
+            TcpStream::connect(("127.0.0.1", port))?,
+            SESSION_TIMEOUT_MS.into(),
+            session,
+            password,
+            0,
+        )
+    };
+    let mut client = connect(ports[0], 0, vec![0; 16].into()).expect("a session");
+    client.create(parent, b"").expect("create");
+    let (mut ports, mut count) = (ports.iter().cycle(), 0);
+    // The last write begins after the stop, and so shows that the session has lived until then.
+    loop {
+        let (last, began, mut repeated) = (stop.load(Ordering::Relaxed), Instant::now(), false);
+        loop {
+            let written = client.create(&format!("{parent}/{count}"), b"");
+            let pause = began.elapsed();
+            assert!(pause.as_millis() < u128::from(SESSION_TIMEOUT_MS), "write {count} paused for {pause:?}");
+            match written {
+                Ok(()) => break,
+                // The answer to an earlier try was lost.
+                Err(error) if repeated && error.to_string() == "error -110" => break,
+                Err(_) => repeated = true,
+            }
+            match connect(*ports.next().expect("a port"), client.session, client.password.clone()) {
+                Ok(resumed) => client = resumed,
+                Err(error) => {
+                    assert_ne!(error.to_string(), SESSION_UNKNOWN, "the session expired at write {count}");
+                    std::thread::sleep(Duration::from_millis(2));
+                }
+            }
+        }
+        count += 1;
+        if last {
+            return count;
         }
     }
-    (count, longest)
 }
 
 #[test]
@@ -218,18 +246,18 @@ fn a_leader_hands_over_to_whom_it_is_told_while_clients_write() {
     let setting = with_token(dir.path());
     let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &setting);
     ensemble.start();
-    ensemble.members[0].client().create("/w", b"").expect("create");
     let ports: Vec<u16> = ensemble.members.iter().map(|member| member.client_port).collect();
-    for successor in [0, 1, 2, 0] {
+    for (round, successor) in [0, 1, 2, 0].into_iter().enumerate() {
         let leader = ensemble.leader();
         if leader == successor {
             continue;
         }
         eventually("the successor takes part", || is_synced(&ensemble.members[successor]));
-        let stop = AtomicBool::new(false);
-        let (answer, (count, gap)) = std::thread::scope(|scope| {
-            let writing = scope.spawn(|| writer(ports.clone(), &stop));
-            std::thread::sleep(Duration::from_millis(200));
+        let (stop, parent) = (AtomicBool::new(false), format!("/w{round}"));
+        let (answer, count) = std::thread::scope(|scope| {
+            let writing = scope.spawn(|| writer(&ports, &parent, &stop));
+            let mut reader = ensemble.members[leader].client();
+            eventually("the writer writes", || reader.children(&parent).is_ok_and(|names| !names.is_empty()));
             let body = json!({ "successor": successor + 1 }).to_string();
             let answer = post(&ensemble.members[leader], "resign", &body);
             eventually("the successor leads", || ensemble.leader() == successor);
@@ -238,12 +266,12 @@ fn a_leader_hands_over_to_whom_it_is_told_while_clients_write() {
             (answer, writing.join().expect("writer"))
         });
         assert_eq!(answer, (200, json!({ "resigned": true, "successor": successor + 1 })));
-        println!(
-            "{} resigned in favour of {}: {count} writes, the longest gap {gap:?}",
-            leader + 1,
-            successor + 1
-        );
         eventually("it stays in the ensemble", || is_synced(&ensemble.members[leader]));
+        for member in &ensemble.members {
+            let mut reader = member.client();
+            reader.sync("/").expect("sync");
+            assert_eq!(reader.children(&parent).expect("children").len(), count, "acknowledged writes");
+        }
     }
     let (code, text) = command(&ensemble.members[1], &["resign"]);
     assert!(code == Some(1) && text.contains("does not lead"), "{text}");

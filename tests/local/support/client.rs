@@ -3,7 +3,7 @@
 //! It encodes requests itself, because a check of the server should not share its codec.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
@@ -13,8 +13,9 @@ const CREATE: i32 = 1;
 const GET_DATA: i32 = 4;
 const GET_CHILDREN: i32 = 8;
 const SYNC: i32 = 9;
+const CLOSE_SESSION: i32 = -11;
 const NODE_EXISTS: i32 = -110;
-const SESSION_TIMEOUT_MS: i32 = 10_000;
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for one answer; then the writer goes to another member.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Longest wait of a test for what must work in the end: a leader may be on its way out, and the machine busy.
@@ -25,6 +26,16 @@ pub(crate) struct Client {
     port: u16,
     stream: TcpStream,
     xid: i32,
+    session: Session,
+}
+
+/// What a client needs to resume its session.
+#[derive(Clone, Copy, Default)]
+struct Session {
+    /// 0 asks for a new session.
+    id: i64,
+    password: [u8; 16],
+    last_zxid: i64,
 }
 
 /// A reply: the zxid and error of its header, and its body.
@@ -54,19 +65,39 @@ fn closed() -> io::Error {
 impl Client {
     /// Connects with a new session.
     pub(crate) fn connect(port: u16) -> io::Result<Self> {
+        Self::open(port, Session::default())?.ok_or_else(closed)
+    }
+
+    /// Opens or resumes `session`; none if the member says that it has expired.
+    fn open(port: u16, session: Session) -> io::Result<Option<Self>> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_nodelay(true)?;
-        let mut client = Self { port, stream, xid: 0 };
-        let mut hello = [0u8; 12].to_vec();
-        hello.extend(SESSION_TIMEOUT_MS.to_be_bytes());
-        hello.extend([0u8; 8]);
-        text(&mut hello, &[0u8; 16]);
+        let mut client = Self { port, stream, xid: 0, session };
+        let mut hello = [0u8; 4].to_vec();
+        hello.extend(session.last_zxid.to_be_bytes());
+        hello.extend(i32::try_from(SESSION_TIMEOUT.as_millis()).expect("short").to_be_bytes());
+        hello.extend(session.id.to_be_bytes());
+        text(&mut hello, &session.password);
         hello.push(0);
         client.send(&hello)?;
         let answer = client.receive()?;
         // A timeout of zero is a session that was refused.
-        if answer.len() < 8 || int(&answer, 4) <= 0 { Err(closed()) } else { Ok(client) }
+        if int(&answer, 4) <= 0 {
+            return Ok(None);
+        }
+        client.session.id = long(&answer, 8);
+        client.session.password.copy_from_slice(&answer[20..36]);
+        Ok(Some(client))
+    }
+
+    /// Takes the session to the member on `port`. If that member does not serve, the next request fails.
+    fn move_to(&mut self, port: u16) {
+        // The member may have closed the connection already.
+        let _ = self.stream.shutdown(Shutdown::Both);
+        if let Ok(resumed) = Self::open(port, self.session) {
+            *self = resumed.unwrap_or_else(|| panic!("port {port} says that the session has expired"));
+        }
     }
 
     /// Connects with a new session, as soon as the member serves.
@@ -117,7 +148,9 @@ impl Client {
         if answer.len() < 16 || int(&answer, 0) != self.xid {
             return Err(closed());
         }
-        Ok(Reply { zxid: long(&answer, 4), error: int(&answer, 12), body: answer[16..].to_vec() })
+        let zxid = long(&answer, 4);
+        self.session.last_zxid = self.session.last_zxid.max(zxid);
+        Ok(Reply { zxid, error: int(&answer, 12), body: answer[16..].to_vec() })
     }
 
     fn create(&mut self, path: &str, data: &str) -> io::Result<Reply> {
@@ -140,6 +173,11 @@ impl Client {
     pub(crate) fn must_create(&mut self, path: &str, data: &str) {
         let (reply, again) = self.surely(CREATE, &Self::create_request(path, data));
         assert!(reply.error == 0 || again && reply.error == NODE_EXISTS, "create {path}: {}", reply.error);
+    }
+
+    /// Ends the session.
+    pub(crate) fn close(mut self) {
+        assert_eq!(self.ask(CLOSE_SESSION, &[]).expect("an answer").error, 0, "close");
     }
 
     /// Has the member catch up with the leader.
@@ -179,6 +217,8 @@ pub(crate) struct Written {
 }
 
 /// Writes `/history/N` for N = 0, 1, ... from a thread of its own, each until it is acknowledged by some member.
+///
+/// It has one session. It fails if that session expires, or if a write takes as long as the session timeout.
 pub(crate) struct Writer {
     stop: Arc<AtomicBool>,
     count: Arc<AtomicUsize>,
@@ -188,18 +228,18 @@ pub(crate) struct Writer {
 impl Writer {
     /// Starts to write to the members on `ports`.
     pub(crate) fn start(ports: Vec<u16>) -> Self {
-        Client::serving(ports[0]).must_create("/history", "");
+        let mut client = Client::serving(ports[0]);
+        client.must_create("/history", "");
         let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let (stopped, counted) = (Arc::clone(&stop), Arc::clone(&count));
         let thread = std::thread::spawn(move || {
             let mut written = Vec::new();
             let mut members = ports.iter().cycle();
-            let mut client = None;
-            while !stopped.load(Ordering::Relaxed) {
-                match write(written.len(), &mut members, &mut client, &stopped) {
-                    Some(one) => written.push(one),
-                    None => break,
-                }
+            let mut last = false;
+            while !last {
+                // The last write begins after the stop, and so shows that the session has lived until then.
+                last = stopped.load(Ordering::Relaxed);
+                written.push(write(written.len(), &mut members, &mut client));
                 counted.store(written.len(), Ordering::Relaxed);
                 // Work for the test, not load on the machine.
                 std::thread::sleep(Duration::from_millis(2));
@@ -211,6 +251,7 @@ impl Writer {
 
     /// Writes acknowledged so far.
     pub(crate) fn count(&self) -> usize {
+        assert!(!self.thread.is_finished(), "the writer has failed");
         self.count.load(Ordering::Relaxed)
     }
 
@@ -221,33 +262,23 @@ impl Writer {
     }
 }
 
-/// Writes node `n`; none when told to stop meanwhile.
-fn write<'a>(
-    n: usize,
-    members: &mut impl Iterator<Item = &'a u16>,
-    client: &mut Option<Client>,
-    stop: &AtomicBool,
-) -> Option<Written> {
-    let mut tried = false;
+/// Writes node `n`.
+fn write<'a>(n: usize, members: &mut impl Iterator<Item = &'a u16>, client: &mut Client) -> Written {
+    let (began, mut tried) = (Instant::now(), false);
     loop {
-        if client.is_none() {
-            *client = members.next().and_then(|port| Client::connect(*port).ok());
-        }
-        if let Some(session) = client {
-            match session.create(&path(n), &n.to_string()) {
-                Ok(reply) if reply.error == 0 => return Some(Written { zxid: Some(reply.zxid) }),
-                Ok(reply) if reply.error == NODE_EXISTS => {
-                    assert!(tried, "data fault: node {n} exists and was never written");
-                    return Some(Written { zxid: None });
-                }
-                Ok(_) | Err(_) => tried = true,
+        let reply = client.create(&path(n), &n.to_string());
+        let pause = began.elapsed();
+        assert!(pause < SESSION_TIMEOUT, "node {n}: a pause of {pause:?} is longer than the session timeout");
+        match reply {
+            Ok(reply) if reply.error == 0 => return Written { zxid: Some(reply.zxid) },
+            Ok(reply) if reply.error == NODE_EXISTS => {
+                assert!(tried, "data fault: node {n} exists and was never written");
+                return Written { zxid: None };
             }
-        }
-        *client = None;
-        if stop.load(Ordering::Relaxed) {
-            return None;
+            Ok(_) | Err(_) => tried = true,
         }
         std::thread::sleep(Duration::from_millis(50));
+        client.move_to(*members.next().expect("a port"));
     }
 }
 
@@ -255,17 +286,12 @@ fn path(n: usize) -> String {
     format!("/history/{n:06}")
 }
 
-/// Checks that the member on `port` has every acknowledged write, as it was written and in that order. At most one node
-/// more may be there: the one that was under way.
+/// Checks that the member on `port` has every acknowledged write, as it was written and in that order.
 pub(crate) fn check_history(port: u16, written: &[Written]) {
     let mut client = Client::serving(port);
     client.sync();
     let children = client.children("/history");
-    assert!(
-        (written.len()..=written.len() + 1).contains(&children),
-        "data fault: {children} of {}",
-        written.len()
-    );
+    assert_eq!(children, written.len(), "data fault: the number of nodes on port {port}");
     let mut last = 0;
     for (n, one) in written.iter().enumerate() {
         let (data, czxid) = client.get(&path(n));

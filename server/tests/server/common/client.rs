@@ -14,6 +14,9 @@ use zk_jute::{OpCode, Reader, Writer};
 /// How long an answer may take.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 
+/// The error of a handshake for a session that has expired.
+pub const SESSION_UNKNOWN: &str = "the session is not known";
+
 /// One answer.
 #[derive(Debug)]
 pub struct Reply {
@@ -110,7 +113,7 @@ impl Client {
         let response =
             ConnectResponse::decode(&mut Reader::new(client.read_frame()?)).map_err(io::Error::other)?;
         if response.timeout_ms == 0 {
-            return Err(io::Error::other("the session is not known"));
+            return Err(io::Error::other(SESSION_UNKNOWN));
         }
         client.session = response.session_id;
         client.password = response.password;
