@@ -2,6 +2,7 @@
 
 mod acts;
 mod clients;
+mod divergence;
 mod ends;
 mod ensemble;
 mod faults;

@@ -215,6 +215,18 @@ impl Local {
         self.child.wait().expect("its status");
     }
 
+    /// Kills the operator and all members, so that no member drains.
+    pub(crate) fn crash(&mut self) {
+        // A running operator would start the members again.
+        signal(self.pid(), "STOP");
+        let output = self.output();
+        let members = (1..).take_while(|id| output.contains(&format!("member {id} started, pid ")));
+        let pids: Vec<u32> = members.map(|id| self.pid_of(id)).collect();
+        pids.iter().for_each(|pid| signal(*pid, "KILL"));
+        self.kill();
+        wait(Duration::from_secs(60), "the members to end", || !pids.iter().copied().any(alive));
+    }
+
     fn all_pids(&self) -> Vec<u32> {
         let output = self.output();
         output.lines().filter_map(|line| line.split(" started, pid ").nth(1)?.trim().parse().ok()).collect()

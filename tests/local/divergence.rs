@@ -1,0 +1,193 @@
+//! `zk-operator local` with a member that lacks a write, although its log has no gap.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use crate::support::client::{Client, Writer, check_history};
+use crate::support::{Local, THREE, base_port, four_letter, server_binary};
+
+const LONG: Duration = Duration::from_secs(120);
+const ANNOTATIONS: &str = "  annotations:\n";
+const FENCE_OF_1: &str = "  annotations:\n    zkensemble.dev/fence: \"[1]\"\n";
+
+/// Takes the write that names `path` out of the logs in `version_2`, and what its epoch holds after it, as if they had never
+/// been written. All else keeps its checksums.
+fn forget(version_2: &Path, path: &str) {
+    let mut logs = files(version_2, "log.");
+    let (at, record) = logs
+        .iter()
+        .enumerate()
+        .find_map(|(at, (_, log))| Some((at, record_with(&std::fs::read(log).expect("the log"), path)?)))
+        .expect("a log with the write");
+    let (first, log) = &logs[at];
+    let (first, epoch) = (*first, first >> 32);
+    let file = File::options().write(true).open(log).expect("the log may be written");
+    let length = file.metadata().expect("its size").len();
+    file.set_len(record as u64).and_then(|()| file.set_len(length)).expect("the rest is zeros");
+    // Another log of that epoch would show the gap.
+    for (_, later) in logs.drain(at + 1..).filter(|(zxid, _)| zxid >> 32 == epoch) {
+        std::fs::remove_file(later).expect("it is gone");
+    }
+    // A later start may have put the write into a snapshot.
+    for (_, snapshot) in files(version_2, "snapshot.").into_iter().filter(|(zxid, _)| *zxid >= first) {
+        std::fs::remove_file(snapshot).expect("it is gone");
+    }
+}
+
+/// The files of a kind, each with the zxid that it is named for, in their order.
+fn files(version_2: &Path, prefix: &str) -> Vec<(u64, PathBuf)> {
+    let entries = std::fs::read_dir(version_2).expect("its data").flatten();
+    let mut files: Vec<(u64, PathBuf)> = entries
+        .filter_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            Some((u64::from_str_radix(name.strip_prefix(prefix)?, 16).ok()?, entry.path()))
+        })
+        .collect();
+    files.sort();
+    files
+}
+
+/// Where the record that contains `text` begins.
+fn record_with(log: &[u8], text: &str) -> Option<usize> {
+    const HEADER: usize = 16;
+    let mut at = HEADER;
+    // A record: its checksum, its length, itself, and an end mark. Behind the last one is nothing but zeros.
+    loop {
+        let length = u32::from_be_bytes(log.get(at + 8..at + 12)?.try_into().ok()?);
+        let end = at + 12 + usize::try_from(length).ok()? + 1;
+        if length == 0 {
+            return None;
+        }
+        if log.get(at..end)?.windows(text.len()).any(|window| window == text.as_bytes()) {
+            return Some(at);
+        }
+        at = end;
+    }
+}
+
+/// A line of the answer to `srvr`; none while the member does not serve.
+fn reported(port: u16, name: &str) -> Option<String> {
+    four_letter(port, "srvr")?.lines().find_map(|line| line.strip_prefix(name).map(str::to_owned))
+}
+
+/// An ensemble in which one member has lost the znode `/lost`.
+struct Damaged {
+    local: Local,
+    ports: [u16; 3],
+    id: u8,
+}
+
+impl Damaged {
+    /// Starts the ensemble. If `id` is 3, that member leads, and member 1 is fenced. If `id` is 1, it follows.
+    ///
+    /// A snapshot would remove the difference before the operator sees it, so each member must get a DIFF. For that, all
+    /// logs end at the same zxid, and the leader keeps all later transactions in memory. Of equal logs, the higher
+    /// number wins an election.
+    fn start(id: u8, policy: &str) -> Self {
+        let base = base_port();
+        let settings =
+            format!("  resync:\n    policy: {policy}\n  config:\n    commitLogCount: \"1000000\"\n");
+        let local = Local::start(&THREE.replace("  config:\n", &settings), base, &[]);
+        let mut this = Self { local, ports: [base, base + 1, base + 2], id };
+        this.write_to_all("/lost");
+        // In a drain, the leader would give its successor one transaction more.
+        this.local.crash();
+        // The next epoch follows whatever its predecessor ended with, so nothing seems to be missing.
+        this.local.again();
+        this.write_to_all("/later");
+        if id == 3 {
+            // Otherwise members 1 and 2 could elect a leader before member 3 has started.
+            this.local.edit(ANNOTATIONS, FENCE_OF_1);
+            this.local.wait_until("the fence", LONG, |local| local.status().contains("state: fenced"));
+        }
+        this.local.crash();
+        forget(&this.data(id).join("version-2"), "/lost");
+        this.local.again();
+        if id == 3 {
+            let leads = |_: &Local| reported(base + 2, "Mode: ").as_deref() == Some("leader");
+            this.local.wait_until("member 3 to lead", LONG, leads);
+        }
+        this
+    }
+
+    /// Creates `path`, and waits until all members have the same log. No session is left that could expire.
+    fn write_to_all(&mut self, path: &str) {
+        self.local.wait_for("ready:", LONG);
+        let mut client = Client::serving(self.ports[0]);
+        client.must_create(path, "by all");
+        client.close();
+        self.local.wait_until("the same zxid at all members", LONG, |_| {
+            let zxids = self.ports.map(|port| reported(port, "Zxid: "));
+            zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
+        });
+    }
+
+    fn data(&self, id: u8) -> PathBuf {
+        self.local.path(&format!("data/three-members-{id}/data"))
+    }
+
+    /// The number of quarantines, which a resync leaves, and of the histories that the member has kept by itself.
+    fn set_aside(data: &Path) -> [usize; 2] {
+        ["quarantine", "kept-"].map(|kind| {
+            let entries = std::fs::read_dir(data).expect("its data").flatten();
+            entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(kind)).count()
+        })
+    }
+
+    /// Waits until the member has the data of the others. It must have set its own aside exactly as `expected`.
+    fn check_mended(mut self, writer: Writer, expected: [usize; 2]) {
+        let (id, data) = (self.id, self.data(self.id));
+        self.local.wait_until("the member to give up its data", LONG, |_| Self::set_aside(&data) != [0, 0]);
+        let mut client = Client::serving(self.ports[usize::from(id) - 1]);
+        client.sync();
+        assert_eq!(client.get("/lost").0, "by all");
+        self.local.wait_until("the member to be back with the right data", LONG, |local| {
+            local.member_joined(id.into()) && local.condition("MembersConsistent") == "True"
+        });
+        let written = writer.stop();
+        for (member, port) in (1..).zip(self.ports) {
+            let expected = if member == id { expected } else { [0, 0] };
+            let (found, resyncs) = (Self::set_aside(&self.data(member)), format!("resync member {member}"));
+            assert_eq!(found, expected, "member {member}: {}", self.local.report());
+            assert_eq!(self.local.lines_with(&resyncs).len(), expected[0], "{}", self.local.report());
+            check_history(port, &written);
+        }
+        self.local.stop();
+    }
+}
+
+const ONE_RESYNC: [usize; 2] = [1, 0];
+const ONE_KEPT_HISTORY: [usize; 2] = [0, 1];
+
+#[test]
+fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
+    let damaged = Damaged::start(1, "Automatic");
+    let writer = Writer::start(damaged.ports.into_iter().rev().collect());
+    damaged.check_mended(writer, ONE_RESYNC);
+}
+
+/// Fault: the member with the highest number won the election, and the two sound members took its snapshot.
+#[test]
+fn a_leader_that_lacks_a_write_does_not_give_its_data_to_the_others() {
+    let mut damaged = Damaged::start(3, "Automatic");
+    damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
+    // If clients wrote under this leader, it would ask for a snapshot by itself, as in the next test.
+    damaged.local.wait_for("fence member 3", LONG);
+    let writer = Writer::start(damaged.ports.into());
+    damaged.check_mended(writer, ONE_RESYNC);
+}
+
+/// The member has logged its own digests, so it takes the first digest of the next leader for another history.
+#[test]
+fn a_leader_that_lacks_a_write_and_has_taken_others_asks_its_successor_for_a_snapshot() {
+    let mut damaged = Damaged::start(3, "Manual");
+    damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
+    damaged.local.wait_until("member 1 to be back", LONG, |local| local.member_joined(1));
+    let writer = Writer::start(damaged.ports.into());
+    let config = damaged.local.path("data/three-members-3/zoo.cfg");
+    let resigned = Command::new(server_binary()).arg("resign").arg(config).output().expect("zk-server runs");
+    assert!(resigned.status.success(), "{resigned:?}");
+    damaged.check_mended(writer, ONE_KEPT_HISTORY);
+}
