@@ -92,12 +92,9 @@ build_rust_zookeeper_client() {
     build_rust_suite "$1" zookeeper --features tokio,tls,sasl-digest-md5
 }
 
-setup_acceptance() {
+setup_kazoo_suite() {
   local need=()
-  [ -e /usr/include/zookeeper/zookeeper.h ] || need+=(libzookeeper-mt-dev)
   have krb5-config || need+=(libkrb5-dev)
-  have node || need+=(nodejs)
-  have npm || need+=(npm)
   have unshare || need+=(util-linux)
   have ip || need+=(iproute2)
   apt_install "${need[@]}"
@@ -106,6 +103,15 @@ setup_acceptance() {
     rm -rf "$KAZOO_SUITE_DIR"
     fetch_kazoo_suite || die "the tests of kazoo could not be fetched"
   fi
+}
+
+setup_acceptance() {
+  local need=()
+  [ -e /usr/include/zookeeper/zookeeper.h ] || need+=(libzookeeper-mt-dev)
+  have node || need+=(nodejs)
+  have npm || need+=(npm)
+  apt_install "${need[@]}"
+  setup_kazoo_suite
   setup_go
   fill "$GO_SUITE_DIR" build_go_suite || die "the tests of go-zookeeper could not be built"
   fill "$NODE_CLIENT_DIR" fetch_node_client || die "the client for Node could not be fetched"

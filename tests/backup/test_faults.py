@@ -116,7 +116,8 @@ def test_the_history_after_a_recovery_is_not_appended_to_the_lost_one(zoo, tmp_p
         urlopen(Request(act, json.dumps({"beside": survivor.sid}).encode(), {"Authorization": "Bearer token"}), timeout=30).close()
         zxid, digest = write(zoo, 30)
         agent.process.send_signal(signal.SIGCONT)
-        assert "the members have another transaction" in agent.wait("gap")
+        # The agent finds the other history at the last transaction of its backup, or by the digest of a later one.
+        assert re.match(r"the members (have another transaction|do not continue backup \S+ the digest at)", agent.wait("gap"))
         agent.wait_copied(zxid)
     assert restored(tmp_path) == digest
 

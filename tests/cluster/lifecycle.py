@@ -76,13 +76,17 @@ def is_up(place):
 
 def up(place, count):
     """Starts a cluster of `count` nodes and waits until it is ready, unless it is. What is left of a broken one is ended first."""
+    version = place.dir / "programs"
     if is_up(place):
+        if not version.exists() or version.read_text() != str(KUBE):
+            sys.exit(f"cluster {place.index} is up with other programs than {KUBE}: end it with `cluster.py down`, or choose another E2E_INDEX")
         return
     check_host()
     print(f"starting a cluster of {count} nodes", file=sys.stderr, flush=True)
     down(place)
     nodes = [Machine(place, number) for number in range(1, count + 1)]
     place.dir.mkdir(parents=True)
+    version.write_text(str(KUBE))
     daemons.make_credentials(place, nodes)
     run("ip", "link", "add", place.bridge, "type", "bridge")
     run("ip", "addr", "add", f"{place.gateway}/24", "dev", place.bridge)

@@ -1,8 +1,11 @@
 """Each `zoo.cfg` of examples/ starts a server or an ensemble that serves."""
 
+import os
 import re
 import shutil
 import subprocess
+import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -58,6 +61,13 @@ def run(*command):
     assert done.returncode == 0, done
 
 
+def grow_old(member):
+    """Makes it look as if the member's files were written a day ago."""
+    then = time.time() - 24 * 3600
+    for path in member.directory.rglob("*"):
+        os.utime(path, (then, then))
+
+
 def warnings(member):
     return NO_VOTE.findall(member.log.read_text())
 
@@ -84,8 +94,26 @@ def test_an_ensemble_begins_after_the_script_has_prepared_each_member(members, i
     """Fault: the script wrote `initialize` into dataDir, and the server looked for it only in dataLogDir."""
     for member in members:
         run(initialize_script, "--configfile", member.config, "--myid", str(member.sid))
+        grow_old(member)
+    # The first member changes its directories before the others start.
+    members[0].launch()
+    wait_until(lambda: "role=looking" in members[0].log.read_text(), 30, "the first member looks for a leader")
+    members[0].kill()
     assert_serve([member.launch() for member in members])
     assert not any(map(warnings, members))
+
+
+@each(ENSEMBLES)
+@pytest.mark.parametrize("keep_folders", (True, False))
+def test_a_member_that_was_emptied_beside_an_old_file_does_not_vote(members, initialize_script, keep_folders):
+    """The Java server leaves the file `initialize` in dataDir for good."""
+    member = members[0]
+    run(initialize_script, "--configfile", member.config, "--myid", str(member.sid))
+    grow_old(member)
+    for folder in list(member.directory.rglob("version-2")):
+        (folder / "log.1").touch()
+        (folder / "log.1").unlink() if keep_folders else shutil.rmtree(folder)
+    wait_until(partial(warnings, member.launch()), 30, "the member warns that it cannot vote")
 
 
 @each(ENSEMBLES)

@@ -39,7 +39,7 @@ def secrets(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     folder = tmp_path_factory.mktemp("secrets")
     authority = Authority(folder)
     identity = authority.issue("zoo", hosts=[f"IP:{HOSTS['zoo1']}", *(f"DNS:{host}" for host in ("localhost", *HOSTS))])
-    assert Path(identity["jks"]).exists() and Path(authority.trust["jks"]).exists()
+    assert all(Path(file).exists() for file in (identity["jks"], authority.trust["jks"], authority.trust["p12"]))
     (folder / "store-password").write_text(f"{PASSWORD}\n")
     (folder / "passwords").write_text(f"{SECRET},other\n")
     (folder / "server.jaas").write_text(f'Server {{ {MODULE} user_bob="other"; }};')

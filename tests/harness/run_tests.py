@@ -47,6 +47,7 @@ def arguments() -> tuple[argparse.Namespace, list[Stage]]:
 def keep_what_holds(level: Level, selected: list[Stage], resume: bool) -> None:
     """Leaves in the files of the stages only the results that need no new run."""
     sources = Sources(REPO)
+    (level.logs / "sources.json").write_text(json.dumps(sources.of_all() if level in (Level.FULL, Level.RELEASE) else {}))
     for stage in selected:
         file = results.file_of(level, stage.name)
         kept = [result for result in results.read(file) if resume and sources.still_holds(result)]

@@ -298,7 +298,7 @@ setup_browser() { have chromium || apt_install chromium; }
 setup_check() {
   setup_build
   have shellcheck || apt_install shellcheck
-  have mkfs.ext4 || apt_install e2fsprogs
+  [ "$(id -u)" != 0 ] || have mkfs.ext4 || apt_install e2fsprogs
   setup_python
 }
 
@@ -354,7 +354,7 @@ oldest) setup_oldest ;;
 image) setup_programs ;;
 deploy) setup_deploy ;;
 release) setup_release ;;
-release-tests) setup_test && setup_release_tests ;;
+release-tests) setup_test && setup_kazoo_suite && setup_release_tests ;;
 site) setup_site ;;
 debian) setup_debian ;;
 helm) setup_helm ;;

@@ -97,6 +97,16 @@ def test_a_change_repeats_the_tests_that_use_the_file_and_no_others(tmp_path, ch
     assert not before.still_holds(Result(passed[0].test, "failed", sources=passed[0].sources))
 
 
+def test_a_pass_with_the_java_server_does_not_count_for_ours(tmp_path, monkeypatch):
+    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
+    (tmp_path / "main.rs").touch()
+    monkeypatch.setenv("ZK_TEST_IMPL", "java")
+    passed = Result("main.rs::test", "passed", sources=Sources(tmp_path).of_all()[""])
+    assert Sources(tmp_path).still_holds(passed)
+    monkeypatch.delenv("ZK_TEST_IMPL")
+    assert not Sources(tmp_path).still_holds(passed)
+
+
 def test_programs_under_test_ignore_no_signal_of_a_terminal():
     check = "import signal, sys; sys.exit(signal.SIG_IGN in map(signal.getsignal, (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT)))"
     start = f"from runner.plugin import reset_signals; import os; reset_signals(); os.execv({sys.executable!r}, ['python', '-c', {check!r}])"

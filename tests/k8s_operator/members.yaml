@@ -5,6 +5,7 @@ metadata: {name: zk}
 data:
   zoo.cfg: |
     tickTime=500
+    maxSessionTimeout=40000
     initLimit=20
     syncLimit=10
     dataDir=/var/lib/zookeeper

@@ -45,7 +45,8 @@ def test_members_whose_pods_are_deleted_drain_first(namespace, members):
 def test_a_member_whose_node_loses_power_comes_back_with_its_volume(namespace, members):
     name = next(name for name, pod in members.items() if mode_of(pod) == "leader")
     node = members[name]["spec"]["nodeName"]
-    with writing(namespace.service_address("zk-client"), 2) as writers:
+    # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
+    with writing(namespace.service_address("zk-client"), 2, timeout=40) as writers:
         machine("power-off", node)
         wait_until(lambda: any(mode_of(pod) == "leader" for pod in members.values()), 60, "another leader")
         machine("power-on", node)

@@ -2,11 +2,10 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use crate::support::client::{Client, Writer, check_history};
-use crate::support::{Local, THREE, base_port, four_letter, server_binary};
+use crate::support::{Local, THREE, base_port, four_letter, signal};
 
 const LONG: Duration = Duration::from_secs(120);
 const ANNOTATIONS: &str = "  annotations:\n";
@@ -185,9 +184,16 @@ fn a_leader_that_lacks_a_write_and_has_taken_others_asks_its_successor_for_a_sna
     let mut damaged = Damaged::start(3, "Manual");
     damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
     damaged.local.wait_until("member 1 to be back", LONG, |local| local.member_joined(1));
-    let writer = Writer::start(damaged.ports.into());
-    let config = damaged.local.path("data/three-members-3/zoo.cfg");
-    let resigned = Command::new(server_binary()).arg("resign").arg(config).output().expect("zk-server runs");
-    assert!(resigned.status.success(), "{resigned:?}");
+    let mut client = Client::serving(damaged.ports[2]);
+    client.must_create("/taken", "");
+    client.close();
+    // The member compares digests only in a synchronization, so the next leader must write while the member is away.
+    let pid = damaged.local.pid_of(3);
+    signal(pid, "STOP");
+    let others = [damaged.ports[0], damaged.ports[1]];
+    let leads = |port: &u16| reported(*port, "Mode: ").as_deref() == Some("leader");
+    damaged.local.wait_until("another leader", LONG, |_| others.iter().any(leads));
+    let writer = Writer::start(others.into());
+    signal(pid, "KILL");
     damaged.check_mended(writer, ONE_KEPT_HISTORY);
 }

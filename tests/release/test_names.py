@@ -3,6 +3,7 @@
 import re
 import shutil
 import tarfile
+from pathlib import Path
 
 import chart
 import pytest
@@ -12,6 +13,7 @@ from making import call
 from oci import Image
 from project import REPO, VERSION, Architecture, Failure
 from registry import Registry
+from zkharness import tools
 
 
 def packed(architecture, content="program"):
@@ -60,7 +62,9 @@ def test_a_wrong_registry_is_named(text):
 
 
 @pytest.mark.parametrize(("text", "name"), [("localhost:5001", "localhost:5001"), (" oci://example.com/a/b-c/", "example.com/a/b-c")])
-def test_chart_and_manifest_name_the_registry_and_the_tag(tmp_path, text, name):
+def test_chart_and_manifest_name_the_registry_and_the_tag(tmp_path, monkeypatch, text, name):
+    # `make test` may have another Helm than the one that packs a release.
+    monkeypatch.setenv("PATH", str(Path(tools.helm()).parent), prepend=":")
     manifest = chart.manifest(chart.archive(Registry.parse(text), "9.9.9-b1", tmp_path), tmp_path).read_text()
     objects = {found["kind"]: found for found in yaml.safe_load_all(manifest) if found}
     (container,) = objects["Deployment"]["spec"]["template"]["spec"]["containers"]

@@ -57,6 +57,12 @@ pub trait Disk: Clone {
     fn replaced_since(&self, _marker: &Path, _files: &[PathBuf]) -> bool {
         false
     }
+
+    /// Whether the entries of `dir` have changed long after `marker` was written. A missing directory counts as changed
+    /// now. False if the disk does not know when files were written.
+    fn changed_since(&self, _marker: &Path, _dir: &Path) -> bool {
+        false
+    }
 }
 
 /// An open file of a [`Disk`]. Offsets and lengths are bytes.

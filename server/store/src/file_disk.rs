@@ -7,7 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Access, FallocateFlags};
 use rustix::io::Errno;
@@ -16,6 +16,8 @@ use crate::disk::{Disk, DiskFile, DiskUsage};
 
 /// A file that is less than this younger than its directory may have been copied together with it.
 const ONE_COPY: Duration = Duration::from_secs(1);
+/// A change that follows a marker within this time belongs to the same preparation of a member.
+const ONE_PREPARATION: Duration = Duration::from_secs(60);
 
 /// The file system of this machine.
 #[derive(Clone, Copy, Default, Debug)]
@@ -70,6 +72,13 @@ impl Disk for FileDisk {
         let directory = marker.parent().and_then(|dir| fs::metadata(dir).ok()?.created().ok());
         let older = |made| marked.duration_since(made).is_ok_and(|age| age >= ONE_COPY);
         directory.is_some_and(older) && files.iter().all(|file| written(file) > Some(marked))
+    }
+
+    fn changed_since(&self, marker: &Path, dir: &Path) -> bool {
+        let modified = |path| fs::metadata(path).and_then(|file| file.modified());
+        let changed = modified(dir).unwrap_or_else(|_| SystemTime::now());
+        modified(marker)
+            .is_ok_and(|marked| changed.duration_since(marked).is_ok_and(|age| age > ONE_PREPARATION))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

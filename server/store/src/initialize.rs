@@ -1,7 +1,10 @@
 //! The file `initialize`, which lets a member claim an empty history once.
 //!
-//! The Java server reads it in `dataLogDir`, and `zkServer-initialize.sh` writes it into `dataDir`. It counts in both
-//! places. It must not outlive the first history: a member that loses its data later would vote as a new one.
+//! The Java server reads it in `dataLogDir`, and `zkServer-initialize.sh` writes it into `dataDir`. So a start moves it
+//! from there, unless it is stale. It must not outlive the first history: a member that loses its data later would vote
+//! as a new one.
+
+use std::path::PathBuf;
 
 use zk_jute::Epoch;
 
@@ -18,11 +21,18 @@ impl<D: Disk> Store<D> {
     /// If the logs have their own directory, the Java server and earlier releases leave the file there for good. This
     /// step comes before a recovery can refuse the data, because a user may answer the refusal by deleting the data.
     pub(crate) fn drop_stale_initialize(&self) -> Result<(), StoreError> {
-        let path = self.layout.data_root.join(INITIALIZE);
-        if self.layout.split() && files::exists(&self.disk, &path)? && self.was_used()? {
+        let Some(path) = self.initialize_in_data_dir()? else { return Ok(()) };
+        // The script creates both directories with the file. If one has changed later, a user may have emptied it.
+        let changed = |dir: &PathBuf| self.disk.changed_since(&path, dir);
+        if changed(&self.layout.snap_dir) || changed(&self.layout.log_dir) || self.was_used()? {
             files::remove_durably(&self.disk, &path)?;
         }
         Ok(())
+    }
+
+    fn initialize_in_data_dir(&self) -> Result<Option<PathBuf>, StoreError> {
+        let path = self.layout.data_root.join(INITIALIZE);
+        Ok((self.layout.split() && files::exists(&self.disk, &path)?).then_some(path))
     }
 
     /// True if a snapshot, a log or an accepted epoch exists, readable or not.
@@ -41,22 +51,20 @@ impl<D: Disk> Store<D> {
 
     /// Whether this member may not claim the empty history that it has.
     pub(crate) fn check_initialize(&mut self, resync: bool) -> Result<bool, StoreError> {
-        self.initialize = false;
-        for path in self.layout.initialize_places() {
-            self.initialize |= files::exists(&self.disk, &path)?;
+        if let Some(path) = self.initialize_in_data_dir()? {
+            self.write_mark(&self.layout.initialize(), "")?;
+            files::remove_durably(&self.disk, &path)?;
         }
+        self.initialize = files::exists(&self.disk, &self.layout.initialize())?;
         let trusted = (self.initialize || self.cfg.autocreate) && !resync;
         self.drop_initialize()?;
         Ok(!self.has_history && !trusted)
     }
 
-    /// Removes the file from both places once history is durable: from then on an empty directory is a lost one. After a
-    /// crash in between, the next recovery finds the history, and removes the rest before the member votes.
+    /// Removes the file once history is durable: from then on an empty directory is a lost one.
     pub(crate) fn drop_initialize(&mut self) -> Result<(), StoreError> {
         if self.initialize && self.has_history {
-            for path in self.layout.initialize_places() {
-                files::remove_durably(&self.disk, &path)?;
-            }
+            files::remove_durably(&self.disk, &self.layout.initialize())?;
             self.initialize = false;
         }
         Ok(())

@@ -50,7 +50,7 @@ impl<D: Disk> Store<D> {
         self.layout.data_root.join(FENCED)
     }
 
-    fn write_mark(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
+    pub(crate) fn write_mark(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
         let written = self.write_reserved(path, content);
         self.fail_unless_full(written)
     }

@@ -93,15 +93,8 @@ impl Layout {
         self.snap_dir.join(name)
     }
 
-    /// Where the server writes `initialize`. The Java server and earlier releases remove it only there.
     pub(crate) fn initialize(&self) -> PathBuf {
         self.log_root.join(INITIALIZE)
-    }
-
-    /// Where `initialize` counts: one place, or two if the logs have their own directory.
-    pub(crate) fn initialize_places(&self) -> Vec<PathBuf> {
-        let beside_snapshots = self.split().then(|| self.data_root.join(INITIALIZE));
-        [self.initialize()].into_iter().chain(beside_snapshots).collect()
     }
 
     pub(crate) fn log(&self, first: Zxid) -> PathBuf {

@@ -96,6 +96,12 @@ fn is_ready(node: &Node) -> bool {
     says(node, "Ready", "True")
 }
 
+/// Whether the pod's node is known and not ready. The states of its containers are then the last ones that the kubelet sent.
+pub(super) fn is_down(pod: &Pod, nodes: &Store<Node>) -> bool {
+    let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+    name.and_then(|name| nodes.get(&ObjectRef::new(name))).is_some_and(|node| !is_ready(&node))
+}
+
 impl Cluster {
     /// What the nodes offer to the members. `known` has the last result. A step never rests on that.
     pub(super) fn room(
@@ -210,6 +216,21 @@ mod tests {
         assert_eq!(trouble(&node(json!({ "unschedulable": true }), "Ready", "True")), Some("is cordoned"));
         // The kubelet does not report, but its pods may still run, and nothing is evicted.
         assert_eq!(trouble(&node(json!({}), "Ready", "Unknown")), None);
+    }
+
+    #[test]
+    fn only_a_known_node_that_is_not_ready_is_down() {
+        let mut nodes = Writer::default();
+        for status in ["True", "Unknown"] {
+            let conditions = json!([{ "type": "Ready", "status": status }]);
+            let node = json!({ "metadata": { "name": status }, "status": { "conditions": conditions } });
+            nodes.apply_watcher_event(&watcher::Event::Apply(serde_json::from_value(node).expect("a node")));
+        }
+        let down = ["True", "Unknown", "unread"].map(|name| {
+            let pod = json!({ "metadata": {}, "spec": { "nodeName": name, "containers": [] } });
+            is_down(&serde_json::from_value(pod).expect("a pod"), &nodes.as_reader())
+        });
+        assert_eq!(down, [false, true, false]);
     }
 
     #[test]

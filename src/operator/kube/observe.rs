@@ -146,6 +146,8 @@ impl Cluster {
         for (id, pod) in &seen.pods {
             if let Some(member) = seen.observed.members.get_mut(id) {
                 member.node = nodes::node_of(pod, &self.nodes);
+                // A pod that was not ready before its node was lost keeps the kubelet's reason.
+                member.server_ready &= member.unready.is_none() || !nodes::is_down(pod, &self.nodes);
             }
         }
         self.find_lost_nodes(seen, now).await;

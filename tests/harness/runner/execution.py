@@ -25,18 +25,22 @@ class Ending:
     fault: str = ""
 
 
-def end_group(child: subprocess.Popen[bytes]) -> None:
-    """Ends what the stage left running. The process group belongs to the stage alone."""
+def signalled(child: subprocess.Popen[bytes], number: int) -> bool:
+    """Sends a signal to the process group of a stage. Returns whether any process is left in it."""
+    child.poll()
+    try:
+        os.killpg(child.pid, number)
+    except ProcessLookupError:
+        return False
+    return True
+
+
+def end_groups(children: list[subprocess.Popen[bytes]]) -> None:
+    """Ends what stages left running. All get the signal at once, so a second Ctrl-C leaves none running."""
     for number, patience_s in END_SIGNALS:
-        end = time.monotonic() + patience_s
-        try:
-            os.killpg(child.pid, number)
-            while time.monotonic() < end:
-                child.poll()
-                os.killpg(child.pid, 0)
-                time.sleep(0.05)
-        except ProcessLookupError:
-            return
+        children, end = [child for child in children if signalled(child, number)], time.monotonic() + patience_s
+        while (children := [child for child in children if signalled(child, 0)]) and time.monotonic() < end:
+            time.sleep(0.05)
 
 
 def start(stage: Stage, logs: Path) -> subprocess.Popen[bytes]:
@@ -66,11 +70,10 @@ def run_all(stages: list[Stage], logs: Path, ended: Callable[[Stage, Ending], No
             time.sleep(0.1)
             for stage, child, began in list(running.values()):
                 if (code := child.poll()) is not None:
-                    end_group(child)
+                    end_groups([child])
                     del running[stage.name]
                     well = code == 0 or (stage.has_tests and code == NO_TESTS)
                     finish(stage, Ending(time.monotonic() - began, "" if well else f"exit code {code}"))
     finally:
-        for _, child, _ in running.values():
-            end_group(child)
+        end_groups([child for _, child, _ in running.values()])
     return endings

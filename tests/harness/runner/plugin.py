@@ -13,7 +13,7 @@ import pytest
 from zkharness.places import REPO
 
 from . import cargo, results
-from .progress import Sources
+from .progress import suite_of
 from .rust_tests import RustProgram, RustTest
 from .suites import Level, may_hold, stages_of
 
@@ -68,9 +68,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         return
     earlier = {result.test for result in results.read(results.file_of(level, stage))}
     items[:] = [item for item in items if stage in places[item.nodeid] and item.nodeid not in earlier]
-    sources = Sources(REPO)
+    hashes = json.loads((level.logs / "sources.json").read_text())
     for item in items:
-        item.stash[SOURCES] = sources.of(item.nodeid) if level in (Level.FULL, Level.RELEASE) else ""
+        item.stash[SOURCES] = hashes.get(suite_of(item.nodeid.partition("::")[0]), "")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -1,6 +1,7 @@
 """Which files a test depends on. A test of the full level that has passed runs again only after one of them has changed."""
 
 import hashlib
+import os
 import re
 import subprocess
 from functools import cached_property
@@ -13,6 +14,8 @@ SUITE = re.compile(r"(?:.*/)?tests/[^/]+(?=/)")
 SHARED = re.compile(r"tests/(cluster|load|client_java/dev)/|tests/(harness|consistency)/(?!test_)|.*/(common|golden)/")
 # These read all files.
 OF_EVERYTHING = ("tests/docs", "tests/lints", "tests/tidy")
+# These variables change what a test proves.
+SETTINGS = re.compile(r"(ZK|ZKE_JVM|SIM|PLANNER|BACKUP)_.*|E2E_KUBE.*|SCENARIO|UPDATE_GOLDEN|CHART_SNAPSHOTS")
 # Runs write into it.
 COUNTS = "docs/compatibility.md"
 
@@ -44,11 +47,17 @@ class Sources:
     def of(self, test: str) -> str:
         suite = suite_of(test.partition("::")[0])
         if suite not in self.hashes:
-            found = hashlib.sha256()
+            found = hashlib.sha256(repr(sorted(pair for pair in os.environ.items() if SETTINGS.fullmatch(pair[0]))).encode())
             for name in self.used_by(suite):
                 found.update(name.encode() + b"\0" + hashlib.sha256(self.files[name]).digest())
             self.hashes[suite] = found.hexdigest()[:16] if self.files else ""
         return self.hashes[suite]
+
+    def of_all(self) -> dict[str, str]:
+        """The hash of each folder of tests. The runner takes them before the build, so a later edit cannot pass for tested."""
+        for name in self.files:
+            self.of(name)
+        return self.hashes
 
     def still_holds(self, result: Result) -> bool:
         return result.verdict == "passed" and result.sources != "" and result.sources == self.of(result.test)

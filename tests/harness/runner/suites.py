@@ -36,6 +36,8 @@ STAGE_OF = {
     "tests/applications": "alone",
     "tests/overload": "alone",
     "tests/page": "alone",
+    # Its tests read one build of the site, which a second worker would replace.
+    "tests/docs/test_site.py": "alone",
 }
 ONLY_FULL = ("tests/acceptance/test_suites.py", "tests/applications", "tests/consistency", "tests/overload", "tests/page")
 
