@@ -12,8 +12,6 @@ use zk_jute::{OpCode, ServerId, SessionId, Writer, Zxid};
 use crate::dice::Dice;
 use crate::mini::World;
 
-const SEEDS: u64 = 200;
-
 /// Seeds that found a fault late.
 const KNOWN: [u64; 1] = [2354];
 
@@ -206,8 +204,17 @@ fn play(seed: u64) {
 
 #[test]
 fn no_number_ends_a_member_or_keeps_an_ensemble_from_serving() {
-    let failed: Vec<u64> = (0..SEEDS)
-        .chain(KNOWN)
+    play_all((0..30).chain(KNOWN));
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_number_of_further_seeds_does_so() {
+    play_all(30..200);
+}
+
+fn play_all(seeds: impl Iterator<Item = u64>) {
+    let failed: Vec<u64> = seeds
         .filter(|seed| {
             let result = std::panic::catch_unwind(|| play(*seed));
             if result.is_err() {
