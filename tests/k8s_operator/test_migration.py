@@ -30,7 +30,8 @@ def test_the_example_follows_the_old_ensemble(operator, namespace):
     with client(old.address()) as zk:
         zk.create("/old", b"data")
     namespace.kubectl("apply", "-f", "-", stdin=(REPO / "examples/migration.yaml").read_text().replace(".default.svc", f".{namespace.name}.svc"))
-    zoo = ZkEnsemble(namespace).wait_message("Progressing", "move all clients to the Service zoo", 180)
+    zoo = ZkEnsemble(namespace).wait_message("Progressing", "promote zoo", 180)
+    namespace.wait_ready(3, "-l", "app.kubernetes.io/instance=zoo")
     with client(zoo.address()) as zk:
         assert zk.get("/old")[0] == b"data"
 

@@ -14,7 +14,6 @@ from .servers import wait_until
 
 LOST = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, ConnectionClosedError, KazooTimeoutError)
 ROOT = "/failover"
-ANSWER_TIMEOUT_S = 10
 # Work for the test, not load: every node is read again at every member in the end.
 PAUSE_S = 0.01
 # Acknowledged writes of a writer without which a test says nothing.
@@ -33,6 +32,8 @@ class Writer(threading.Thread):
         self.history = WriterHistory(name)
         self.hosts = hosts
         self.timeout_s = timeout
+        # kazoo sends a ping, and so finds a dead member, only while it has no requests to send.
+        self.answer_timeout_s = timeout + 2
         self.options = options
         self.stopping = threading.Event()
         self.failure = None
@@ -75,7 +76,7 @@ class Writer(threading.Thread):
         lost = False
         while True:
             try:
-                _, stat = zk.create_async(path, b"x", include_data=True).get(timeout=ANSWER_TIMEOUT_S)
+                _, stat = zk.create_async(path, b"x", include_data=True).get(timeout=self.answer_timeout_s)
             except NodeExistsError:
                 assert lost, f"data fault: {path} exists before it was ever created"
                 self.history.creates[number] = OK
@@ -94,7 +95,7 @@ class Writer(threading.Thread):
     def _sequence(self, zk, number):
         """Never repeated: at most one node for each request may be found."""
         try:
-            path, stat = zk.create_async(f"{paths(self.name)[1]}/n-", b"%d" % number, sequence=True, include_data=True).get(timeout=ANSWER_TIMEOUT_S)
+            path, stat = zk.create_async(f"{paths(self.name)[1]}/n-", b"%d" % number, sequence=True, include_data=True).get(timeout=self.answer_timeout_s)
         except LOST:
             self.history.sequenced_unknown += 1
             return UNKNOWN
@@ -105,12 +106,12 @@ class Writer(threading.Thread):
     def _count(self, zk):
         path = paths(self.name)[2]
         try:
-            data, stat = zk.get_async(path).get(timeout=ANSWER_TIMEOUT_S)
+            data, stat = zk.get_async(path).get(timeout=self.answer_timeout_s)
         except LOST:
             return UNKNOWN
         value = int(data or 0)
         try:
-            stat = zk.set_async(path, b"%d" % (value + 1), version=stat.version).get(timeout=ANSWER_TIMEOUT_S)
+            stat = zk.set_async(path, b"%d" % (value + 1), version=stat.version).get(timeout=self.answer_timeout_s)
         except LOST:
             self.history.counter_unknown += 1
             return UNKNOWN
