@@ -55,6 +55,7 @@ def defined(properties):
     return [f"-D{key}={value}" for key, value in properties.items()]
 
 
+@pytest.mark.full
 def test_a_configuration_file_makes_both_shells_speak_tls(tmp_path, secure_port, properties):
     file = tmp_path / "client.cfg"
     file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
@@ -96,6 +97,7 @@ def test_a_server_by_another_name_is_believed_only_on_request(tmp_path, authorit
         member.stop()
 
 
+@pytest.mark.full
 def test_an_authority_may_take_its_time(tmp_path):
     """Fault: a fetch that took more than 2 s was abandoned, and started again with the next connection."""
     authority = RevokingAuthority(tmp_path)

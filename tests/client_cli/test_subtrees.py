@@ -75,6 +75,7 @@ def test_deleteall_reports_a_node_that_an_acl_protects(standalone, zk):
     zk.set_acls("/tree/a", [make_acl("world", "anyone", all=True)])
 
 
+@pytest.mark.full
 def test_an_answer_above_64_mib_needs_jute_maxbuffer_and_says_so(standalone):
     with client(standalone.address, timeout=30) as zk:
         zk.create("/large")

@@ -14,6 +14,8 @@ from zkharness.clients import assert_no_digest_mismatch, client
 from zkharness.disks import HANGS, hanging_disk
 from zkharness.ports import free_port
 from zkharness.servers import JAVA, OURS, member_facts, server_binary, wait_until
+from zkharness.variants import slow
+from zkharness.writers import PAUSE_S
 
 # A hold lasts 8 s with these, so that a busy machine finds a leader in time.
 PATIENT = {"tickTime": 2000, "initLimit": 10, "syncLimit": 20}
@@ -36,7 +38,7 @@ class Counter(threading.Thread):
 
     def run(self):
         try:
-            while not self.stopping.wait(0.01):
+            while not self.stopping.wait(PAUSE_S):
                 writes = [self.zk.set_async(self.path, b"", version=self.version + n) for n in range(IN_FLIGHT)]
                 self.zk.sync("/")
                 assert [write.get().version for write in writes] == [self.version + n + 1 for n in range(IN_FLIGHT)]
@@ -95,7 +97,7 @@ def test_the_clients_of_followers_outlive_the_leader(make_ensemble, number):
         wait_until(lambda: "leader" in {member.mode() for member in followers}, 30, "another leader, before syncLimit")
 
 
-@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.parametrize("role", ["leader", slow("follower")])
 def test_a_member_whose_disk_hangs_sends_its_clients_away_until_the_disk_works(make_ensemble, tmp_path, monkeypatch, role):
     monkeypatch.setenv("LD_PRELOAD", hanging_disk(tmp_path))
     ensemble = make_ensemble([OURS] * 3, PATIENT | {"syncLimit": 10})

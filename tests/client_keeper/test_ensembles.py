@@ -36,6 +36,7 @@ def test_connections_keep_the_dialect_through_handovers_a_kill_and_a_move(make_e
         assert proxy.moves()
 
 
+@pytest.mark.full
 def test_a_java_voter_ends_the_announcements_applies_the_writes_and_as_a_leader_ends_the_dialect(make_ensemble):
     ensemble = make_ensemble([OURS] * 3).start()
     lead(ensemble[1])

@@ -78,6 +78,7 @@ def test_a_multi_read_has_keepers_errors_and_sets_watches(client):
     assert [(event.kind, event.path) for event in client.take_events()] == [(1, "/m/new"), (4, "/m")]
 
 
+@pytest.mark.full
 def test_requests_and_answers_of_reads_may_exceed_a_packet_and_a_large_write_fails_alone(client):
     fill(client, "/big", 40_000, bytes(500))
     paths = [f"/big/{number:06}" for number in range(40_000)] * 2

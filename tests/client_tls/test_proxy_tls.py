@@ -2,6 +2,7 @@
 
 import shutil
 
+import pytest
 from kazoo.security import make_acl
 from zkharness.clients import client
 from zkharness.ports import free_port
@@ -9,6 +10,7 @@ from zkharness.proxy import Proxy
 from zkharness.servers import OURS, Member, wait_until
 
 
+@pytest.mark.full
 def test_a_session_moves_over_tls_with_the_newest_certificate(tmp_path, authority, server_store, client_store):
     port, key = free_port(), shutil.copy(client_store["pem"], tmp_path / "key.pem")
     stores = {**server_store.settings("ssl.keyStore", "pem"), **authority.trust.settings("ssl.trustStore", "pem")}

@@ -82,6 +82,7 @@ def assert_refused(authority, secured, identity, *words):
         assert all(word in line for word in words), line
 
 
+@pytest.mark.full
 def test_clients_are_looked_up_in_the_lists_that_their_certificates_name(secured, authority, stranger, lists):
     server = secured(**{"ssl.crl": "true"})
     good = authority.note(authority.issue("good", extensions=[at(f"{lists}/now.crl")]))
@@ -134,6 +135,7 @@ def test_responders_are_asked_and_lists_where_they_do_not_know(secured, authorit
         assert_refused(authority, server, gone, f"http://127.0.0.1:{closed}", "refused")
 
 
+@pytest.mark.full
 def test_a_member_whose_certificate_was_revoked_takes_no_part(tmp_path, authority, lists):
     named = {"extensions": [at(f"{lists}/members.crl")]}
     stores = [authority.note(authority.issue(f"member{sid}", **named), "-revoke" if sid == 3 else "-valid") for sid in (1, 2, 3)]

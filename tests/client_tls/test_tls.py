@@ -71,6 +71,7 @@ def test_keys_in_pem_files_may_be_encrypted_in_old_ways_too(secured, authority, 
 
 
 @pytest.mark.parametrize("kind", ["p12", "jks"])
+@pytest.mark.full
 def test_keys_for_elliptic_curves_are_taken_as_keytool_writes_them(secured, authority, client_store, tmp_path, kind):
     store, kinds = tmp_path / f"curve.{kind}", {"p12": "PKCS12", "jks": "JKS"}
     words = ["-keystore", store, "-storetype", kinds[kind], "-storepass", certificates.PASSWORD, "-keypass", certificates.PASSWORD]

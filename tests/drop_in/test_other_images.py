@@ -74,6 +74,7 @@ def bitnami_stores(side: str) -> dict[str, str]:
     return {f"ZOO_TLS_{side}_ENABLE": "true"} | {f"ZOO_TLS_{side}_{name}": f"/secrets/{file}" for name, file in stores.items()}
 
 
+@pytest.mark.full
 def test_the_pods_of_bitnamis_chart_form_an_ensemble_with_logins_tls_and_metrics(engine, secrets):
     variables = bitnami_stores("CLIENT") | bitnami_stores("QUORUM") | {
         "ZOO_SERVERS": "".join(f"{member}::{number} " for number, member in enumerate(MEMBERS, 11)),
@@ -198,6 +199,7 @@ def serves(engine: Engine, command: str = "ls /", **options) -> str:
     return output + one.log.read_text()
 
 
+@pytest.mark.full
 def test_a_new_log_volume_does_not_replace_confluents_old_one(engine):
     mounts, new = engine.volumes("zoo1", *CONFLUENT), engine.volumes("new", CONFLUENT[1])
     write_data(engine, *mounts.values())
@@ -347,6 +349,7 @@ REFUSED = [
 ]
 
 
+@pytest.mark.full
 def test_a_variable_that_cannot_be_followed_stops_the_start_with_its_name(engine):
     for variables in REFUSED:
         assert list(variables)[-1] in refusal(Container(engine, **variables)), variables

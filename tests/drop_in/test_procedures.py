@@ -74,6 +74,7 @@ def test_a_lost_log_is_no_restored_backup(two_days, copied):
     assert "the last orderly stop was at" in member.log.read_text() and "restore a backup" in member.log.read_text()
 
 
+@pytest.mark.full
 def test_the_log_of_a_request_that_java_could_not_decode_is_read(tmp_path):
     java = Member(tmp_path, JAVA).start()
     raw = wire.Connection(java.port)

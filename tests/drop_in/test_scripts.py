@@ -117,6 +117,7 @@ def test_status_needs_neither_myid_nor_secrets(home):
     assert "myid: cannot be read" in home.run("zkServer.sh", "status", code=1)
 
 
+@pytest.mark.full
 def test_status_uses_tls_if_there_is_no_plain_port(home, tmp_path):
     authority = Authority(tmp_path)
     stores = authority.issue("zoo").settings("ssl.keyStore", "pem") | authority.trust.settings("ssl.trustStore", "pem")

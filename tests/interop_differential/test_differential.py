@@ -14,7 +14,7 @@ SEEDS = range(*map(int, os.environ.get("ZK_DIFF_SEEDS", "1:7").split(":")))
 REQUESTS = 1500
 
 
-@pytest.mark.parametrize("seed", [*SEEDS[:2], *map(slow, SEEDS[2:])])
+@pytest.mark.parametrize("seed", [SEEDS[0], *map(slow, SEEDS[1:])])
 def test_a_random_history_gets_the_same_replies_stats_errors_and_events(pair, seed):
     requests = list(History(seed).requests(REQUESTS))
     # Each begins when it is its turn: sessions that wait for the other server would expire.

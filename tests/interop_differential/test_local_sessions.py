@@ -2,7 +2,6 @@
 
 import pytest
 from zkharness import servers, wire
-from zkharness.variants import slow
 
 EPHEMERAL = wire.create("/e", b"", wire.EPHEMERAL)
 # What a session does, one after the other, and whether another member takes it up afterwards.
@@ -52,7 +51,8 @@ def played(member, other, steps, clean):
     return answers, sessions
 
 
-@pytest.mark.parametrize("upgrading", ["true", slow("false")])
+@pytest.mark.parametrize("upgrading", ["true", "false"])
+@pytest.mark.full
 def test_what_a_local_session_may_do_and_where_it_is_known(tmp_path, upgrading):
     settings = {"localSessionsEnabled": "true", "localSessionsUpgradingEnabled": upgrading}
     found = []

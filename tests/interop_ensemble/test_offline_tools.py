@@ -2,6 +2,7 @@
 
 import subprocess
 
+import pytest
 from zkharness import java, servers, wire
 
 TOOLS = "org.apache.zookeeper.server"
@@ -37,6 +38,7 @@ def snapshot_after_stop(member):
     return max(member.data.glob("version-2/snapshot.*"), key=lambda path: int(path.suffix[1:], 16))
 
 
+@pytest.mark.full
 def test_comparison_and_summary_read_as_upstreams(tmp_path):
     member = servers.Member(tmp_path / "java", servers.JAVA).start()
     fill(member, ["/a", "/a/b", "/a/b/c", "/a-b", "/d"], b"12345")

@@ -142,6 +142,7 @@ def test_members_of_both_implementations_join_and_leave_and_the_leader_last(chan
     assert_no_digest_mismatch(ensemble.members.values())
 
 
+@pytest.mark.full
 def test_upstreams_administrator_changes_the_members_of_either(changing, tmp_path):
     classes = java.compiled(tmp_path / "classes")
     ensemble = changing([OURS, JAVA, OURS])

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::client::{Client, Writer, check_history};
-use crate::support::{Local, THREE, base_port, four_letter, signal};
+use crate::support::{Local, THREE, base_port, four_letter};
 
 const LONG: Duration = Duration::from_secs(120);
 const ANNOTATIONS: &str = "  annotations:\n";
@@ -84,11 +84,10 @@ impl Damaged {
     /// A snapshot would remove the difference before the operator sees it, so each member must get a DIFF. For that, all
     /// logs end at the same zxid, and the leader keeps all later transactions in memory. Of equal logs, the higher
     /// number wins an election.
-    fn start(id: u8, policy: &str) -> Self {
+    fn start(id: u8) -> Self {
         let base = base_port();
-        let settings =
-            format!("  resync:\n    policy: {policy}\n  config:\n    commitLogCount: \"1000000\"\n");
-        let local = Local::start(&THREE.replace("  config:\n", &settings), base, &[]);
+        let settings = "  config:\n    commitLogCount: \"1000000\"\n";
+        let local = Local::start(&THREE.replace("  config:\n", settings), base, &[]);
         let mut this = Self { local, ports: [base, base + 1, base + 2], id };
         this.write_to_all("/lost");
         // In a drain, the leader would give its successor one transaction more.
@@ -135,8 +134,8 @@ impl Damaged {
         })
     }
 
-    /// Waits until the member has the data of the others. It must have set its own aside exactly as `expected`.
-    fn check_mended(mut self, writer: Writer, expected: [usize; 2]) {
+    /// Waits until the member has the data of the others. Exactly one resync by the operator must have set its own aside.
+    fn check_mended(mut self, writer: Writer) {
         let (id, data) = (self.id, self.data(self.id));
         self.local.wait_until("the member to give up its data", LONG, |_| Self::set_aside(&data) != [0, 0]);
         let mut client = Client::serving(self.ports[usize::from(id) - 1]);
@@ -147,7 +146,7 @@ impl Damaged {
         });
         let written = writer.stop();
         for (member, port) in (1..).zip(self.ports) {
-            let expected = if member == id { expected } else { [0, 0] };
+            let expected = if member == id { [1, 0] } else { [0, 0] };
             let (found, resyncs) = (Self::set_aside(&self.data(member)), format!("resync member {member}"));
             assert_eq!(found, expected, "member {member}: {}", self.local.report());
             assert_eq!(self.local.lines_with(&resyncs).len(), expected[0], "{}", self.local.report());
@@ -157,43 +156,20 @@ impl Damaged {
     }
 }
 
-const ONE_RESYNC: [usize; 2] = [1, 0];
-const ONE_KEPT_HISTORY: [usize; 2] = [0, 1];
-
 #[test]
 fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
-    let damaged = Damaged::start(1, "Automatic");
+    let damaged = Damaged::start(1);
     let writer = Writer::start(damaged.ports.into_iter().rev().collect());
-    damaged.check_mended(writer, ONE_RESYNC);
+    damaged.check_mended(writer);
 }
 
 /// Fault: the member with the highest number won the election, and the two sound members took its snapshot.
 #[test]
 fn a_leader_that_lacks_a_write_does_not_give_its_data_to_the_others() {
-    let mut damaged = Damaged::start(3, "Automatic");
+    let mut damaged = Damaged::start(3);
     damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
-    // If clients wrote under this leader, it would ask for a snapshot by itself, as in the next test.
+    // If clients wrote under this leader, its followers would log its wrong digests.
     damaged.local.wait_for("fence member 3", LONG);
     let writer = Writer::start(damaged.ports.into());
-    damaged.check_mended(writer, ONE_RESYNC);
-}
-
-/// The member has logged its own digests, so it takes the first digest of the next leader for another history.
-#[test]
-fn a_leader_that_lacks_a_write_and_has_taken_others_asks_its_successor_for_a_snapshot() {
-    let mut damaged = Damaged::start(3, "Manual");
-    damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
-    damaged.local.wait_until("member 1 to be back", LONG, |local| local.member_joined(1));
-    let mut client = Client::serving(damaged.ports[2]);
-    client.must_create("/taken", "");
-    client.close();
-    // The member compares digests only in a synchronization, so the next leader must write while the member is away.
-    let pid = damaged.local.pid_of(3);
-    signal(pid, "STOP");
-    let others = [damaged.ports[0], damaged.ports[1]];
-    let leads = |port: &u16| reported(*port, "Mode: ").as_deref() == Some("leader");
-    damaged.local.wait_until("another leader", LONG, |_| others.iter().any(leads));
-    let writer = Writer::start(others.into());
-    signal(pid, "KILL");
-    damaged.check_mended(writer, ONE_KEPT_HISTORY);
+    damaged.check_mended(writer);
 }

@@ -146,7 +146,6 @@ mod active {
 
     /// True if `name` is switched on.
     pub fn is_active(name: &str) -> bool {
-        debug_assert!(super::ALL.iter().any(|(known, _)| *known == name), "unknown mutant {name}");
         ACTIVE.with(Cell::get) == Some(name)
     }
 }
@@ -160,10 +159,19 @@ pub(crate) const fn is_active(_name: &str) -> bool {
     false
 }
 
+pub(crate) const fn is_known(name: &str) -> bool {
+    let mut at = 0;
+    while at < ALL.len() && !ALL[at].0.eq_ignore_ascii_case(name) {
+        at += 1;
+    }
+    at < ALL.len()
+}
+
 /// True if the named mutant is switched on; a constant `false` without the feature.
 macro_rules! mutant {
-    ($name:literal) => {
+    ($name:literal) => {{
+        const _: () = assert!(crate::mutants::is_known($name), "mutants::ALL lacks this mutant");
         crate::mutants::is_active($name)
-    };
+    }};
 }
 pub(crate) use mutant;

@@ -40,6 +40,7 @@ impl Drop for Running {
 
 /// The paths are too long for one transaction, so the session ends in several.
 #[test]
+#[ignore = "slow"]
 fn each_ephemeral_node_of_a_large_session_has_its_line_with_the_log_turned_off() {
     const NODES: usize = 20_000;
     const AT_ONCE: usize = 500;

@@ -93,6 +93,7 @@ fn readers_without_a_leader_see_nothing_of_a_log_that_is_not_known_to_be_committ
 
 /// Fault: the end of the log and the copies of the nodes that it changes took a third of the tree's memory on top.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_starts_and_gets_a_snapshot_needs_little_more_memory_than_before() {
     let dir = tempfile::tempdir().expect("directory");
     let settings = format!("{SETTINGS}\nsnapshotSizeFactor=-1\nmemory.limitBytes=172000000");

@@ -200,6 +200,7 @@ fn led_by_the_last(dir: &Path, limits: [usize; 3]) -> Ensemble {
 
 /// Fault: in a rollout that raised the limit, followers forwarded more than the old limit of their leader.
 #[test]
+#[ignore = "slow"]
 fn followers_with_more_memory_forward_only_what_their_leader_takes() {
     let dir = tempfile::tempdir().expect("directory");
     let ensemble = led_by_the_last(dir.path(), [4096, 4096, 128]);
@@ -228,6 +229,7 @@ fn the_watches_of_a_follower_take_no_room_after_its_end() {
 
 /// Fault: a learner that stood still during a SNAP made its leader hold two trees.
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_that_a_learner_does_not_take_ends_before_memory_does() {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = led_by_the_last(dir.path(), [256; 3]);

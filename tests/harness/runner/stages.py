@@ -15,6 +15,7 @@ WORKSPACE = ["--locked", "--workspace", "--exclude", "zk-sim"]
 # The simulator has the wrong behaviours of the core that it must find; no server may have them.
 SIM = ["--locked", "-p", "zk-sim", "--features", "mutants"]
 SANDBOX = str(REPO / "tests/harness/sandbox.sh")
+QUICK_TEST_PROGRAMS = {"RUSTC_WRAPPER": str(REPO / "tests/harness/rustc.sh")}
 # Where the kernel shares the cores between sessions, `nice` alone has no effect on another session.
 IN_BACKGROUND = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
 
@@ -57,7 +58,7 @@ def stages(level: Level) -> list[Stage]:
     both = ["sh", "-c", " && ".join(" ".join(build(*selection, "--all-targets")) for selection in (WORKSPACE, SIM))]
     table = [
         programs,
-        Stage("test_programs", [*IN_BACKGROUND, *both], needs=("programs",), has_tests=False),
+        Stage("test_programs", [*IN_BACKGROUND, *both], needs=("programs",), has_tests=False, environment=QUICK_TEST_PROGRAMS),
         Stage("lints", [*IN_BACKGROUND, *pytest(level, "lints", 1, 3600)], after=("test_programs",)),
         Stage("models", [*IN_BACKGROUND, SANDBOX, *pytest(level, "models", cores, 9000 if full else 1800)], needs=("test_programs",), environment=sweeps(level)),
     ]

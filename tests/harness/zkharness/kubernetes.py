@@ -18,6 +18,8 @@ from .servers import REPO, server_binary, wait_until
 
 CLUSTER = REPO / "tests/cluster/cluster.py"
 CALL_TIMEOUT_S = 60
+# Each call of kubectl takes a tenth of a second of CPU time.
+POLL_S = 1.0
 # Names of namespaces have at most 63 characters; a part tells runs apart.
 NAME_MAX = 50
 LOG_LINES = 60
@@ -92,7 +94,7 @@ class Namespace:
             pods = self.list("pods", *selector)
             return pods if len(pods) == count and all(is_ready(pod) for pod in pods.values()) else None
 
-        return wait_until(ready, timeout_s, f"{count} ready pods", pause_s=0.5)
+        return wait_until(ready, timeout_s, f"{count} ready pods", pause_s=POLL_S)
 
     def service_address(self, name):
         """HOST:PORT of a service, as clients outside of the cluster reach it."""

@@ -4,7 +4,7 @@ import json
 import re
 
 from .clients import client
-from .kubernetes import machine
+from .kubernetes import POLL_S, machine
 from .servers import member_facts, wait_until
 
 # Small sizes and short times, so that tests end quickly.
@@ -81,20 +81,20 @@ class ZkEnsemble:
             current = ready and ready[0]["observedGeneration"] == resource["metadata"]["generation"]
             return current and ready[0]["status"] == "True" and status["rollout"]["phase"] == "Complete"
 
-        wait_until(complete, timeout_s, f"{self.name} is rolled out", pause_s=0.5)
+        wait_until(complete, timeout_s, f"{self.name} is rolled out", pause_s=POLL_S)
         return self
 
     def wait_reason(self, condition, reason, timeout_s=120):
         """Waits until a condition has this reason; returns its message."""
         found = wait_until(
-            lambda: (lambda c: c if c["reason"] == reason else None)(self.condition(condition)), timeout_s, f"{condition}: {reason}", pause_s=0.5
+            lambda: (lambda c: c if c["reason"] == reason else None)(self.condition(condition)), timeout_s, f"{condition}: {reason}", pause_s=POLL_S
         )
         return found["message"]
 
     def wait_message(self, condition, part, timeout_s=90):
         """Waits until the message of a condition contains `part`."""
         try:
-            wait_until(lambda: part in self.condition(condition)["message"], timeout_s, f"{condition}: {part}", pause_s=0.5)
+            wait_until(lambda: part in self.condition(condition)["message"], timeout_s, f"{condition}: {part}", pause_s=POLL_S)
         except AssertionError as error:
             raise AssertionError(f"{error}; it is {self.condition(condition)}") from None
         return self
@@ -132,7 +132,7 @@ class ZkEnsemble:
 
     def wait_restarted(self, count, timeout_s=180):
         """Waits until the operator has restarted `count` members, any of them again included, and all take part."""
-        wait_until(lambda: len(self.restarted()) >= count, timeout_s, f"{count} restarts", pause_s=0.5)
+        wait_until(lambda: len(self.restarted()) >= count, timeout_s, f"{count} restarts", pause_s=POLL_S)
         self.wait_rolled_out()
         assert len(self.restarted()) == count
         return self
@@ -142,13 +142,13 @@ class ZkEnsemble:
         found = self.pods()[pod]
         container = found["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
         machine("exec", found["spec"]["nodeName"], "sh", "-ec", f"kill -9 $(cat /run/containerd/*.task/k8s.io/{container}/init.pid)")
-        wait_until(lambda: self.pods()[pod]["status"]["containerStatuses"][0]["lastState"], 60, f"{pod} has ended", pause_s=0.5)
+        wait_until(lambda: self.pods()[pod]["status"]["containerStatuses"][0]["lastState"], 60, f"{pod} has ended", pause_s=POLL_S)
 
     def hand_over(self):
         """Another epoch begins."""
         before = self.status()["epoch"]
         self.namespace.kubectl("delete", "pod", self.leader())
-        wait_until(lambda: (self.status().get("epoch") or 0) > before, 60, "a new epoch", pause_s=0.5)
+        wait_until(lambda: (self.status().get("epoch") or 0) > before, 60, "a new epoch", pause_s=POLL_S)
         self.wait_rolled_out()
 
     def wait_resynced(self, pod, timeout_s=150):
@@ -158,7 +158,7 @@ class ZkEnsemble:
             row = next(member for member in self.status()["members"] if member["name"] == pod)
             return row.get("resync") == "Done" and row["joined"] and self.condition("MembersConsistent")["status"] == "True"
 
-        wait_until(done, timeout_s, f"{pod} has the leader's data", pause_s=0.5)
+        wait_until(done, timeout_s, f"{pod} has the leader's data", pause_s=POLL_S)
         self.wait_rolled_out()
 
     def served_by(self, pod, path):
@@ -177,4 +177,4 @@ class ZkEnsemble:
     def delete(self, timeout_s=90):
         """Deletes the resource and waits until its pods are gone."""
         self.kubectl("delete")
-        wait_until(lambda: not self.pods(), timeout_s, f"the pods of {self.name} are gone", pause_s=0.5)
+        wait_until(lambda: not self.pods(), timeout_s, f"the pods of {self.name} are gone", pause_s=POLL_S)

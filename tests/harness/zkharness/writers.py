@@ -11,11 +11,12 @@ from kazoo.handlers.threading import KazooTimeoutError
 from .clients import SESSION_TIMEOUT_S, batches, client
 from .history import OK, UNKNOWN, WriterHistory, check
 from .servers import wait_until
+from .variants import AT_FULL_LEVEL
 
 LOST = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, ConnectionClosedError, KazooTimeoutError)
 ROOT = "/failover"
 # Work for the test, not load: every node is read again at every member in the end.
-PAUSE_S = 0.01
+PAUSE_S = 0.01 if AT_FULL_LEVEL else 0.04
 # Acknowledged writes of a writer without which a test says nothing.
 ENOUGH = 100
 

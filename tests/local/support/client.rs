@@ -242,7 +242,7 @@ impl Writer {
                 written.push(write(written.len(), &mut members, &mut client));
                 counted.store(written.len(), Ordering::Relaxed);
                 // Work for the test, not load on the machine.
-                std::thread::sleep(Duration::from_millis(2));
+                std::thread::sleep(Duration::from_millis(10));
             }
             written
         });

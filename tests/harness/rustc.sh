@@ -1,0 +1,9 @@
+#!/bin/sh
+# RUSTC_WRAPPER of run_tests.py: compiles test programs without optimisation. They still link the optimised libraries.
+# Cargo gives a package and its tests one profile, and optimising these tests takes several times longer than running them.
+# The tests of zk-backup contain its model, which needs the optimisation.
+case "$CARGO_PKG_NAME $* " in
+zk-backup\ *) ;;
+*" --test "*) set -- "$@" -Copt-level=0 -Ccodegen-units=16 ;;
+esac
+exec "$@"
