@@ -1,7 +1,8 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # RUSTC_WRAPPER of run_tests.py: compiles test programs without optimisation. They still link the optimised libraries.
 # Cargo gives a package and its tests one profile, and optimising these tests takes several times longer than running them.
 # The tests of zk-backup contain its model, which needs the optimisation.
+# It is bash, because dash drops variables such as CARGO_BIN_EXE_zk-server.
 case "$CARGO_PKG_NAME $* " in
 zk-backup\ *) ;;
 *" --test "*) set -- "$@" -Copt-level=0 -Ccodegen-units=16 ;;
