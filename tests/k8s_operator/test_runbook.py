@@ -194,8 +194,9 @@ def a_majority_is_damaged(site):
         survivor = zoo.leader()
         damaged = sorted(zoo.pods().keys() - {survivor})
         for pod in damaged:
-            zoo.namespace.kubectl("exec", pod, "--", "sh", "-c", "echo five >/var/lib/zookeeper/data/version-2/acceptedEpoch")
-        zoo.namespace.kubectl("delete", "pod", *damaged)
+            # Without the record of promises, the member cannot know what it has acknowledged.
+            with Volume(zoo.namespace, pod).offline() as volume:
+                volume.shell("rm promises*; echo five >acceptedEpoch")
         for pod in damaged:
             wait_state(zoo, pod, "data cannot be used")
         page.run("EpochFileUnhealthy", "zk resume")

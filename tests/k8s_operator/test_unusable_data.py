@@ -13,7 +13,7 @@ from zkharness.writers import assert_nothing_lost, writing
 DAMAGE = {
     # In the first transaction of the newest log.
     "another byte in the log": ("printf '\\377' | dd of=$(ls log.* | tail -1) bs=1 seek=40 conv=notrunc", "log."),
-    "an epoch that is none": ("echo five >acceptedEpoch", "acceptedEpoch"),
+    "an epoch that is none, and no record of it": ("rm promises*; echo five >acceptedEpoch", "acceptedEpoch"),
     "another member's volume": ("echo 9 >../myid", "this is the data of server 9"),
 }
 

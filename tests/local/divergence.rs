@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::client::{Client, Writer, check_history};
-use crate::support::{Local, THREE, base_port, four_letter};
+use crate::support::{Local, THREE, base_port, have_one_zxid, reported};
 
 const LONG: Duration = Duration::from_secs(120);
 const ANNOTATIONS: &str = "  annotations:\n";
@@ -14,6 +14,10 @@ const FENCE_OF_1: &str = "  annotations:\n    zkensemble.dev/fence: \"[1]\"\n";
 /// Takes the write that names `path` out of the logs in `version_2`, and what its epoch holds after it, as if they had never
 /// been written. All else keeps its checksums.
 fn forget(version_2: &Path, path: &str) {
+    // With its record of promises, the member would refuse such logs at its start.
+    for record in ["promises", "promises-copy"] {
+        std::fs::remove_file(version_2.join(record)).expect("it is gone");
+    }
     let mut logs = files(version_2, "log.");
     let (at, record) = logs
         .iter()
@@ -66,11 +70,6 @@ fn record_with(log: &[u8], text: &str) -> Option<usize> {
     }
 }
 
-/// A line of the answer to `srvr`; none while the member does not serve.
-fn reported(port: u16, name: &str) -> Option<String> {
-    four_letter(port, "srvr")?.lines().find_map(|line| line.strip_prefix(name).map(str::to_owned))
-}
-
 /// An ensemble in which one member has lost the znode `/lost`.
 struct Damaged {
     local: Local,
@@ -116,10 +115,7 @@ impl Damaged {
         let mut client = Client::serving(self.ports[0]);
         client.must_create(path, "by all");
         client.close();
-        self.local.wait_until("the same zxid at all members", LONG, |_| {
-            let zxids = self.ports.map(|port| reported(port, "Zxid: "));
-            zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
-        });
+        self.local.wait_until("the same zxid at all members", LONG, |_| have_one_zxid(self.ports));
     }
 
     fn data(&self, id: u8) -> PathBuf {

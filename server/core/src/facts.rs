@@ -5,6 +5,7 @@ use std::sync::Arc;
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::config::Membership;
+use crate::input::Promised;
 pub use crate::role::Role;
 use crate::session::Expiries;
 pub use crate::zab::resync_state::{Resync, ResyncPhase};
@@ -71,6 +72,8 @@ pub struct Facts {
     pub resync: Option<Resync>,
     /// What is wrong with the data on disk, while that cannot be used.
     pub unusable: Option<Arc<str>>,
+    /// What it had acknowledged, if it knows that, from the damage of its data until it has a leader's.
+    pub promised: Option<Promised>,
     /// The most counted bytes of the tree; at a leader, those of the smallest voter.
     pub data_max: usize,
     /// It orders the writes, and refuses those that add data because memory is full.

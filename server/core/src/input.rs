@@ -75,11 +75,24 @@ pub struct Recovery {
     /// True if the directory holds no history and may not claim an empty one: no snapshot, no log, and neither
     /// `db.autocreate` nor the `initialize` marker. Such a member votes with zxid -1 (invariant 9).
     pub no_history: bool,
+    /// With `no_history`: what the member had promised before it set its damaged data aside.
+    pub owed: Option<Promised>,
     /// An operator's fence, and why it is there: the member takes part in nothing.
     pub fence: Option<Arc<str>>,
     /// The data was set aside, and what replaces it is not proven yet: the quarantine's name, and since when
     /// (milliseconds since 1970).
     pub resync: Option<(Arc<str>, i64)>,
+}
+
+/// The current epoch and the last zxid that a member may have acknowledged, in the order in which elections compare them.
+pub type Promised = (Epoch, Zxid);
+
+/// What is known of damaged data.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Damage {
+    /// `None` if the member cannot know.
+    pub promised: Option<Promised>,
+    pub fence: Option<Arc<str>>,
 }
 
 /// Why a disk operation failed.
@@ -98,6 +111,9 @@ pub enum DiskError {
     /// What is on disk cannot be used (a gap, a checksum, no usable snapshot).
     #[error("unusable data: {0}")]
     Corrupt(String),
+    /// As [`Self::Corrupt`], from a load of a directory that was in order when this server last used it.
+    #[error("unusable data: {0}")]
+    Damaged(String, Damage),
 }
 
 /// Events of one link.

@@ -48,6 +48,17 @@ pub const ALL: &[(&str, &str)] = &[
     ("guard_of_leader_only", "a leader lets the data grow beyond the memory of a smaller voter"),
     ("guard_ignores_outstanding", "writes in flight together take the data beyond its limit"),
     ("divergence_not_admitted", "sound followers replace their data with that of a leader that has diverged"),
+    ("promises_ignored", "a member takes a damaged or missing end of its log for a torn write"),
+    (
+        "epoch_ends_ignored",
+        "a member does not notice that a log has lost the end of an epoch (ZOOKEEPER-4541)",
+    ),
+    ("epoch_file_trusted", "a member claims the epoch that a flipped bit has put into currentEpoch"),
+    (
+        "damaged_members_vote_for_any",
+        "a damaged member helps to elect a leader that lacks what it acknowledged",
+    ),
+    ("damaged_members_do_not_vote", "one intact member cannot heal a damaged majority"),
     ("fence_forgotten", "a fenced member takes part again after a restart"),
     ("commit_without_quorum", "a proposal is committed one acknowledgement short of a quorum"),
     ("forward_gap", "one proposal is left out of a learner's stream (ZOOKEEPER-4925)"),

@@ -83,6 +83,11 @@ pub struct MemberFacts<Id = i64> {
     pub fence_reason: Option<String>,
     /// Why the data on its disk cannot be used. While this is set, it takes no part.
     pub data_error: Option<String>,
+    /// What it had acknowledged, from the damage of its data until it has a leader's. After a resync it votes for a
+    /// candidate that has as much. None if it has no damage, or cannot know.
+    pub promised: Option<Promised>,
+    /// The directories in `dataDir` with histories that its leader never had. They may hold lost writes.
+    pub kept_histories: Option<Vec<String>>,
     /// Whether it has no history, not even an empty one. Without a history it has no vote.
     pub no_history: bool,
     /// Whether it runs with its `follow.*` settings, as an observer of another ensemble.
@@ -112,6 +117,15 @@ pub struct MemberFacts<Id = i64> {
     /// The last times in which it had no leader, oldest first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub absences: Option<Vec<Absence>>,
+}
+
+/// The end of a history, in the order in which elections compare histories.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Promised {
+    /// The current epoch.
+    pub epoch: i64,
+    /// The last transaction.
+    pub zxid: Zxid,
 }
 
 /// The digest of the data tree after one transaction.

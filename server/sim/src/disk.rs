@@ -6,6 +6,7 @@
 mod inode;
 mod model;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -23,6 +24,18 @@ const UNLIMITED: u64 = 1 << 30;
 /// A handle to one simulated disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk(Arc<Mutex<Model>>);
+
+/// What the world knows of the damage to one disk. A run damages each disk once.
+#[derive(Debug, Default)]
+pub struct DiskDamage {
+    pub struck: bool,
+    /// The member has not yet read the damaged disk with success, so its copy may be lost.
+    pub is_open: bool,
+    /// The damaged file and its new content, until the member writes it again.
+    pub file: Option<(String, Option<Vec<u8>>)>,
+    /// The files as they were some time ago.
+    pub earlier: BTreeMap<String, Vec<u8>>,
+}
 
 /// An open file of a [`SimDisk`].
 #[derive(Debug)]
@@ -94,9 +107,24 @@ impl SimDisk {
         self.model().clear_plan();
     }
 
-    /// Flips one bit for good; false if `path` has no such byte.
-    pub fn flip_bit(&self, path: &str, at: usize, bit: u8) -> bool {
-        self.model().flip_bit(path, at, bit)
+    /// Makes all names and bytes durable, as the kernel does after some time.
+    pub fn write_back(&self) {
+        self.model().write_back();
+    }
+
+    /// Gives a file other bytes, durably. Open handles see them. Does nothing without such a file.
+    pub fn overwrite(&self, path: &str, bytes: &[u8]) {
+        self.model().overwrite(path, bytes);
+    }
+
+    /// Removes a file durably. Open handles stay usable.
+    pub fn delete(&self, path: &str) {
+        self.model().delete(path);
+    }
+
+    /// Reads of the byte `at` fail until it is written again.
+    pub fn make_unreadable(&self, path: &str, at: usize) {
+        self.model().make_unreadable(path, at);
     }
 
     /// True if there is such a file.
@@ -169,6 +197,10 @@ impl Disk for SimDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.model().sync_dir(&text(dir))
+    }
+
+    fn boot(&self) -> Option<i64> {
+        Some(self.model().boot)
     }
 
     fn usage(&self, _dir: &Path) -> io::Result<DiskUsage> {

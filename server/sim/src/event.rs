@@ -25,6 +25,8 @@ pub enum Event {
     Resume { node: i64 },
     /// The next random fault.
     Fault,
+    /// The next random damage to a file.
+    Damage,
     /// An operator changes the members.
     Operator,
     /// The next random act of an operator on one member.

@@ -57,6 +57,9 @@ enum Command {
         /// Plays only seeds with slow images and at least four voters.
         #[arg(long)]
         slow_images: bool,
+        /// Plays only seeds in which disks damage files.
+        #[arg(long)]
+        damage: bool,
         /// Goes on after a failure and lists all failing seeds at the end.
         #[arg(long)]
         keep_going: bool,
@@ -91,6 +94,7 @@ fn main() -> Result<()> {
             operated,
             proxied,
             slow_images,
+            damage,
             keep_going,
             mutant,
         } => {
@@ -103,6 +107,7 @@ fn main() -> Result<()> {
                 operated,
                 proxied,
                 slow_images,
+                damage,
                 keep_going,
                 mutant,
                 threads,

@@ -16,7 +16,7 @@ use zk_core::{Input, Peer, Shared};
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::clock::{Nanos, NodeClock};
-use crate::disk::SimDisk;
+use crate::disk::{DiskDamage, SimDisk};
 use crate::options::Options;
 use crate::oracle::memory::Guarded;
 use crate::storage::{Storage, member_files};
@@ -81,6 +81,9 @@ pub struct Node {
     pub disk_slowness: u64,
     /// An operator has stopped it, so it is not restarted.
     pub stopped: bool,
+    pub damage: DiskDamage,
+    /// Its process does not start before this time.
+    pub late: Nanos,
     next_conn: u64,
 }
 
@@ -101,6 +104,8 @@ impl Node {
             halted: None,
             disk_slowness: 1,
             stopped: false,
+            damage: DiskDamage::default(),
+            late: 0,
             next_conn: 0,
         }
     }
@@ -109,6 +114,11 @@ impl Node {
     pub const fn next_conn(&mut self) -> ConnId {
         self.next_conn += 1;
         ConnId(self.next_conn)
+    }
+
+    /// True if its copy of the history is lost, or may be.
+    pub const fn lacks_data(&self) -> bool {
+        self.wiped || self.damage.is_open
     }
 
     /// True if the process exists, paused or not.
@@ -208,7 +218,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         leader_serves: true,
         hold_connections: options.hold_connections,
         observer_master: options.observer_master,
-        wait_unusable: options.wait_unusable,
+        on_unusable: options.on_unusable,
         epoch_span: options.epoch_span,
         memory: options.memory(id),
         intake: options.intake,

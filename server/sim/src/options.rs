@@ -1,7 +1,7 @@
 //! What one run is made of, all of it drawn from the seed ("swarm": each run turns different faults on and off, because a run with
 //! every fault at once hides what a few of them do together).
 
-use zk_core::config::{EpochSpan, MemoryBudget, Rules, Timing};
+use zk_core::config::{EpochSpan, MemoryBudget, OnUnusable, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::{MS, Nanos};
@@ -104,8 +104,9 @@ pub struct Options {
     pub standalone: bool,
     /// Followers serve observers.
     pub observer_master: bool,
-    /// A member whose data cannot be used waits for an operator.
-    pub wait_unusable: bool,
+    pub on_unusable: OnUnusable,
+    /// Disks damage files that were durable.
+    pub damage: bool,
     pub tick_ms: u64,
     pub init_limit: u64,
     pub sync_limit: u64,
@@ -200,7 +201,8 @@ impl Options {
             spares,
             standalone,
             observer_master: prng.chance(700),
-            wait_unusable: false,
+            on_unusable: OnUnusable::Resync,
+            damage: seed % 5 == 2 && voters >= 3 && !calm,
             tick_ms: 100,
             init_limit: 10,
             sync_limit,
@@ -253,6 +255,7 @@ impl Options {
         if calm || self.faults.is_empty() {
             self.session_timeout_ms = 1500;
         }
+        self.damage &= !self.faults.is_empty();
         self
     }
 

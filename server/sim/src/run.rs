@@ -239,11 +239,11 @@ fn judge_quiet(world: &mut World) {
     }
 }
 
-/// The offline check finds every data directory in order.
+/// The offline check finds every data directory in order that no damage has struck.
 fn judge_disks(world: &mut World) {
     let mut config = zk_store::StoreConfig::new(DATA_DIR);
     config.autocreate = false;
-    for id in world.options.machines().collect::<Vec<_>>() {
+    for id in world.options.machines().filter(|id| !world.node(*id).damage.struck).collect::<Vec<_>>() {
         let fault = match zk_store::check::check_dir(&world.node(id).disk, &config) {
             Ok(report) if report.is_usable() => continue,
             Ok(report) => format!("{:?}", report.problems),

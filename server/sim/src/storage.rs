@@ -10,7 +10,7 @@ use std::path::Path;
 use zk_core::acts::Mark;
 use zk_core::config::Membership;
 use zk_core::effect::{IoId, Keep, PersistOp};
-use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::input::{Damage, DiskError, Persisted, Recovery};
 use zk_core::replay::{Replay, Replayed};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
@@ -262,7 +262,10 @@ impl Storage {
         let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
         let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
             self.fail();
-            disk_error(&error)
+            let Some(zk_store::Damage { promised, fence }) = self.store.damage() else {
+                return disk_error(&error);
+            };
+            DiskError::Damaged(error.to_string(), Damage { promised, fence: fence.map(Into::into) })
         })?;
         let ((tree, replayed), applied) = found.image;
         self.replayed = applied;
@@ -275,6 +278,7 @@ impl Storage {
             accepted: found.accepted,
             current: found.current,
             no_history: found.no_history,
+            owed: found.owed,
             fence: found.fence.map(Into::into),
             resync: found.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })))

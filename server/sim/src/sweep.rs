@@ -23,6 +23,8 @@ pub struct Sweep {
     /// Plays only seeds with slow images and at least four voters, where a voter can wait for the image of another: one
     /// of twenty-two.
     pub slow_images: bool,
+    /// Plays only seeds in which disks damage files: one of six.
+    pub damage: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,
     /// A named wrong behaviour of the core, switched on for every run (needs the cargo feature `mutants`).
@@ -57,6 +59,7 @@ impl Sweep {
             operated: false,
             proxied: false,
             slow_images: false,
+            damage: false,
             keep_going: false,
             mutant: None,
             threads,
@@ -85,6 +88,7 @@ impl Sweep {
         let waits_for_images = options.image_parts.0 > 0 && options.voters >= 4;
         (!self.operated || is_operated)
             && (!self.proxied || options.proxied)
+            && (!self.damage || options.damage)
             && (!self.slow_images || waits_for_images)
     }
 

@@ -7,6 +7,7 @@ mod acts;
 mod boot;
 mod clients;
 mod connections;
+mod damage;
 mod drive;
 mod effects;
 mod faults;
@@ -67,6 +68,7 @@ pub struct World {
     pub(crate) operator: Option<usize>,
     /// Decides on the acts of the operator.
     pub(crate) act_prng: Prng,
+    pub(crate) damage_prng: Prng,
     last_act: u64,
     /// Acts that were answered, refusals included.
     pub(crate) answered_acts: u64,
@@ -94,6 +96,10 @@ pub struct Counters {
     pub acts: u64,
     /// Sessions that a proxy has moved.
     pub moves: u64,
+    /// Damaged files; loads that were refused for one; times when several disks were damaged at once.
+    pub damages: u64,
+    pub refusals: u64,
+    pub outages: u64,
 }
 
 impl std::ops::AddAssign for Counters {
@@ -113,6 +119,9 @@ impl std::ops::AddAssign for Counters {
             reconfigs,
             acts,
             moves,
+            damages,
+            refusals,
+            outages,
         } = other;
         self.boots += boots;
         self.power_cuts += power_cuts;
@@ -128,6 +137,9 @@ impl std::ops::AddAssign for Counters {
         self.reconfigs += reconfigs;
         self.acts += acts;
         self.moves += moves;
+        self.damages += damages;
+        self.refusals += refusals;
+        self.outages += outages;
     }
 }
 
@@ -160,6 +172,7 @@ impl World {
             show_packets: false,
             operator: None,
             act_prng: Prng::new(seed, "acts"),
+            damage_prng: Prng::new(seed, "damage"),
             last_act: 0,
             answered_acts: 0,
             options,
@@ -246,6 +259,7 @@ impl World {
             Event::Boot { node } => self.boot_if_wanted(node),
             Event::Resume { node } => self.resume(node),
             Event::Fault => self.random_fault(),
+            Event::Damage => self.random_damage(),
             Event::Operator => self.operator_acts(),
             Event::Act => self.random_act(),
             Event::Ambush { node } => self.ambushed(node),

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use zk_jute::Zxid;
-use zk_store::{FileDisk, epoch_in, first_log_and_last_snapshot};
+use zk_store::{FileDisk, epoch_in, first_log_and_last_snapshot, kept_histories};
 
 use crate::config::StorageConfig;
 use crate::disk::status::{StorageStatus, Usage};
@@ -18,6 +18,7 @@ use crate::disk::store_config::store_config;
 /// How long a report waits for the disk before it shows the last state. With this limit, an answer comes within the
 /// time that the operator gives a member.
 const LOOK_LIMIT: Duration = Duration::from_secs(1);
+const KEPT_SHOWN: usize = 8;
 /// What answers add when [`DiskPicture::stale`] is true.
 pub(super) const STALE: &str = "the disk did not answer in time: the values about it are old";
 
@@ -37,6 +38,8 @@ pub(super) struct DiskPicture {
     pub log_dir_size: u64,
     pub first_log: Zxid,
     pub last_snapshot: Zxid,
+    /// Names of the directories with histories that a leader never had.
+    pub kept_histories: Vec<String>,
 }
 
 /// The two epoch files.
@@ -88,7 +91,10 @@ impl DiskPicture {
     pub(super) fn read(config: &StorageConfig) -> Self {
         let (snap_dir, log_dir) = (config.data_dir.join("version-2"), config.data_log_dir.join("version-2"));
         let (first_log, last_snapshot) = first_log_and_last_snapshot(&FileDisk, &store_config(config));
+        let kept = kept_histories(&FileDisk, &store_config(config)).unwrap_or_default();
+        let names = kept.iter().filter_map(|dir| Some(dir.file_name()?.to_str()?.to_owned()));
         Self {
+            kept_histories: names.take(KEPT_SHOWN).collect(),
             first_log,
             last_snapshot,
             stale: false,

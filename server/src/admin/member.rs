@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use zk_core::facts::{Facts, Resync, ResyncPhase, Role};
-use zk_core::input::Room;
+use zk_core::input::{Promised, Room};
 use zk_member_api::{self as api, Digest, DiskState, MemberFacts, ResyncFacts, SelfCheck, Zxid};
 
 use super::context::Admin;
@@ -18,6 +18,10 @@ const ABSENCES_SHOWN: usize = 3;
 
 fn self_check(check: status::SelfCheck) -> SelfCheck {
     SelfCheck { checked_ms_ago: u64::try_from(check.at.elapsed().as_millis()).ok(), faults: check.faults }
+}
+
+fn promised((epoch, zxid): Promised) -> api::Promised {
+    api::Promised { epoch: epoch.get().into(), zxid: Zxid(zxid.0) }
 }
 
 fn resync_facts(resync: &Resync, wall_ms: i64) -> ResyncFacts {
@@ -90,6 +94,8 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         fenced: facts.fence.is_some(),
         fence_reason: facts.fence.as_deref().map(str::to_owned),
         data_error: facts.unusable.as_deref().map(str::to_owned),
+        promised: facts.promised.map(promised),
+        kept_histories: Some(disk.kept_histories),
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_core::config::{
-    Configurations, EpochSpan, HostPort, Membership, PeerConfig, ServerLine, SyncLimits, Timing,
+    Configurations, EpochSpan, HostPort, Membership, OnUnusable, PeerConfig, ServerLine, SyncLimits, Timing,
 };
 use zk_core::intake::IntakeLimits;
 use zk_jute::ServerId;
@@ -151,7 +151,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let mut members = written.clone().map(Configurations::only);
     let files = sources.file.as_ref().filter(|_| settings.flag("reconfigEnabled", false));
     let files = files.map(|file| members::files(file, &storage.data_dir));
-    let wait = read_wait_unusable(settings);
+    let wait = read_on_unusable(settings) == OnUnusable::Wait;
     let given = sources.my_id.filter(|given| wait && belongs_to_another_server(&storage.data_dir, *given));
     // The files of another member may belong to another ensemble, so this member ignores them.
     if let Some(files) = files.as_ref().filter(|files| given.is_none() || files.are_beside_zoo_cfg()) {
@@ -259,9 +259,9 @@ fn read_compression(settings: &mut Settings) -> Compression {
     found.map_or(Compression::None, |(_, compression)| *compression)
 }
 
-/// What the server does with unusable data: false to exit, true to wait for an operator.
-fn read_wait_unusable(settings: &mut Settings) -> bool {
-    settings.choice("data.unusable", false, &[("exit", false), ("wait", true)])
+fn read_on_unusable(settings: &mut Settings) -> OnUnusable {
+    let choices = [("resync", OnUnusable::Resync), ("wait", OnUnusable::Wait), ("exit", OnUnusable::Exit)];
+    settings.choice("data.unusable", OnUnusable::Resync, &choices)
 }
 
 /// The limits for low and for critical free space; 0 disables a limit.
@@ -442,7 +442,7 @@ fn read_peer(
         leader_serves: !settings.disables_protection("leaderServes", "no", "yes"),
         hold_connections: settings.flag("holdConnections", true),
         observer_master: read_observer_master_port(settings).is_some(),
-        wait_unusable: read_wait_unusable(settings),
+        on_unusable: read_on_unusable(settings),
         epoch_span: EpochSpan::default(),
         memory: read_memory(settings),
         intake: IntakeLimits::default(),

@@ -531,5 +531,5 @@ fn an_id_the_platform_gives_must_agree_with_myid() {
     };
     let config = load_as(3).expect("the store refuses it").config;
     assert_eq!((config.my_id.0, config.storage.my_id), (3, Some(zk_jute::ServerId(3))));
-    assert!(config.peer.wait_unusable);
+    assert_eq!(config.peer.on_unusable, zk_core::config::OnUnusable::Wait);
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tracing::{error, info, warn};
 use zk_core::Input;
-use zk_core::input::DiskError;
+use zk_core::input::{DiskError, Room};
 use zk_core::tree::DataTree;
 use zk_jute::Zxid;
 use zk_store::{PendingSnapshot, PurgePlan, StoreError};
@@ -104,7 +104,10 @@ impl Storage {
         if self.purging {
             return;
         }
-        let check = match self.store.begin_purge(self.live.get().snap_retain_count) {
+        // With little space, writes may wait for the purge. It then trusts the snapshots that this process has written.
+        let has_time = self.status.room() == Room::Enough;
+        let begun = self.store.begin_purge(self.live.get().snap_retain_count);
+        let check = match begun.map(|check| if has_time { check.reading_all() } else { check }) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),

@@ -16,7 +16,12 @@ impl Storage {
             Mark::Fence { reason } => self.store.fence(reason),
             Mark::Unfence => self.store.unfence(),
             Mark::Initialize => self.store.initialize(),
-            Mark::Resync { since_ms, reason } => self.store.begin_resync(*since_ms, reason),
+            Mark::Resync { since_ms, reason } => {
+                if self.store.damage().is_some() {
+                    warn!("the data is damaged: the member moves it into a quarantine and takes a leader's");
+                }
+                self.store.begin_resync(*since_ms, reason)
+            }
             Mark::Resynced => {
                 self.store.end_resync()?;
                 self.keep_one_quarantine();

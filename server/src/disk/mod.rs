@@ -14,6 +14,7 @@ mod kept;
 mod loader;
 mod marks;
 mod monitor;
+mod promises;
 pub mod status;
 pub mod store_config;
 
@@ -27,7 +28,7 @@ use tracing::{error, info, warn};
 use zk_core::Input;
 use zk_core::config::{Membership, MemoryBudget, static_file};
 use zk_core::effect::{IoId, PersistOp};
-use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::input::{Damage, DiskError, Persisted, Recovery};
 use zk_core::replay::Replay;
 use zk_jute::Zxid;
 use zk_jute::image::Hold;
@@ -38,6 +39,7 @@ use zk_store::{FileDisk, Store, StoreError};
 use self::handle::{Message, PurgeReply, StorageHandle};
 use self::loader::Loader;
 use self::monitor::DiskMonitor;
+use self::promises::PromiseSyncer;
 use self::status::StorageStatus;
 use self::store_config::store_config;
 use crate::clock::{millis, wall_ms};
@@ -80,6 +82,7 @@ pub struct Storage {
     record: Arc<Record>,
     status: Arc<StorageStatus>,
     monitor: Arc<DiskMonitor>,
+    promise_syncer: PromiseSyncer,
     group: Group,
     /// When the present operations were queued.
     queued: Instant,
@@ -118,6 +121,7 @@ impl Storage {
                 driver.clone(),
                 status.clone(),
             ),
+            promise_syncer: PromiseSyncer::start(store_config(&config)),
             store,
             config,
             live,
@@ -319,6 +323,7 @@ impl Storage {
                 self.metrics.disk_queue.flushed(took, &group.queued);
                 self.metrics.transaction_latency.flushed(group.zxid);
                 self.report(group.last, Ok(Persisted::Done));
+                self.promise_syncer.changed();
                 if let Some(log) = self.store.take_rewritten_log() {
                     warn!(file = %log.display(), "another program deleted the current log, so the server wrote it again");
                 }
@@ -346,7 +351,13 @@ impl Storage {
         let result = result.map_err(|error| {
             error!(%error, "disk operation failed");
             self.failed = true;
-            disk_error(error)
+            let damage = self.store.damage();
+            match (disk_error(error), damage) {
+                (DiskError::Corrupt(text), Some(zk_store::Damage { promised, fence })) => {
+                    DiskError::Damaged(text, Damage { promised, fence: fence.map(Into::into) })
+                }
+                (error, _) => error,
+            }
         });
         self.status.full.store(matches!(result, Err(DiskError::NoSpace(_))), Ordering::Relaxed);
         if result.is_err() {
@@ -401,6 +412,7 @@ impl Storage {
             accepted: recovered.accepted,
             current: recovered.current,
             no_history: recovered.no_history,
+            owed: recovered.owed,
             fence: recovered.fence.map(Into::into),
             resync: recovered.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })

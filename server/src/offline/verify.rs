@@ -101,6 +101,9 @@ fn add(
 
 /// Reports a missing epoch file. A start can derive its value only in some cases.
 fn verify_epochs(config: &StoreConfig, report: &mut CheckReport) {
+    if report.has_recorded_epochs {
+        return;
+    }
     let dir = config.data_dir.join(VERSION_DIR);
     let last = report.last_zxid.as_deref().and_then(zxid_in_report);
     let epoch = last.unwrap_or(Zxid::ZERO).epoch();

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use rustix::fs::{Access, AtFlags, CWD, FlockOperation, accessat};
 use rustix::io::Errno;
+use zk_core::config::OnUnusable;
 
 use crate::config::{Config, StorageConfig};
 use crate::disk::owner;
@@ -45,7 +46,9 @@ pub(super) fn prepare(config: &mut StorageConfig) -> anyhow::Result<()> {
 pub(super) fn check_writable(config: &Config) -> anyhow::Result<()> {
     let StorageConfig { data_dir, data_log_dir, .. } = &config.storage;
     let inner = [data_dir, data_log_dir].map(|dir| dir.join("version-2"));
-    for dir in [data_dir].into_iter().chain(inner.iter().filter(|_| !config.peer.wait_unusable)) {
+    for dir in
+        [data_dir].into_iter().chain(inner.iter().filter(|_| config.peer.on_unusable != OnUnusable::Wait))
+    {
         if accessat(CWD, dir, Access::WRITE_OK, AtFlags::EACCESS) == Err(Errno::ACCESS) {
             bail!("cannot write to {}{}: change its owner with chown -R", dir.display(), owner(dir));
         }

@@ -20,8 +20,11 @@ use crate::files::{self, Marker};
 use crate::log_chain::nothing_lost;
 use crate::log_volume;
 use crate::names::{self, ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, INSTALLING, Layout, Named};
-use crate::recovery::{check_not_mixed, ends_before_stop, is_restored};
-use crate::recovery_epochs::{EpochFile, read_epoch};
+use crate::promise_files;
+use crate::recovery::check_not_mixed;
+use crate::recovery_epochs::{EpochFile, describe, read_epoch};
+use crate::recovery_promises::Binding;
+use crate::recovery_stop::{ends_before_stop, is_restored};
 use crate::snapshot_reader::load_within;
 
 /// How bad a [`Problem`] is.
@@ -82,6 +85,9 @@ pub struct CheckReport {
     pub last_zxid: Option<String>,
     /// The marker of an orderly stop, in hexadecimal.
     pub clean: Option<String>,
+    /// A start takes the epochs from the record of promises, whatever their files hold.
+    #[serde(skip)]
+    pub has_recorded_epochs: bool,
 }
 
 impl CheckReport {
@@ -164,11 +170,17 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     {
         report.absorb(error)?;
     }
+    // A running server logs more while this check reads its files.
+    let promised = promise_files::read(disk, &layout).map_or(Zxid::ZERO, |found| found.promises.durable);
     let snapshots = check_snapshots(disk, &layout, cfg.max_record, &mut report)?;
     let logged = check_logs(disk, &layout, snapshots, &mut report)?;
     let last = logged.max(snapshots);
     report.last_zxid = last.map(|zxid| zxid.to_string());
-    check_epochs(disk, &layout, last, &mut report)?;
+    let binding = Binding::of(disk, &layout, last.unwrap_or_default())?;
+    match binding.as_ref().filter(|binding| binding.promises.accepted.get() > 0) {
+        Some(binding) => compare_epochs(binding, &layout, &mut report),
+        None => check_epochs(disk, &layout, last, &mut report)?,
+    }
     let stop_explains_end = check_markers(disk, &layout, last, &mut report)?;
     match log_volume::check(disk, &layout) {
         Err(StoreError::Refused { .. }) if stop_explains_end => {}
@@ -181,6 +193,18 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
             );
         }
         other => other?,
+    }
+    if report.is_usable()
+        && let Some(mut binding) = binding
+    {
+        binding.promises.lower_to(promised);
+        let (from, last) = (snapshots.unwrap_or_default(), last.unwrap_or_default());
+        let ends =
+            report.logs.iter().filter_map(|log| names::parse_hex(log.last.as_deref()?.strip_prefix("0x")?));
+        let ends: Vec<Zxid> = ends.chain([from]).collect();
+        if let Err(StoreError::Refused { file, what }) = binding.check(&layout, (from, last), &ends) {
+            report.add(Severity::Error, &file, None, what);
+        }
     }
     Ok(report)
 }
@@ -336,6 +360,19 @@ fn check_log<D: Disk>(
         records,
     });
     Ok(())
+}
+
+fn compare_epochs(binding: &Binding, layout: &Layout, report: &mut CheckReport) {
+    let recorded = [(ACCEPTED_EPOCH, binding.promises.accepted), (CURRENT_EPOCH, binding.promises.current)];
+    for ((name, epoch), file) in recorded.into_iter().zip(&binding.epoch_files) {
+        if *file != EpochFile::Holds(epoch) {
+            let what = format!("{}; a start writes {epoch} from the record of promises", describe(file));
+            report.add(Severity::Warning, &layout.in_snap_dir(name), None, what);
+        }
+    }
+    let held = |file: &EpochFile| if let EpochFile::Holds(epoch) = file { Some(epoch.get()) } else { None };
+    [report.accepted_epoch, report.current_epoch] = binding.epoch_files.each_ref().map(held);
+    report.has_recorded_epochs = true;
 }
 
 fn check_epochs<D: Disk>(

@@ -63,6 +63,16 @@ pub trait Disk: Clone {
     fn changed_since(&self, _marker: &Path, _dir: &Path) -> bool {
         false
     }
+
+    /// A number that stays the same for as long as the page cache keeps unsynced writes. `None` if it is not known.
+    fn boot(&self) -> Option<i64> {
+        None
+    }
+
+    /// A number that a file keeps, and that its copy does not get. `None` if it is not known.
+    fn identity(&self, _path: &Path) -> Option<i64> {
+        None
+    }
 }
 
 /// An open file of a [`Disk`]. Offsets and lengths are bytes.

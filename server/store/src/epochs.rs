@@ -2,6 +2,9 @@
 //!
 //! accepted >= current holds on disk across any crash (invariant 3): each file is replaced in one durable step, and the
 //! one that must stay ahead is written first.
+//!
+//! A recovery takes the higher accepted epoch of file and record, and the current epoch of the record. So the accepted
+//! epoch goes into its file first, and the current epoch into the record.
 
 use std::path::Path;
 
@@ -40,6 +43,7 @@ impl<D: Disk> Store<D> {
             Err(error) => Err(error),
         };
         let written = written.and_then(|()| self.write_epoch(ACCEPTED_EPOCH, epoch));
+        let written = written.and_then(|()| self.promise(|promises| promises.accepted = epoch));
         self.fail_unless_full(written)?;
         self.accepted = epoch;
         Ok(())
@@ -55,7 +59,13 @@ impl<D: Disk> Store<D> {
     pub fn write_current_epoch(&mut self, epoch: Epoch) -> Result<(), StoreError> {
         self.ready()?;
         self.require_current(epoch);
-        let written = self.write_epoch(CURRENT_EPOCH, epoch);
+        let written = self.promise(|promises| promises.current = epoch);
+        let mut written = written.and_then(|()| self.write_epoch(CURRENT_EPOCH, epoch));
+        if matches!(written, Err(StoreError::NoSpace { .. })) {
+            // Otherwise the next recovery would need space for the file, and no purge runs before it.
+            let before = self.current;
+            written = self.promise(|promises| promises.current = before).and(written);
+        }
         self.fail_unless_full(written)?;
         self.current = epoch;
         Ok(())

@@ -151,6 +151,11 @@ impl StoreError {
         )
     }
 
+    /// True if a fault of the disk can be the cause, and no setting is known to be.
+    pub(crate) const fn may_be_damage(&self) -> bool {
+        matches!(self, Self::Corrupt { .. } | Self::Refused { .. } | Self::Gap { .. })
+    }
+
     /// True if the bytes are to blame and another copy may do (an older snapshot).
     pub(crate) const fn is_corrupt(&self) -> bool {
         matches!(self, Self::Corrupt { .. })

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -79,6 +79,18 @@ impl Disk for FileDisk {
         let changed = modified(dir).unwrap_or_else(|_| SystemTime::now());
         modified(marker)
             .is_ok_and(|marked| changed.duration_since(marked).is_ok_and(|age| age > ONE_PREPARATION))
+    }
+
+    fn boot(&self) -> Option<i64> {
+        let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.replace('-', "");
+        u64::from_str_radix(id.get(..16)?, 16).ok().map(u64::cast_signed)
+    }
+
+    fn identity(&self, path: &Path) -> Option<i64> {
+        let file = fs::metadata(path).ok()?;
+        // A copy often gets the inode of the file that it replaces, and some file systems number inodes anew at each mount.
+        let born = file.created().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+        Some(born.map_or(file.ino(), |born| born.as_nanos() as u64).cast_signed())
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -10,7 +10,7 @@
 //! 1. The snapshot, and the transactions after it as a log, are written and fsynced under temporary names. A crash up to
 //!    here leaves the old history.
 //! 2. The marker `installing` is written durably. This is the commit point.
-//! 3. The current epoch is written. The snapshot gets its name. All old logs go, then the new log gets its name. Then all
+//! 3. The current epoch is written, to the record of promises first. The snapshot gets its name. All old logs go, then the new log gets its name. Then all
 //!    other snapshots go. Later ones belong to a history that may not be the leader's (invariant 10). From earlier ones no
 //!    log leads here any more: should the new one ever be unreadable, a start would take them and the new log for a whole
 //!    history.
@@ -29,6 +29,7 @@ use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::log_reader::{HEADER, encode_record, zxid_of};
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
+use crate::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
@@ -91,6 +92,7 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StoreError> {
         self.log.roll()?;
         self.drop_clean_marker()?;
+        let end = tail.last().map_or(zxid, |(last, _)| *last);
         if !tail.is_empty() {
             let path = self.layout.install_log_tmp();
             if let Err(error) = write_log(&self.disk, &path, tail) {
@@ -110,14 +112,23 @@ impl<D: Disk> Store<D> {
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
         let log = tail.first().map(|(first, _)| *first);
         let marker = Announcement { zxid, log, current: Some(current) };
+        // The leader lacks what comes after `end`, so that was not committed.
+        self.promise(|promises| promises.lower_to(end))?;
         self.write_reserved(&self.layout.in_snap_dir(INSTALLING), &marker.to_string())?;
-        self.complete_install(marker)
+        self.complete_install(marker)?;
+        self.promise_logged(end)
     }
 
     /// Everything after the commit point. May be repeated after a crash at any point: until the marker goes, the
     /// snapshot is found under one of its two names, so only the removals must be durable before that.
     fn complete_install(&mut self, announced: Announcement) -> Result<(), StoreError> {
         let Announcement { zxid, log, current } = announced;
+        self.promise(|promises| {
+            promises.current = current.unwrap_or(promises.current);
+            promises.accepted = promises.accepted.max(promises.current);
+            promises.stage = Stage::Running;
+            promises.epoch_ends.clear();
+        })?;
         if let Some(current) = current {
             self.write_epoch(CURRENT_EPOCH, current)?;
         }
@@ -227,6 +238,7 @@ impl<D: Disk> Store<D> {
         let path = self.layout.periodic_snapshot(snapshot.zxid, snapshot.compression);
         files::rename(&self.disk, &snapshot.tmp, &path)?;
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
+        self.rejected.remove(&path);
         self.verified.insert(path);
         self.has_history = true;
         self.drop_initialize()

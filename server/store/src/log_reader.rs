@@ -98,6 +98,8 @@ pub(crate) struct Intact {
     start: u64,
     /// Where the last ends.
     pub(crate) end: u64,
+    /// The highest zxid among them.
+    last: Zxid,
 }
 
 /// A file that may be a log.
@@ -249,6 +251,15 @@ impl<F: DiskFile> LogReader<F> {
         Ok(Rest::Damaged(Damage { what, cut_short: false, durable: (!torn).then_some(intact) }))
     }
 
+    /// Reads to the end, and returns the highest zxid of an intact record, also behind damage. [`Zxid::ZERO`] without one.
+    pub(crate) fn last_intact(&mut self) -> Result<Zxid, StoreError> {
+        let mut last = Zxid::ZERO;
+        while let Next::Txn { txn, .. } = self.next()? {
+            last = last.max(txn.zxid());
+        }
+        Ok(self.intact_behind(last)?.map_or(last, |intact| intact.last))
+    }
+
     /// Whether what is at the cursor is the start of one record, and nothing else: it runs into the end of the file or
     /// into zeros before its own end. So ends the log of a server that was stopped within an append, and such an append
     /// was never synced, because a sync comes after whole records.
@@ -306,8 +317,9 @@ impl<F: DiskFile> LogReader<F> {
                 && let Ok(body) = read_body(&mut self.window, at, self.limit)?
             {
                 let (start, end) = (at, at + record_len(body));
-                let before = intact.unwrap_or(Intact { count: 0, start, end });
-                intact = Some(Intact { count: before.count + 1, end, ..before });
+                let before = intact.unwrap_or(Intact { count: 0, start, end, last });
+                let last = zxid_of(body).unwrap_or(last).max(before.last);
+                intact = Some(Intact { count: before.count + 1, end, last, ..before });
                 at = end;
                 continue;
             }

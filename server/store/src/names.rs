@@ -16,10 +16,15 @@ pub(crate) const CURRENT_EPOCH: &str = "currentEpoch";
 pub(crate) const INSTALLING: &str = "installing";
 /// Written at an orderly stop; holds the last logged zxid in hexadecimal.
 pub(crate) const CLEAN: &str = "clean";
-/// Written at an orderly stop; holds the last zxid that is known to be committed, in hexadecimal.
+/// Written at an orderly stop; holds the last zxid that is known to be committed, in hexadecimal. It is there twice, so
+/// that damage shows. Earlier releases wrote it once.
 pub(crate) const COMMITTED: &str = "committed";
 /// Holds the first zxid ever logged here, which proves that a log starting with it needs no snapshot.
 pub(crate) const ORIGIN: &str = "origin";
+/// The record of what the member has promised, beside the logs; see [`crate::promises`].
+pub(crate) const PROMISES: &str = "promises";
+/// Its second copy, beside the snapshots.
+pub(crate) const PROMISES_COPY: &str = "promises-copy";
 /// Space kept aside for the small files above.
 pub(crate) const RESERVE: &str = ".reserve";
 /// Upstream's marker that an empty directory may be trusted.

@@ -49,6 +49,16 @@ struct Unneeded {
 }
 
 impl<D: Disk> PurgeCheck<D> {
+    /// Makes [`Self::verify`] read also the snapshots that this process has read or written, if an older one would go.
+    /// The disk may have damaged them since.
+    #[must_use]
+    pub fn reading_all(mut self) -> Self {
+        if self.candidates.len() > self.retain {
+            self.candidates.iter_mut().for_each(|(_, known)| *known = false);
+        }
+        self
+    }
+
     /// True if [`Self::verify`] has no snapshot to read, so that the storage thread may call it.
     pub fn is_quick(&self) -> bool {
         self.candidates.iter().take(self.retain).all(|(_, known)| *known)
@@ -68,7 +78,7 @@ impl<D: Disk> PurgeCheck<D> {
             let good = known || {
                 match load_within(&self.disk, &named.path, self.max_record, &mut NullSink) {
                     Ok(_) => true,
-                    Err(error) if error.is_corrupt() => false,
+                    Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => false,
                     Err(error) => return Err(error),
                 }
             };
@@ -198,7 +208,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`PurgeCheck::verify`] and [`Store::finish_purge`].
     pub fn purge(&mut self, retain: usize) -> Result<Vec<PathBuf>, StoreError> {
-        let plan = self.begin_purge(retain)?.verify()?;
+        let plan = self.begin_purge(retain)?.reading_all().verify()?;
         self.finish_purge(plan)
     }
 

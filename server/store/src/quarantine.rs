@@ -4,7 +4,8 @@
 //! 1. The mark `resync` is written durably beside `myid`. This is the commit point: until then nothing has changed. The
 //!    next recovery makes the following steps. If a crash interrupts it, the one after it repeats them.
 //! 2. `version-2` is renamed to `quarantine-TIME` beside it. At any moment one of the two names has all the old data.
-//! 3. A new `version-2` gets the epochs of the old one, because the promises in them outlive the data.
+//! 3. A new `version-2` gets the epochs of the old one, because the promises in them outlive the data. If the data was
+//!    damaged, it also gets the record of what the member owes.
 //! 4. A fence is removed: the data that it excluded is in the quarantine.
 //! 5. The mark records that the data has been set aside.
 //! 6. If the directory belonged to another member, it now belongs to this one: the configurations of the other member get
@@ -25,6 +26,9 @@ use crate::error::StoreError;
 use crate::files;
 use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC};
 use crate::padding;
+use crate::promise_files;
+use crate::promises::{Promises, Stage};
+use crate::read_errors::ReadErrors;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::store::Store;
 use crate::utc::utc;
@@ -52,6 +56,10 @@ impl<D: Disk> Store<D> {
     pub fn begin_resync(&mut self, since_ms: i64, reason: &str) -> Result<(), StoreError> {
         self.ready_for_marks()?;
         let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
+            // A power cut from here on cannot make the promise uncertain.
+            if let Some((_, Some(owed))) = self.damage.clone() {
+                self.begin_promises(owed)?;
+            }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;
             self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
@@ -107,7 +115,7 @@ impl<D: Disk> Store<D> {
         }
         let Some(mut resync) = marked else { return Ok(None) };
         if !resync.moved {
-            self.last_durable = Zxid::ZERO;
+            (self.last_durable, self.read_errors) = (Zxid::ZERO, ReadErrors::default());
             for dir in self.layout.data_dirs() {
                 self.move_aside(&dir, &resync.quarantine)?;
             }
@@ -167,17 +175,23 @@ impl<D: Disk> Store<D> {
             Ok(EpochFile::Holds(epoch)) => epoch,
             _ => Epoch::ZERO,
         };
-        let current = read(CURRENT_EPOCH);
+        let record = promise_files::read(&self.disk, &old).map(|found| found.promises);
+        let current = record.as_ref().map_or_else(|| read(CURRENT_EPOCH), |record| record.current);
         let logs = files::list_logs(&self.disk, &old).unwrap_or_default();
         let snapshots = files::list_snapshots(&self.disk, &old).unwrap_or_default();
         let named = logs.iter().chain(&snapshots).map(|named| named.zxid.epoch()).max().unwrap_or_default();
         let accepted = read(ACCEPTED_EPOCH).max(current).max(named);
-        let dir = &self.layout.snap_dir;
-        self.disk.create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
-        for (name, epoch) in [(CURRENT_EPOCH, current), (ACCEPTED_EPOCH, accepted)] {
-            files::write_small(&self.disk, &dir.join(name), &epoch.to_string())?;
+        let accepted = record.as_ref().map_or(accepted, |record| record.accepted.max(accepted));
+        for dir in self.layout.data_dirs() {
+            self.disk.create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
         }
-        Ok(())
+        for (name, epoch) in [(CURRENT_EPOCH, current), (ACCEPTED_EPOCH, accepted)] {
+            files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
+        }
+        match record.filter(|record| record.stage == Stage::Owing) {
+            Some(owed) => self.begin_promises(Promises { accepted, ..owed }),
+            None => Ok(()),
+        }
     }
 }
 

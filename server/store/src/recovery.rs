@@ -14,14 +14,17 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
-use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
+use crate::error::{REPLACE, StoreError};
 use crate::files::{self, Marker, WINDOW};
 use crate::log_chain::{FilledLog, Walked};
 use crate::log_reader::HEADER_LEN;
 use crate::log_replay::LogReplay;
 use crate::log_volume;
-use crate::names::{self, CLEAN, COMMITTED, Layout, Named, ORIGIN};
+use crate::names::{self, Layout, Named, ORIGIN};
+use crate::promise_files;
+use crate::promises::PromiseWriter;
 use crate::quarantine::Resync;
+use crate::recovery_promises::Binding;
 use crate::repair::Repair;
 use crate::snapshot_reader::load_within;
 use crate::store::{State, Store};
@@ -49,6 +52,9 @@ pub struct Recovered<T> {
     /// There is no history, and nothing says that there should not be: this member must not vote as if it had one
     /// (invariant 9; upstream offers zxid -1).
     pub no_history: bool,
+    /// With `no_history`: the current epoch and the last zxid of the damaged history that was set aside. The member may
+    /// vote for a candidate that has as much.
+    pub owed: Option<(Epoch, Zxid)>,
     /// Why an operator wants this member to take part in nothing, if so.
     pub fence: Option<String>,
     /// An operator had the data set aside, and the new data is not proven yet.
@@ -133,10 +139,14 @@ impl<D: Disk> Store<D> {
         self.log.reset();
         self.verified.clear();
         self.rejected.clear();
+        (self.record, self.damage) = (PromiseWriter::of(None), None);
         let recovered = self.recover_closed(hold, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
                 self.state = State::Unusable { why: error.to_string() };
+            }
+            if error.may_be_damage() {
+                self.damage = self.assess_damage();
             }
         })?;
         self.state = State::Ready;
@@ -152,23 +162,23 @@ impl<D: Disk> Store<D> {
         self.drop_stale_initialize()?;
         let resync = self.set_aside()?;
         self.check_directories()?;
+        let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
+        self.record = PromiseWriter::of(found.clone());
         let mut repairs = self.finish_install()?;
         let history = self.read_history(hold, new_sink, open)?;
         let last_logged = history.walked.last;
         self.check_nothing_lost(last_logged)?;
         self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
-        let epochs = self.judge_epochs(last_logged)?;
-        let mut clean = self.read_clean_marker(&mut repairs)?;
-        if let Some(stopped) = clean.filter(|clean| *clean > last_logged)
-            && is_restored(&self.disk, &self.layout)?
-        {
-            repairs.push(Repair::BackupRestored { stopped, last: last_logged });
-            self.drop_clean_marker()?;
-            clean = None;
-        } else if clean != Some(last_logged) {
-            log_volume::check(&self.disk, &self.layout)?;
+        let binding = Binding::of(&self.disk, &self.layout, last_logged)?;
+        let record = binding.as_ref().map(|binding| (&binding.promises, &binding.epoch_files));
+        let epochs = self.judge_epochs(last_logged, record)?;
+        let clean = self.judge_stop(&history.walked, &mut repairs)?;
+        let from = history.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid);
+        if let Some(binding) = &binding {
+            binding.check(&self.layout, (from, last_logged), &history.walked.epoch_ends)?;
+        } else if let Some(found) = found.filter(|found| found.durable > last_logged) {
+            repairs.push(Repair::PromisesDropped { promised: found.durable, last: last_logged });
         }
-        check_clean(clean, &history.walked, &self.layout)?;
 
         self.repair_logs(&history.walked, &mut repairs)?;
         self.make_durable(&history.walked, clean)?;
@@ -179,10 +189,12 @@ impl<D: Disk> Store<D> {
         self.remove_leftovers(&mut repairs)?;
         crate::padding::cut_closed(&self.disk, &self.layout)?;
         for (named, why) in history.skipped {
+            self.rejected.insert(named.path.clone());
             repairs.push(Repair::SnapshotSkipped { file: named.path, why });
         }
         self.repair_epochs(epochs, &mut repairs)?;
         let no_history = self.check_initialize(resync.is_some())?;
+        let owed = self.renew_promises(binding, last_logged, no_history)?;
         let fence = self.read_fence()?;
         self.ensure_reserve();
         log_volume::mark(&self.disk, &self.layout)?;
@@ -200,6 +212,7 @@ impl<D: Disk> Store<D> {
             accepted: self.accepted,
             current: self.current,
             no_history,
+            owed,
             fence,
             resync,
             clean,
@@ -207,22 +220,6 @@ impl<D: Disk> Store<D> {
             snapshot_took: history.snapshot_took,
             log_took: history.log_took,
         })
-    }
-
-    /// Refuses a history that ends before a transaction that this process has made durable. With it, the member could
-    /// help to elect a leader that lacks acknowledged writes.
-    fn check_nothing_lost(&mut self, last_logged: Zxid) -> Result<(), StoreError> {
-        let durable = self.last_durable;
-        if last_logged >= durable {
-            return Ok(());
-        }
-        // The marker makes the next start refuse too. If the disk has no room for it, the refusal is still right.
-        let _ = self.write_reserved(&self.layout.in_snap_dir(CLEAN), &format!("{:x}", durable.0));
-        let what = format!(
-            "the history ends at {last_logged}, and this process has logged {durable}, so files were deleted or \
-             damaged while it ran. Put them back. If they are lost: {REPLACE}"
-        );
-        Err(StoreError::refused(&self.layout.log_dir, what))
     }
 
     /// Creates missing directories and makes every name seen from now on durable. So are the directories' own names, once
@@ -257,7 +254,7 @@ impl<D: Disk> Store<D> {
             let (mut sink, began) = (new_sink(), Instant::now());
             let footer = match load_within(&self.disk, &named.path, self.cfg.max_record, &mut sink) {
                 Ok(footer) => footer,
-                Err(error) if error.is_corrupt() => {
+                Err(error) if error.is_corrupt() || self.read_errors.is_lasting(&error) => {
                     skipped.push((named, error.to_string()));
                     continue;
                 }
@@ -453,27 +450,6 @@ impl<D: Disk> Store<D> {
         }
         Ok(())
     }
-
-    fn read_clean_marker(&mut self, repairs: &mut Vec<Repair>) -> Result<Option<Zxid>, StoreError> {
-        let marker = files::read_marker(&self.disk, self.layout.in_snap_dir(CLEAN))?;
-        self.clean_marker = !matches!(marker, Marker::Absent);
-        Ok(match marker {
-            Marker::Absent => None,
-            Marker::At(zxid) => Some(zxid),
-            Marker::Unreadable { path, content } => {
-                repairs.push(Repair::MarkerIgnored { file: path, content });
-                None
-            }
-        })
-    }
-
-    /// A note beyond the end of the log belongs to files that a user has replaced.
-    fn read_committed(&self, last_logged: Zxid) -> Result<Zxid, StoreError> {
-        Ok(match files::read_marker(&self.disk, self.layout.in_snap_dir(COMMITTED))? {
-            Marker::At(zxid) if zxid <= last_logged => zxid,
-            Marker::At(_) | Marker::Absent | Marker::Unreadable { .. } => Zxid::ZERO,
-        })
-    }
 }
 
 /// Writes the end of a log again as it reads, as far back as one fsync may have to reach.
@@ -522,45 +498,6 @@ pub(crate) fn check_not_mixed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), 
         }
     }
     Ok(())
-}
-
-/// True if a user replaced all snapshots and logs after the last orderly stop, which is how backups are restored. If a log
-/// was lost or damaged, the other files are older than the marker.
-pub(crate) fn is_restored<D: Disk>(disk: &D, layout: &Layout) -> Result<bool, StoreError> {
-    let mut all = files::list_snapshots(disk, layout)?;
-    if all.is_empty() {
-        return Ok(false);
-    }
-    all.extend(files::list_logs(disk, layout)?);
-    let paths: Vec<_> = all.into_iter().map(|named| named.path).collect();
-    Ok(disk.replaced_since(&layout.in_snap_dir(CLEAN), &paths))
-}
-
-/// Everything up to the clean marker was durable at an orderly stop, so a log that ends before it is damaged, not torn:
-/// nothing is cut then.
-fn check_clean(clean: Option<Zxid>, walked: &Walked, layout: &Layout) -> Result<(), StoreError> {
-    let Some(clean) = clean.filter(|clean| *clean > walked.last) else { return Ok(()) };
-    // A log that lost even its header is the first to blame.
-    let emptied = walked.empty.iter().find(|log| log.headless).map(|log| (&log.file, 0));
-    let Some((file, offset)) = emptied.or(walked.torn.as_ref().map(|torn| (&torn.file, torn.offset))) else {
-        return Err(StoreError::refused(&layout.log_dir, ends_before_stop(walked.last, clean)));
-    };
-    let what = format!(
-        "the log ends at {}, and the last orderly stop was at {clean}: it is damaged here (if you restored older \
-         files, or another server used this directory since, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER})",
-        walked.last
-    );
-    Err(StoreError::corrupt(file, offset, what))
-}
-
-/// The refusal of a history that ends at `last` without damage, before the last orderly stop.
-pub(crate) fn ends_before_stop(last: Zxid, clean: Zxid) -> String {
-    format!(
-        "the history ends at {last}, and the last orderly stop was at {clean}, so the newest log is missing. Put it \
-         back, or set dataLogDir to the directory with the log.* files. To start without these writes, as after a \
-         restore of older files, remove the file `clean` beside the snapshots. {NOT_ON_A_MEMBER}. \
-         If no copy of the log is left anywhere, restore a backup"
-    )
 }
 
 /// The refusal of logs that begin with `first` and have no snapshot before them.

@@ -1,6 +1,6 @@
 //! Derives missing epochs from the rest of the data (upstream `QuorumPeer.loadDataBase`).
 //!
-//! Only what is provably safe is derived:
+//! With a record of promises, that decides. Without one, only what is provably safe is derived:
 //! - Both missing: the data never belonged to a quorum that wrote them (standalone, or before 3.4). Both become the
 //!   epoch of the last zxid, as upstream does; 0 without history.
 //! - current unusable, accepted equal to the epoch of the last zxid: current can be no higher than accepted, and holding
@@ -20,6 +20,7 @@ use crate::disk::Disk;
 use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH};
+use crate::promises::Promises;
 use crate::repair::Repair;
 use crate::store::Store;
 
@@ -29,6 +30,12 @@ pub(crate) enum EpochFile {
     Missing,
     Holds(Epoch),
     Unreadable(String),
+}
+
+impl EpochFile {
+    pub(crate) const fn or_zero(&self) -> Epoch {
+        if let Self::Holds(epoch) = self { *epoch } else { Epoch::ZERO }
+    }
 }
 
 /// Values to go on with, and the files to write for them, in this order.
@@ -51,7 +58,14 @@ enum Change {
 }
 
 impl<D: Disk> Store<D> {
-    pub(crate) fn judge_epochs(&self, last: Zxid) -> Result<Judged, StoreError> {
+    pub(crate) fn judge_epochs(
+        &self,
+        last: Zxid,
+        record: Option<(&Promises, &[EpochFile; 2])>,
+    ) -> Result<Judged, StoreError> {
+        if let Some(judged) = record.and_then(by_record) {
+            return Ok(judged);
+        }
         let accepted = read_epoch(&self.disk, self.layout.in_snap_dir(ACCEPTED_EPOCH))?;
         let current = read_epoch(&self.disk, self.layout.in_snap_dir(CURRENT_EPOCH))?;
         judge(accepted, current, last.epoch(), self.has_history).map_err(|(name, what)| {
@@ -106,6 +120,19 @@ pub(crate) fn read_epoch<D: Disk>(disk: &D, path: PathBuf) -> Result<EpochFile, 
         Ok(value) => Epoch::try_from(value).map_or(EpochFile::Unreadable(content), EpochFile::Holds),
         Err(_) => EpochFile::Unreadable(content),
     })
+}
+
+/// `None` for a member that has not written an epoch yet.
+fn by_record((promises, epoch_files): (&Promises, &[EpochFile; 2])) -> Option<Judged> {
+    const WHY: &str = "the record of promises has this value";
+    let (accepted, current) = (promises.accepted, promises.current);
+    if accepted == Epoch::ZERO && epoch_files[0] == EpochFile::Missing {
+        return None;
+    }
+    let files = [(ACCEPTED_EPOCH, accepted), (CURRENT_EPOCH, current)].into_iter().zip(epoch_files);
+    let wrong = files.filter(|((_, value), file)| **file != EpochFile::Holds(*value));
+    let writes = wrong.map(|((name, value), _)| (name, value, Change::Derived(WHY))).collect();
+    Some(Judged { accepted, current, writes })
 }
 
 /// Applies the rules above. `logged` is the epoch of the last zxid. An error names the file to blame.
@@ -165,7 +192,7 @@ fn judge(
     Ok(Judged { accepted: accepted.max(floor), current, writes })
 }
 
-fn describe(file: &EpochFile) -> String {
+pub(crate) fn describe(file: &EpochFile) -> String {
     match file {
         EpochFile::Missing => "the file is missing".to_owned(),
         EpochFile::Holds(epoch) => format!("the file holds {epoch}"),

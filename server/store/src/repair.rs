@@ -29,6 +29,8 @@ pub enum Repair {
     AcceptedRaised { file: PathBuf, from: Epoch, to: Epoch, why: &'static str },
     /// Older files replaced the history of the last orderly stop.
     BackupRestored { stopped: Zxid, last: Zxid },
+    /// The record of promises does not fit the files, and is a copy or older than all of them.
+    PromisesDropped { promised: Zxid, last: Zxid },
     /// A marker file without a zxid in it was ignored.
     MarkerIgnored { file: PathBuf, content: String },
 }
@@ -69,6 +71,10 @@ impl fmt::Display for Repair {
             Self::BackupRestored { stopped, last } => write!(
                 f,
                 "all snapshots and logs were replaced after the stop at {stopped}: the history now ends at {last}"
+            ),
+            Self::PromisesDropped { promised, last } => write!(
+                f,
+                "the files were copied or replaced after this member had logged {promised}: the history now ends at {last}"
             ),
             Self::MarkerIgnored { file, content } => {
                 write!(f, "ignored {}: {content:?} is not a zxid", file.display())

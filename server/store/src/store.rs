@@ -18,6 +18,8 @@ use crate::log_reader::zxid_of;
 use crate::log_tail::LogTail;
 use crate::log_writer::LogWriter;
 use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
+use crate::promises::{Damage, PromiseWriter, Promises};
+use crate::read_errors::ReadErrors;
 
 /// Whether the store may be used.
 #[derive(Debug)]
@@ -46,6 +48,10 @@ pub struct Store<D: Disk> {
     pub(crate) layout: Layout,
     pub(crate) log: LogWriter<D>,
     pub(crate) state: State,
+    pub(crate) record: PromiseWriter<D::File>,
+    /// Set by a recovery that has found damage: see [`Store::assess_damage`].
+    pub(crate) damage: Option<(Damage, Option<Promises>)>,
+    pub(crate) read_errors: ReadErrors,
     /// Last transaction appended, durable or not.
     pub(crate) last_appended: Zxid,
     /// Last transaction (or snapshot) that is durable. A recovery must find it, so it goes back before files are removed.
@@ -84,6 +90,9 @@ impl<D: Disk> Store<D> {
             layout,
             log,
             state: State::Closed,
+            record: PromiseWriter::of(None),
+            damage: None,
+            read_errors: ReadErrors::default(),
             last_appended: Zxid::ZERO,
             last_durable: Zxid::ZERO,
             appended_tail: None,
@@ -163,6 +172,10 @@ impl<D: Disk> Store<D> {
             // Before the log exists: a log that starts with this zxid is then known to be the whole history.
             self.note_origin(zxid)?;
         }
+        let last = self.last_appended;
+        if self.log.is_closed() && last.counter() != 0 && zxid.epoch() > last.epoch() {
+            self.promise(|promises| promises.add_epoch_end(last))?;
+        }
         self.appended_tail = self.log.append(zxid, body)?;
         self.has_history = true;
         Ok(())
@@ -179,7 +192,8 @@ impl<D: Disk> Store<D> {
     /// As [`Store::append`]; after [`StoreError::SyncFailed`] the process must end.
     pub fn sync(&mut self) -> Result<(), StoreError> {
         self.ready()?;
-        let synced = self.log.sync().and_then(|()| self.drop_initialize());
+        let synced = self.log.sync().and_then(|()| self.promise_logged(self.last_appended));
+        let synced = synced.and_then(|()| self.drop_initialize());
         self.fail_on_error(synced)?;
         self.last_durable = self.last_appended;
         self.tail.clone_from(&self.appended_tail);
@@ -217,6 +231,7 @@ impl<D: Disk> Store<D> {
         let path = self.layout.in_snap_dir(CLEAN);
         self.clean_marker = true;
         let written = self.write_reserved(&path, &format!("{:x}", zxid.0));
+        let written = written.and_then(|()| self.promise(Promises::stop));
         self.fail_unless_full(written)
     }
 
@@ -226,7 +241,8 @@ impl<D: Disk> Store<D> {
     /// As [`Store::sync`].
     pub fn note_committed(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         self.ready()?;
-        match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &format!("{:x}", zxid.0)) {
+        let twice = format!("{0:x} {0:x}", zxid.0);
+        match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &twice) {
             Err(StoreError::NoSpace { .. }) => Ok(()),
             written => self.fail_on_error(written),
         }
@@ -249,6 +265,7 @@ impl<D: Disk> Store<D> {
 
     /// Takes the store out of use if a change failed.
     pub(crate) fn fail_on_error<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        let result = result.map_err(|error| self.read_errors.count(error));
         if let Err(error) = &result {
             let why = error.to_string();
             self.state = match error {

@@ -52,7 +52,7 @@ impl<D: Disk> Store<D> {
             other => self.fail_on_error(other)?,
         };
         self.last_durable = zxid;
-        let done = self.cut(cut);
+        let done = self.promise(|promises| promises.lower_to(zxid)).and_then(|()| self.cut(cut));
         self.fail_on_error(done)?;
         self.last_appended = zxid;
         Ok(())

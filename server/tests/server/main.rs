@@ -14,6 +14,7 @@ mod damaged_files;
 mod ensemble;
 mod full_disk;
 mod fuzzy_snapshot;
+mod healing;
 mod joining;
 mod lifecycle;
 mod limits;

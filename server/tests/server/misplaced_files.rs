@@ -105,6 +105,7 @@ fn a_member_without_a_snapshot_or_an_epoch_file_names_the_remedy_in_its_facts() 
     let member = &mut ensemble.members[0];
     member.client().create("/kept", b"").expect("create");
     member.kill();
+    member.forget_promises();
     let waits = |member: &mut Member, names: &str| {
         member.spawn(&[]);
         eventually("it waits", || member.role() == "unusable");

@@ -14,6 +14,15 @@ fn problems(json: &serde_json::Value) -> Vec<String> {
     list.iter().map(|p| format!("{}: {}", p["severity"].as_str().expect("severity"), p["what"])).collect()
 }
 
+/// As a Java server or an earlier release leaves it.
+fn without_promises() -> History {
+    let history = History::usual();
+    for record in ["promises", "promises-copy"] {
+        std::fs::remove_file(history.file(record)).expect("remove");
+    }
+    history
+}
+
 #[test]
 fn a_healthy_directory_has_no_problem_and_the_digest_of_its_tree() {
     let history = History::usual();
@@ -41,7 +50,7 @@ fn a_directory_of_the_java_server_replays_to_every_digest_that_its_leader_logged
 
 #[test]
 fn a_torn_tail_is_a_warning_with_its_offset_because_a_start_cuts_it() {
-    let history = History::usual();
+    let history = without_promises();
     let log = history.file("log.100000005");
     let data = std::fs::read(&log).expect("read");
     let (records, end) = records(&data);
@@ -137,14 +146,14 @@ fn a_dropped_change_makes_every_later_digest_a_mismatch_of_which_only_the_first_
 
 #[test]
 fn an_accepted_epoch_below_the_current_one_is_a_warning_because_a_start_raises_it() {
-    let history = History::usual();
+    let history = without_promises();
     std::fs::write(history.file("currentEpoch"), "5").expect("write");
     check(history.dir()).0.expect(0, &["warning: ", "acceptedEpoch: 1 is lower than currentEpoch 5"]);
 }
 
 #[test]
 fn an_epoch_file_without_the_other_is_an_error_where_a_start_cannot_derive_it() {
-    let history = History::usual();
+    let history = without_promises();
     std::fs::remove_file(history.file("currentEpoch")).expect("remove");
     check(history.dir()).0.expect(0, &["currentEpoch: the file is missing"]);
     std::fs::write(history.file("acceptedEpoch"), "2").expect("write");
@@ -185,10 +194,11 @@ fn what_check_calls_an_error_a_start_refuses_and_what_it_calls_a_warning_a_start
         }),
     ];
     for (name, damage) in damages {
-        let history = History::usual();
-        damage(&history);
-        let (text, _) = check(history.dir());
-        assert_eq!(text.code == 0, start(&history), "{name}: {}", text.out);
+        for history in [History::usual(), without_promises()] {
+            damage(&history);
+            let (text, _) = check(history.dir());
+            assert_eq!(text.code == 0, start(&history), "{name}: {}", text.out);
+        }
     }
 }
 

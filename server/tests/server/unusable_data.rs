@@ -61,6 +61,7 @@ fn a_member_that_cannot_use_its_data_begins_again_from_the_leaders() {
     begins_again(member, "log.");
 
     member.kill();
+    member.forget_promises();
     std::fs::write(member.data().join("version-2/acceptedEpoch"), "five").expect("damage");
     member.spawn(&[&own_id]);
     begins_again(member, "acceptedEpoch");
@@ -84,6 +85,7 @@ fn a_member_that_waits_with_data_of_no_use_still_stops_and_says_so() {
     ensemble.start();
     let member = &mut ensemble.members[0];
     member.kill();
+    member.forget_promises();
     std::fs::write(member.data().join("version-2/acceptedEpoch"), "five").expect("damage");
     member.spawn(&[]);
     eventually("it waits", || member.role() == "unusable");

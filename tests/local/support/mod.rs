@@ -295,3 +295,13 @@ pub(crate) fn four_letter(port: u16, word: &str) -> Option<String> {
     stream.read_to_string(&mut answer).ok()?;
     Some(answer)
 }
+
+/// A line of the answer to `srvr`; none while the member does not serve.
+pub(crate) fn reported(port: u16, name: &str) -> Option<String> {
+    four_letter(port, "srvr")?.lines().find_map(|line| line.strip_prefix(name).map(str::to_owned))
+}
+
+pub(crate) fn have_one_zxid(ports: [u16; 3]) -> bool {
+    let zxids = ports.map(|port| reported(port, "Zxid: "));
+    zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
+}

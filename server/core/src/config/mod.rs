@@ -43,6 +43,16 @@ impl Configurations {
     }
 }
 
+/// `data.unusable`: what a member of an ensemble does if it cannot use its data. A standalone server always exits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OnUnusable {
+    /// If the data is damaged, the member sets it aside and takes a leader's. If a setting may be wrong, it exits.
+    Resync,
+    /// The member takes part in nothing until an operator asks for a resync.
+    Wait,
+    Exit,
+}
+
 /// Settings of one peer. Names and defaults are upstream's.
 #[derive(Clone, Debug)]
 pub struct PeerConfig {
@@ -79,9 +89,7 @@ pub struct PeerConfig {
     pub hold_connections: bool,
     /// True if followers serve observers on `observerMasterPort`, and observers dial it.
     pub observer_master: bool,
-    /// `data.unusable=wait`: if the data cannot be used, the process of an ensemble member stays, takes part in
-    /// nothing, and an operator can tell it to begin again from a leader's data. Otherwise the process ends.
-    pub wait_unusable: bool,
+    pub on_unusable: OnUnusable,
     /// Shorter for tests only.
     pub epoch_span: EpochSpan,
     pub memory: MemoryBudget,

@@ -54,6 +54,8 @@ pub enum Candidacy {
     /// Votes for others only. It may be a voter of a configuration that is proposed and that it does not know. Members
     /// that know the configuration count its vote.
     Elector,
+    /// Votes only for others that have all that it once acknowledged. It has lost that history itself.
+    Debtor,
     /// Waits until the others have a leader.
     NonVoter,
 }
@@ -64,7 +66,7 @@ impl Candidacy {
         match self {
             Self::Candidate => true,
             Self::NewVoter(turns) => turns.offers(round),
-            Self::Elector | Self::NonVoter => false,
+            Self::Elector | Self::Debtor | Self::NonVoter => false,
         }
     }
 
@@ -158,8 +160,10 @@ impl Election {
     }
 
     /// The proposal to broadcast.
-    pub const fn proposal(&self) -> Vote {
-        self.proposal
+    pub fn proposal(&self) -> Vote {
+        // An inquiry would take the zxid that is owed for a history.
+        let has_none = self.candidacy == Candidacy::Debtor && self.proposal.leader == NO_CANDIDATE;
+        Vote { zxid: if has_none { Zxid::NONE } else { self.proposal.zxid }, ..self.proposal }
     }
 
     /// The round, to be handed to the next election.
@@ -406,7 +410,8 @@ impl Election {
         let supporters = votes.iter().filter(|(_, other)| vote.supports(other)).map(|(sid, _)| *sid);
         if vote.leader == self.my_id {
             // A member without history is never made leader by stale votes of the others.
-            return quorum.is_quorum(supporters) && vote.round == self.round && self.own.zxid != Zxid::NONE;
+            let has_history = self.own.zxid != Zxid::NONE && self.candidacy != Candidacy::Debtor;
+            return quorum.is_quorum(supporters) && vote.round == self.round && has_history;
         }
         if !quorum.is_quorum_of_any(supporters) {
             return false;

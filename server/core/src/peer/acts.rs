@@ -22,6 +22,8 @@ const INQUIRY_TICKS: u64 = 2;
 impl Peer {
     /// Accepts or refuses a request.
     pub(super) fn act(&mut self, parts: &mut CtxParts<'_>, id: ActId, act: Act) {
+        // The member gives its own request up for an operator's, unless the mark is on its way.
+        self.acting.take_if(|own| own.id.is_none() && matches!(own.step, Step::Waiting | Step::Asking(_)));
         let refusal = if self.drain.is_some() || matches!(self.role, RoleState::Stopping) {
             Some(Refusal::Stopping)
         } else {
@@ -30,7 +32,7 @@ impl Peer {
         if let Some(refusal) = refusal {
             return parts.out.emit(Effect::Acted { id, result: Err(refusal) });
         }
-        self.acting = Some(PendingAct { id, act, step: Step::Waiting });
+        self.acting = Some(PendingAct { id: Some(id), act, step: Step::Waiting });
         self.begin_act(parts);
     }
 
@@ -38,6 +40,11 @@ impl Peer {
     pub(super) fn begin_act(&mut self, parts: &mut CtxParts<'_>) {
         let Some(PendingAct { act, step: Step::Waiting, .. }) = &self.acting else { return };
         if matches!(self.role, RoleState::Loading | RoleState::Resting(_)) {
+            return;
+        }
+        // The disk was read again, and the member's own reason for a resync is gone.
+        if self.unusable().is_none() && self.acting.as_ref().is_some_and(|own| own.id.is_none()) {
+            self.acting = None;
             return;
         }
         match act.clone() {
@@ -127,6 +134,10 @@ impl Peer {
         }
         if matches!(self.role, RoleState::Leading(_)) {
             return Some("this server leads, or is about to: ask it to resign first");
+        }
+        // Only a member that takes part learns that the change is over.
+        if self.unusable().is_some() {
+            return None;
         }
         if self.base.members().seen.is_some() {
             return Some("the members are changing: ask again when that is over");
@@ -284,7 +295,7 @@ impl Peer {
     }
 
     fn finish_act(&mut self, parts: &mut CtxParts<'_>, result: Result<Done, Refusal>) {
-        if let Some(PendingAct { id, .. }) = self.acting.take() {
+        if let Some(PendingAct { id: Some(id), .. }) = self.acting.take() {
             parts.out.emit(Effect::Acted { id, result });
         }
     }
@@ -348,7 +359,9 @@ impl Peer {
         let (finding, mark) = match act {
             Act::Resync { reason } => {
                 let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone() };
-                (inquiry.may_resync(quorum, now.mono), mark)
+                let promised = self.unusable().and_then(|unusable| unusable.promised);
+                let is_covered = promised.is_some_and(|promised| inquiry.finds_history(promised, quorum));
+                (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
             }
             Act::Initialize { beside: Some(beside) } => {
                 (inquiry.may_begin_beside(*beside, quorum, now.mono), Mark::Initialize)

@@ -36,8 +36,8 @@ impl Peer {
             }
             RoleState::Resting(_) => self.load(parts),
             RoleState::Pausing(_) | RoleState::Fenced => self.write_clean_marker(parts),
-            RoleState::Unusable(why) => {
-                let why = why.to_string();
+            RoleState::Unusable(unusable) => {
+                let why = unusable.why.to_string();
                 self.halt(parts, HaltReason::CorruptData(why));
             }
             // These write the marker before they would begin the next role.

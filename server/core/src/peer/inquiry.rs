@@ -17,6 +17,7 @@ use zk_jute::{ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
 use crate::config::QuorumVerifier;
+use crate::input::Promised;
 use crate::mutants::mutant;
 use crate::time::Instant;
 
@@ -48,6 +49,7 @@ pub(super) struct Inquiry {
 struct Answer {
     state: PeerState,
     leader: ServerId,
+    epoch: i64,
     zxid: Zxid,
     /// It has the leader's data, will keep it, and knows of no reconfiguration.
     reliable: bool,
@@ -62,11 +64,11 @@ impl Inquiry {
 
     /// Stores an answer; any notification of a voter is one. True if the voter must be asked once more.
     pub(super) fn hear(&mut self, from: ServerId, notification: &Notification) -> bool {
-        let Notification { state, leader, zxid, .. } = *notification;
+        let Notification { state, leader, zxid, peer_epoch: epoch, .. } = *notification;
         let count = self.answers.get(&from).map_or(1, |earlier| earlier.count + 1);
         let warns = notification.config.as_ref().is_some_and(|text| text.starts_with(UNRELIABLE.as_bytes()));
         let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
-        self.answers.insert(from, Answer { state, leader, zxid, reliable, count });
+        self.answers.insert(from, Answer { state, leader, epoch, zxid, reliable, count });
         count < HEARD_AT
     }
 
@@ -134,6 +136,22 @@ impl Inquiry {
         })
     }
 
+    /// True if another member has all that this one has `promised`: a leader that serves, or a candidate.
+    pub(super) fn finds_history(&self, (epoch, zxid): Promised, quorum: &QuorumVerifier) -> bool {
+        let epoch = i64::from(epoch.get());
+        let mut heard =
+            self.answers.values().filter(|answer| answer.count >= HEARD_AT && answer.leader != self.my_id);
+        heard.any(|answer| match answer.state {
+            PeerState::Leading | PeerState::Following => answer.reliable && answer.epoch >= epoch,
+            PeerState::Looking => {
+                quorum.is_voter(answer.leader)
+                    && answer.reliable
+                    && (answer.epoch, answer.zxid) >= (epoch, zxid)
+            }
+            PeerState::Observing => false,
+        })
+    }
+
     /// Whether the ensemble works without this member; `None`: not known yet. A leader must say that it leads, and
     /// others that follow it and have its data must make it a quorum.
     pub(super) fn may_resync(&self, quorum: &QuorumVerifier, now: Instant) -> Option<Finding> {
@@ -197,6 +215,7 @@ mod tests {
             let answer = Answer {
                 state: PeerState::Looking,
                 leader: sid,
+                epoch: 0,
                 zxid: Zxid(zxid),
                 reliable: false,
                 count: HEARD_AT,
@@ -238,6 +257,7 @@ mod tests {
             let says = |state, reliable| Answer {
                 state,
                 leader: SURVIVOR,
+                epoch: 0,
                 zxid: Zxid(7),
                 reliable,
                 count: HEARD_AT,

@@ -37,7 +37,7 @@ use zk_jute::election::Notification;
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
-use crate::input::{LinkEvent, LinkId};
+use crate::input::{LinkEvent, LinkId, Promised};
 use crate::intake::AcceptedInputs;
 use crate::mutants::mutant;
 use crate::role::EndCause;
@@ -67,11 +67,19 @@ enum RoleState {
     Standalone(Box<Standalone>),
     /// An operator's fence: the member takes part in nothing.
     Fenced,
-    /// What is on disk cannot be used, and why; see [`unusable`].
-    Unusable(Arc<str>),
+    Unusable(Unusable),
     /// The clean marker is being written.
     Stopping,
     Halted,
+}
+
+/// Why the data on disk cannot be used; see [`unusable`].
+#[derive(Debug)]
+struct Unusable {
+    why: Arc<str>,
+    promised: Option<Promised>,
+    /// When the member next asks the others whether it may resync. `None` if it waits for an operator.
+    heals_at: Option<Instant>,
 }
 
 /// A stop under way.
@@ -245,10 +253,10 @@ impl Peer {
             RoleState::Leading(leader) => leader.next_deadline(),
             RoleState::Learning(learner) => learner.next_deadline(),
             RoleState::Standalone(standalone) => standalone.next_deadline(),
+            RoleState::Unusable(_) => self.heal_deadline(),
             RoleState::Loading
             | RoleState::AwaitingDisk
             | RoleState::Fenced
-            | RoleState::Unusable(_)
             | RoleState::Stopping
             | RoleState::Halted => None,
         }
@@ -292,10 +300,10 @@ impl Peer {
                 }
                 return;
             }
+            RoleState::Unusable(_) => return self.heal(parts),
             RoleState::Loading
             | RoleState::AwaitingDisk
             | RoleState::Fenced
-            | RoleState::Unusable(_)
             | RoleState::Stopping
             | RoleState::Halted => return,
         };

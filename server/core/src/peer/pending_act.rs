@@ -10,7 +10,8 @@ use crate::time::Instant;
 /// A request under way.
 #[derive(Debug)]
 pub(super) struct PendingAct {
-    pub id: ActId,
+    /// `None` if the member has asked itself.
+    pub id: Option<ActId>,
     pub act: Act,
     pub step: Step,
 }

@@ -143,7 +143,8 @@ impl Peer {
                 self.base.require_image();
                 self.give_up(parts, "the log cannot be cut where the leader asked");
             }
-            DiskError::Corrupt(text) => self.found_unusable(parts, text),
+            DiskError::Corrupt(text) => self.found_unusable(parts, text, None),
+            DiskError::Damaged(text, damage) => self.found_unusable(parts, text, Some(damage)),
             DiskError::NoSpace(text) if stopping => self.halt(parts, HaltReason::DiskFull(text)),
             DiskError::Io(text) if stopping => self.halt(parts, HaltReason::DiskFailed(text)),
             DiskError::NoSpace(text) | DiskError::Io(text) => self.give_up(parts, &text),

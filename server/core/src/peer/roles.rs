@@ -181,9 +181,11 @@ impl Peer {
             finalize_ms: config.election_finalize_ms,
         };
         // An observer does not offer itself; as upstream, it sends the smallest numbers.
+        let (epoch, zxid) =
+            self.base.owed().unwrap_or((self.base.epochs().current, self.base.votable_zxid()));
         let offer = match self.base.is_observer() {
             true => (Zxid(i64::MIN), i64::MIN),
-            false => (self.base.votable_zxid(), i64::from(self.base.epochs().current.get())),
+            false => (zxid, i64::from(epoch.get())),
         };
         let now = parts.now.mono;
         self.read_only.expect(&self.base, now);

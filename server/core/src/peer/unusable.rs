@@ -1,23 +1,32 @@
-//! A member whose data cannot be used, and that waits for an operator (`data.unusable=wait`).
+//! A member whose data cannot be used. It takes part in nothing, reports what is wrong, and accepts the same requests as
+//! any other. [`Act::Resync`] replaces the data. An operator asks for that, or the member does so itself.
 //!
-//! An operator cannot send requests to a process that has ended. So this one stays: it takes part in nothing, reports
-//! what is wrong, and accepts the same requests as any other. [`Act::Resync`](crate::acts::Act::Resync) replaces the
-//! data, under the same rules as always.
+//! If the member knows what it has acknowledged, it keeps that promise through the resync: it votes only for a candidate
+//! that has as much. So one intact member is enough to heal a majority.
 
 use std::sync::Arc;
 
-use super::{CtxParts, Peer, RoleState};
+use super::pending_act::{PendingAct, Step};
+use super::{CtxParts, Peer, RoleState, Unusable};
+use crate::acts::Act;
+use crate::config::OnUnusable;
 use crate::effect::HaltReason;
+use crate::input::Damage;
 use crate::role::Role;
+use crate::time::Instant;
 
 impl Peer {
     /// What was read from disk cannot be used because of `why`.
-    pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String) {
+    pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String, damage: Option<Damage>) {
+        let policy = self.base.config.on_unusable;
+        let is_loading = matches!(self.role, RoleState::Loading);
+        let has_others = self.base.quorum().voters().into_iter().any(|id| id != self.base.my_id());
+        let may_heal = policy == OnUnusable::Resync && damage.is_some() && has_others;
         let leaderless = self.base.config.membership.is_none();
-        if !self.base.config.wait_unusable || leaderless || self.drain.is_some() {
+        if !may_heal && policy != OnUnusable::Wait || leaderless || self.drain.is_some() {
             return self.halt(parts, HaltReason::CorruptData(why));
         }
-        if !matches!(self.role, RoleState::Loading) {
+        if !is_loading {
             // The member reads its disk again, as after a start. If only writes fail, that finds no fault, and the member would
             // vote and fail again at once. That can keep the others from electing a leader, so it rests first.
             return self.give_up(parts, &why);
@@ -25,16 +34,37 @@ impl Peer {
         self.waiting.refuse_all(parts.out);
         self.kept_votes.clear();
         self.base.journal.mark_dirty();
-        self.role = RoleState::Unusable(why.into());
+        if let Some(damage) = &damage {
+            self.base.found_fence(damage.fence.clone());
+        }
+        let (promised, heals_at) =
+            (damage.and_then(|damage| damage.promised), may_heal.then_some(parts.now.mono));
+        self.role = RoleState::Unusable(Unusable { why: why.into(), promised, heals_at });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
         self.begin_act(parts);
     }
 
-    /// What is wrong with the data, while this member takes part in nothing because of it.
-    pub(super) fn unusable(&self) -> Option<Arc<str>> {
+    /// Set while this member takes part in nothing because of its data.
+    pub(super) const fn unusable(&self) -> Option<&Unusable> {
         match &self.role {
-            RoleState::Unusable(why) => Some(Arc::clone(why)),
+            RoleState::Unusable(unusable) => Some(unusable),
             _ => None,
         }
+    }
+
+    /// When [`Self::heal`] is due. A resync would remove a fence, so a fenced member waits.
+    pub(super) fn heal_deadline(&self) -> Option<Instant> {
+        let is_free = self.acting.is_none() && self.base.fence().is_none();
+        if is_free { self.unusable()?.heals_at } else { None }
+    }
+
+    /// Asks for a resync as an operator would. The rules for that keep the data until another member has as much.
+    pub(super) fn heal(&mut self, parts: &mut CtxParts<'_>) {
+        let RoleState::Unusable(unusable) = &mut self.role else { return };
+        unusable.heals_at =
+            Some(parts.now.mono.plus_ms(self.base.config.election_max_ms.min(self.base.config.tick_ms)));
+        let act = Act::Resync { reason: Arc::clone(&unusable.why) };
+        self.acting = Some(PendingAct { id: None, act, step: Step::Waiting });
+        self.begin_act(parts);
     }
 }

@@ -123,15 +123,6 @@ impl Inode {
             reserved: self.durable.len(),
         }
     }
-
-    /// Flips one bit, durably and in the cache. Only runs with a declared budget of damage call this.
-    pub(super) fn flip_bit(&mut self, at: usize, bit: u8) {
-        for side in [&mut self.cached, &mut self.durable] {
-            if let Some(byte) = side.get_mut(at) {
-                *byte ^= 1 << (bit % 8);
-            }
-        }
-    }
 }
 
 fn tear_one(durable: &mut Vec<u8>, change: Dirty, sector: usize, prng: &mut Prng) {

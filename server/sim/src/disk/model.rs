@@ -7,7 +7,7 @@
 //! - a full disk fails a write after the bytes that still fit; a failed write leaves its prefix behind;
 //! - a failed fsync loses some of what it should have kept, and is reported once; every process goes on reading it from the page
 //!   cache, as with ext4 and XFS, until a power cut;
-//! - bits flip only where [`Model::flip_bit`] is called, by runs that declare a budget for it.
+//! - durable files change only by the acts of the world, which keeps a budget for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -59,6 +59,10 @@ pub(super) struct Model {
     dark: bool,
     prng: Prng,
     pub(super) operations: u64,
+    /// Counts the starts of the machine.
+    pub(super) boot: i64,
+    /// A file, and the byte of it that cannot be read.
+    unreadable: Option<(u64, usize)>,
 }
 
 impl Model {
@@ -78,6 +82,8 @@ impl Model {
             dark: false,
             prng,
             operations: 0,
+            boot: 1,
+            unreadable: None,
         }
     }
 
@@ -139,6 +145,9 @@ impl Model {
     /// Copies cached bytes into `buf` and says how many there were.
     pub(super) fn read(&mut self, path: &str, inode: u64, at: usize, buf: &mut [u8]) -> io::Result<usize> {
         self.begin("read", path)?;
+        if self.unreadable.is_some_and(|(file, byte)| file == inode && (at..at + buf.len()).contains(&byte)) {
+            return Err(io::Error::other("input/output error"));
+        }
         let bytes = self.inodes.get(&inode).ok_or_else(|| missing(path))?.cached();
         let rest = bytes.get(at..).unwrap_or_default();
         let count = rest.len().min(buf.len());
@@ -148,6 +157,7 @@ impl Model {
 
     pub(super) fn write(&mut self, path: &str, inode: u64, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.begin("write", path)?;
+        self.unreadable.take_if(|(file, byte)| *file == inode && (at..at + bytes.len()).contains(byte));
         let room = self.room();
         let file = self.inodes.get_mut(&inode).ok_or_else(|| missing(path))?;
         if writes_nothing_anew() && file.reads_as(at, bytes) {
@@ -291,6 +301,7 @@ impl Model {
         self.forget_unreachable();
         self.recount();
         self.dark = false;
+        self.boot += 1;
         self.planned.clear();
     }
 
@@ -333,6 +344,33 @@ impl Model {
         self.used += bytes.len();
     }
 
+    pub(super) fn write_back(&mut self) {
+        self.changes.clear();
+        self.durable_names = self.names.clone();
+        self.inodes.values_mut().for_each(Inode::sync);
+        self.forget_unreachable();
+    }
+
+    pub(super) fn overwrite(&mut self, path: &str, bytes: &[u8]) {
+        if let Some(file) = self.names.get(path).and_then(|inode| self.inodes.get_mut(inode)) {
+            file.set_len(bytes.len());
+            file.write(0, bytes);
+            file.sync();
+            self.recount();
+        }
+    }
+
+    pub(super) fn delete(&mut self, path: &str) {
+        self.durable_names.remove(path);
+        if let Some(inode) = self.names.remove(path) {
+            self.release(inode);
+        }
+    }
+
+    pub(super) fn make_unreadable(&mut self, path: &str, at: usize) {
+        self.unreadable = self.names.get(path).map(|inode| (*inode, at));
+    }
+
     pub(super) const fn capacity(&self) -> Option<usize> {
         self.capacity
     }
@@ -363,15 +401,6 @@ impl Model {
 
     pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
         self.names.keys()
-    }
-
-    pub(super) fn flip_bit(&mut self, path: &str, at: usize, bit: u8) -> bool {
-        let found = self.names.get(path).and_then(|inode| self.inodes.get_mut(inode));
-        found.is_some_and(|file| {
-            let inside = at < file.cached().len();
-            file.flip_bit(at, bit);
-            inside
-        })
     }
 
     /// True if a power cut now could change the contents of `path`.

@@ -1,7 +1,7 @@
 //! EpochMonotonic: on disk, across any crash, `acceptedEpoch >= currentEpoch`, `acceptedEpoch >=` the epoch of the last logged
-//! transaction, and neither ever falls.
+//! transaction, and neither ever falls. EpochEntered: a member claims only a current epoch that it has entered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::Epoch;
 
@@ -12,6 +12,7 @@ use super::violation::Violation;
 #[derive(Debug, Default)]
 pub struct Epochs {
     seen: BTreeMap<i64, (Epoch, Epoch)>,
+    entered: BTreeSet<(i64, Epoch)>,
 }
 
 impl Epochs {
@@ -42,6 +43,19 @@ impl Epochs {
             ));
         }
         Ok(())
+    }
+
+    /// `node` begins to write `epoch` as its current one.
+    pub fn entering(&mut self, node: i64, epoch: Epoch) {
+        self.entered.insert((node, epoch));
+    }
+
+    /// A load of `node` has found this current epoch.
+    pub fn found(&self, node: i64, current: Epoch) -> Result<(), Violation> {
+        if current == Epoch::ZERO || self.entered.contains(&(node, current)) {
+            return Ok(());
+        }
+        Err(Violation::new("EpochEntered", format!("{node} claims epoch {current}, which it never entered")))
     }
 
     /// The member's directory was emptied by its operator.

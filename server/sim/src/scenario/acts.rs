@@ -183,10 +183,23 @@ impl Player {
 
     /// `damage N PATH AT`: one bit of byte AT of the newest file whose path contains PATH is another one for good.
     pub(super) fn damage(&mut self, id: i64, path: &str, at: usize) -> Step {
-        let disk = &self.world.node(id).disk;
-        let found = disk.paths().into_iter().rfind(|name| name.contains(path));
-        let damaged = found.is_some_and(|found| disk.flip_bit(&found, at, 0));
-        if damaged { Ok(()) } else { Err("there is no such byte".to_owned()) }
+        self.change_file(id, path, |bytes| bytes.get_mut(at).map(|byte| *byte ^= 1))
+    }
+
+    /// `shorten N PATH AT`: the file ends before that byte.
+    pub(super) fn shorten(&mut self, id: i64, path: &str, at: usize) -> Step {
+        self.change_file(id, path, |bytes| (at < bytes.len()).then(|| bytes.truncate(at)))
+    }
+
+    fn change_file(&mut self, id: i64, path: &str, change: impl FnOnce(&mut Vec<u8>) -> Option<()>) -> Step {
+        let node = self.world.node_mut(id);
+        let path =
+            node.disk.paths().into_iter().rfind(|name| name.contains(path)).ok_or("there is no such file")?;
+        let mut bytes = node.disk.durable_bytes(&path).unwrap_or_default();
+        change(&mut bytes).ok_or("there is no such byte")?;
+        node.disk.overwrite(&path, &bytes);
+        (node.damage.struck, node.damage.is_open, node.damage.file) = (true, true, Some((path, Some(bytes))));
+        Ok(())
     }
 
     /// `lose N PATH`: the node leaves the tree of N without a transaction, as if N had not applied its creation.

@@ -6,7 +6,7 @@
 //! one millisecond and every clock exact: order is the script's.
 
 use super::player::Player;
-use zk_core::config::{EpochSpan, Rules, Timing};
+use zk_core::config::{EpochSpan, OnUnusable, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::MS;
@@ -54,7 +54,7 @@ impl Player {
                 "purge" => options.purge = true,
                 "volume" => (options.volume, options.prealloc) = (Some(number(words.next())?), 0),
                 "keeper" => options.keeper = true,
-                "wait-unusable" => options.wait_unusable = true,
+                "wait-unusable" => options.on_unusable = OnUnusable::Wait,
                 // Empty directories without the marker that allows an empty database.
                 "bare" => bare = true,
                 other => return Err(format!("what is {other}?")),
@@ -124,6 +124,7 @@ fn plain(voters: u64) -> Options {
         proxied: false,
         keeper: false,
         plain_member: None,
+        damage: false,
         ..Options::swarm(0)
     }
 }

@@ -9,7 +9,7 @@
 //!   if it does not vote)
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
-//!   `cut-power N OP PATH [after COUNT]`, `damage N PATH AT` (one bit of a byte); an OP is the beginning of create, write, sync, rename, syncdir,
+//!   `cut-power N OP PATH [after COUNT]`, `damage N PATH AT` (one bit of a byte), `shorten N PATH AT`; an OP is the beginning of create, write, sync, rename, syncdir,
 //!   remove, resize or allocate
 //! - time: `run MS`, `settle`, `await LINE` (a line that begins so, packets as `3->1 NewLeader`)
 //! - assertions: `expect-leader N`, `expect-no-leader`, `expect-role N ROLE [serving]`, `expect-halt N REASON`,
@@ -46,7 +46,7 @@ impl Player {
             | "ask" => self.member_verb(verb, rest, later),
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
-            | "cut-power" | "damage" => self.disk_verb(verb, rest),
+            | "cut-power" | "damage" | "shorten" => self.disk_verb(verb, rest),
             "run" => {
                 self.pass(number(rest.first().copied())? * MS, |_| false);
                 Ok(())
@@ -122,6 +122,7 @@ impl Player {
                 self.cut_power(id, what, path, number(Some(count))?)
             }
             ("damage", [path, at]) => self.damage(id, path, number(Some(at))? as usize),
+            ("shorten", [path, at]) => self.shorten(id, path, number(Some(at))? as usize),
             _ => Err("not what this verb takes".to_owned()),
         }
     }

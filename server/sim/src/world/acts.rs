@@ -7,6 +7,7 @@ use zk_jute::ServerId;
 use super::World;
 use crate::clock::MS;
 use crate::event::{Event, Repair};
+use crate::node::Node;
 use crate::options::ActKind;
 use crate::storage::{FENCED, RESYNC};
 
@@ -96,7 +97,7 @@ impl World {
                     self.ask(leader, Act::Resign { successor: successor.map(ServerId) });
                 }
                 // A member without history has no vote. So none resyncs while another has lost its data.
-                ActKind::Resync if self.nodes.iter().any(|node| node.wiped) => {}
+                ActKind::Resync if self.nodes.iter().any(Node::lacks_data) => {}
                 ActKind::Resync => self.ask(id, Act::Resync { reason: "a whim".into() }),
             }
         }

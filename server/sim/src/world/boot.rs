@@ -57,6 +57,9 @@ impl World {
     }
 
     pub(super) fn boot_if_wanted(&mut self, id: i64) {
+        if self.now() < self.node(id).late {
+            return self.agenda.at(self.node(id).late, Event::Boot { node: id });
+        }
         if !self.node(id).is_up() && !self.node(id).stopped {
             self.boot(id);
         }
@@ -106,7 +109,11 @@ impl World {
     /// The core ended its process.
     pub(super) fn halted(&mut self, id: i64, reason: HaltReason) {
         self.note(&format!("{id} halt {reason:?}"));
-        if let HaltReason::CorruptData(text) = &reason {
+        // A member that is stopped while it cannot use its data says so with its exit code.
+        let is_excused = self.node(id).damage.struck && self.facts(id).is_some_and(|facts| facts.draining);
+        if let HaltReason::CorruptData(text) = &reason
+            && !is_excused
+        {
             let text = format!("{id} cannot read its own disk: {text}");
             self.oracles.check(Err(Violation::new("OwnDataIsReadable", text)));
         }
@@ -120,6 +127,7 @@ impl World {
         let node = self.node_mut(id);
         node.disk.wipe("/data/");
         node.wiped = true;
+        node.damage.file = None;
         self.oracles.wiped(id);
     }
 }

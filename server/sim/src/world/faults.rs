@@ -46,6 +46,7 @@ impl World {
             self.next_reconfig();
         }
         self.next_act();
+        self.next_damage();
     }
 
     /// Every fault ends, and everything that is down starts.
@@ -54,6 +55,7 @@ impl World {
         self.troubled = false;
         self.ambush = None;
         self.net.heal(now);
+        self.damage_many();
         for id in self.options.machines() {
             let node = self.node_mut(id);
             node.disk.limit(None);
@@ -320,10 +322,18 @@ impl World {
         self.agenda.after(delay, Event::Repair(Repair::QuickDisk(node)));
     }
 
-    /// One member at a time loses its disk: the next only after the last one has everything again.
     fn wipe_one(&mut self, node: i64) {
+        if self.may_lose_a_copy() {
+            self.kill(node, 0);
+            self.wipe(node);
+        }
+    }
+
+    /// One member at a time loses its data: the next only after the last one has everything again.
+    pub(super) fn may_lose_a_copy(&self) -> bool {
         let votes = |other: i64| self.options.rules.reconfig_enabled || self.options.is_voter(other);
-        let unsynced = self.nodes.iter().any(|other| (other.wiped || other.may_resync) && votes(other.id));
+        let unsynced =
+            self.nodes.iter().any(|other| (other.lacks_data() || other.may_resync) && votes(other.id));
         // A lone voter that loses its disk has lost the history: nothing could be asserted.
         let few = self.oracles.committed.fewest_voters() < 3;
         // A joining member may have no data yet. It counts as a lost copy until it takes part.
@@ -332,11 +342,7 @@ impl World {
         let asked = last.is_some_and(|asked| !matches!(asked.outcome, Outcome::Answered { .. }));
         let changing = asked || self.oracles.committed.is_changing();
         let new = self.oracles.committed.voters().iter().any(|voter| !self.node(*voter).has_served);
-        if unsynced || few || changing || new || self.oracles.committed.last() == zk_jute::Zxid::ZERO {
-            return;
-        }
-        self.kill(node, 0);
-        self.wipe(node);
+        !(unsynced || few || changing || new || self.oracles.committed.last() == zk_jute::Zxid::ZERO)
     }
 
     fn stall_client(&mut self) {

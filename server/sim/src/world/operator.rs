@@ -7,7 +7,7 @@ use super::World;
 use crate::client::Link;
 use crate::clock::MS;
 use crate::event::Event;
-use crate::node::server_line;
+use crate::node::{Node, server_line};
 
 impl World {
     pub(super) fn next_reconfig(&mut self) {
@@ -35,7 +35,7 @@ impl World {
             Link::Connecting => self.client_hangs_up(client),
             Link::Up if !self.clients[client].pending.is_empty() => self.client_hangs_up(client),
             // A joining member may have no data yet, and only one copy may be lost at a time.
-            Link::Up if self.nodes.iter().any(|node| node.wiped) => {}
+            Link::Up if self.nodes.iter().any(Node::lacks_data) => {}
             Link::Up => {
                 let request = self.random_reconfig();
                 self.client_requests(client, request);

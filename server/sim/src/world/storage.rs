@@ -81,6 +81,9 @@ impl World {
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
         self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { hold: Some(_), .. }));
+        if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
+            self.oracles.epochs.entering(id, *epoch);
+        }
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match op {
             PersistOp::Truncate { zxid } => ledger.doubt = Some(Doubt::Truncate(*zxid)),
@@ -98,6 +101,12 @@ impl World {
         if let Ok(done) = &result {
             self.account(id, op, done);
         }
+        if let Err(DiskError::Damaged(text, _)) = &result {
+            self.counters.refusals += 1;
+            if !self.node(id).damage.struck {
+                self.oracles.check(Err(Violation::new("OwnDataIsReadable", format!("{id}: {text}"))));
+            }
+        }
         self.check_epochs(id);
         self.persisted(id, io, result);
     }
@@ -110,6 +119,13 @@ impl World {
 
     /// The ledger follows an operation that is done.
     fn account(&mut self, id: i64, op: &PersistOp, done: &Persisted) {
+        let damage = &mut self.node_mut(id).damage;
+        damage.file.take_if(|(path, _)| match op {
+            PersistOp::WriteAcceptedEpoch(_) => path == ACCEPTED_EPOCH,
+            PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. } => path == CURRENT_EPOCH,
+            other => matches!(other, PersistOp::Load { .. }),
+        });
+        damage.is_open &= !matches!(op, PersistOp::Load { .. });
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match (op, done) {
             (PersistOp::Truncate { zxid }, _) => ledger.truncate(*zxid),
@@ -123,6 +139,7 @@ impl World {
 
     /// Recovery must find what was promised and nothing else, and make it durable before the member uses it.
     fn recovered(&mut self, id: i64, found: &Recovery) {
+        self.oracles.check(self.oracles.epochs.found(id, found.current));
         if found.resync.is_some() && found.no_history {
             // It may have served once more since the mark was asked for.
             self.node_mut(id).wiped = true;
@@ -151,8 +168,14 @@ impl World {
     /// Checks the durable epochs.
     pub(super) fn check_epochs(&mut self, id: i64) {
         let disk = &self.node(id).disk;
-        let read = |path| disk.durable_bytes(path).as_deref().and_then(epochs::parse);
-        let (accepted, current) = (read(ACCEPTED_EPOCH), read(CURRENT_EPOCH));
+        let ledger = self.oracles.ledgers.get(&id);
+        // A damaged file does not take back what the member has written into it.
+        let read = |path: &str, written| match (disk.durable_bytes(path), &self.node(id).damage.file) {
+            (bytes, Some((damaged, content))) if damaged == path && bytes == *content => written,
+            (bytes, _) => bytes.as_deref().and_then(epochs::parse),
+        };
+        let accepted = read(ACCEPTED_EPOCH, ledger.map(|ledger| ledger.accepted));
+        let current = read(CURRENT_EPOCH, ledger.map(|ledger| ledger.current));
         // For a moment only the quarantine has the epochs. The next process that reads the directory writes them
         // again first.
         if disk.durable_bytes(RESYNC).is_some() && (accepted.is_none() || current.is_none()) {
@@ -164,6 +187,9 @@ impl World {
     /// Checks DurableBeforeAck with the bytes: a store that starts from the durable data alone must find what was
     /// acknowledged.
     pub(super) fn check_durable(&mut self, id: i64, zxid: Zxid) {
+        if self.node(id).damage.is_open {
+            return;
+        }
         let copy = self.node(id).disk.durable_copy();
         let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
         let found = match storage.carry_out(&PersistOp::Load { hold: None, readers: false }) {

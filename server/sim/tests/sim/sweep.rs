@@ -39,6 +39,8 @@ fn the_core_passes_the_sweep() {
         ("long logs", counters.long_logs),
         ("snapshots", counters.snapshots),
         ("moved sessions", counters.moves),
+        ("damaged files", counters.damages),
+        ("refused loads", counters.refusals),
         ("expired sessions", counters.expired),
     ] {
         assert!(count * 50 >= seeds, "only {count} {what} in {seeds} seeds");
@@ -49,6 +51,15 @@ fn the_core_passes_the_sweep() {
 #[test]
 fn a_fence_that_is_written_during_a_drain_is_removed() {
     assert!(run(Options::swarm(1_500_046_849), false).violation.is_none());
+}
+
+/// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
+/// damaged log.
+#[test]
+fn a_resync_that_is_interrupted_keeps_the_promise() {
+    for seed in [902, 7_992] {
+        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
+    }
 }
 
 /// Faults: a resumption overtook a forwarded write of the session's earlier connection. A standalone server called a session

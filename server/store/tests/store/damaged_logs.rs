@@ -8,6 +8,7 @@ use zk_store::{MemDisk, Repair, Store, StoreError};
 #[test]
 fn an_unsynced_batch_that_reached_the_disk_out_of_order_is_cut_at_its_first_hole() {
     let disk = two_logs();
+    forget_promises(&disk);
     let mut data = read(&disk, "log.100000004");
     data[16..16 + record_len()].fill(0);
     write(&disk, "log.100000004", &data);
@@ -87,6 +88,7 @@ fn a_batch_that_lacks_whole_sectors_is_a_torn_tail() {
         store.append(zxid(1, counter), &txn_of(zxid(1, counter), data).bytes).expect("append");
     }
     store.sync().expect("sync");
+    forget_promises(&disk);
     let whole = read(&disk, "log.100000001");
     let end = log_len(&disk, "log.100000001");
     for first in 0..end / 512 {
@@ -119,6 +121,7 @@ fn a_record_that_was_never_written_to_its_end_is_looked_past_before_a_new_epoch(
     for cut in end - record_len() + 5..end {
         for zeros in [0, 200] {
             let disk = four_and_two();
+            forget_promises(&disk);
             let mut data = whole[..cut].to_vec();
             data.resize(cut + zeros, 0);
             write(&disk, "log.100000001", &data);

@@ -48,6 +48,7 @@ fn used_with_stale_marker() -> MemDisk {
     log(&mut store, 1, 1..=3);
     snapshot(&mut store, zxid(1, 2));
     place(&disk, IN_DATA_DIR);
+    lose(&disk, "promises");
     disk
 }
 

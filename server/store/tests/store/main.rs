@@ -12,6 +12,7 @@ mod keep;
 mod log_piece;
 mod member_files;
 mod operations;
+mod promises;
 mod recovery;
 mod resync;
 mod self_check;

@@ -335,6 +335,7 @@ fn append_fails_or_works(store: &mut Store<MemDisk>) {
 #[test]
 fn the_offline_check_names_damage_gaps_and_bad_epochs() {
     let (disk, _) = history();
+    forget_promises(&disk);
     flip(&disk, "snapshot.100000004", 40);
     flip(&disk, "log.100000005", 40);
     write(&disk, "currentEpoch", b"9");

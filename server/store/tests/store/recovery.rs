@@ -39,6 +39,7 @@ fn a_torn_record_at_the_end_of_the_newest_log_is_cut_wherever_it_is_torn() {
     let third = whole - record_len();
     for cut in third + 8..whole {
         let disk = two_logs();
+        forget_promises(&disk);
         let data = read(&disk, "log.100000004")[..cut].to_vec();
         write(&disk, "log.100000004", &data);
         let (_, found) = recovered(&disk);
@@ -58,6 +59,8 @@ fn every_flipped_bit_of_the_last_record_is_noticed() {
     for offset in whole - record_len()..whole {
         let disk = two_logs();
         flip(&disk, "log.100000004", offset);
+        refused(&disk);
+        forget_promises(&disk);
         let (_, found) = recovered(&disk);
         assert_eq!(found.last_logged, zxid(1, 5), "flipped at {offset}");
         assert_eq!(found.repairs.len(), 1);
@@ -332,11 +335,13 @@ fn leftovers_of_interrupted_writes_are_removed_and_reported() {
 #[test]
 fn accepted_below_current_or_below_the_log_is_raised_on_disk() {
     let disk = two_logs();
+    forget_promises(&disk);
     write(&disk, "currentEpoch", b"3\n");
     let (_, found) = recovered(&disk);
     assert_eq!((found.accepted, found.current), (Epoch::new(3), Epoch::new(3)));
     assert_eq!(read(&disk, "acceptedEpoch"), b"3");
     assert!(matches!(found.repairs[..], [Repair::AcceptedRaised { to, .. }] if to == Epoch::new(3)));
+    forget_promises(&disk);
     write(&disk, "acceptedEpoch", b"0");
     write(&disk, "currentEpoch", b"0");
     let (_, found) = recovered(&disk);
@@ -346,6 +351,7 @@ fn accepted_below_current_or_below_the_log_is_raised_on_disk() {
 #[test]
 fn an_unreadable_epoch_file_is_named_with_its_content() {
     let disk = two_logs();
+    forget_promises(&disk);
     write(&disk, "acceptedEpoch", b"");
     assert!(refused(&disk).to_string().contains("acceptedEpoch"));
     write(&disk, "acceptedEpoch", b"7");

@@ -110,7 +110,7 @@ fn epoch_files_that_cannot_be_read_do_not_keep_a_member_from_beginning_again() {
         zk_store::DiskFile::write_at(&mut file, 0, b"rubbish").expect("write");
     }
     let found = store.recover(Image::default).expect("recover");
-    assert_eq!((found.accepted, found.current, found.no_history), (Epoch::new(3), Epoch::ZERO, true));
+    assert_eq!((found.accepted, found.current, found.no_history), (Epoch::new(3), Epoch::new(3), true));
 }
 
 /// Disk operations of a whole resync in which nothing fails.

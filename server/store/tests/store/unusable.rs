@@ -41,6 +41,7 @@ fn member_two() -> MemDisk {
 #[test]
 fn data_that_cannot_be_used_takes_marks_and_nothing_else() {
     let disk = member_two();
+    forget_promises(&disk);
     put(&disk, "/data/version-2/acceptedEpoch", "five");
     let mut store = Store::open(disk.clone(), of_member(2));
     store.fence("").expect_err("not read yet");

@@ -112,6 +112,13 @@ impl Member {
     }
 
     /// Clears the log of earlier processes.
+    /// Makes its data that of a Java server or of an earlier release.
+    pub fn forget_promises(&self) {
+        for record in ["promises", "promises-copy"] {
+            fs::remove_file(self.data().join("version-2").join(record)).expect("the record of promises");
+        }
+    }
+
     pub fn forget_log(&self) {
         self.log.lock().expect("log").clear();
     }

@@ -5,14 +5,21 @@ use std::sync::Arc;
 
 use zk_jute::Zxid;
 
-use super::Ctx;
 use super::load_state::LoadState;
+use super::{Base, Ctx};
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation};
 use crate::input::Recovery;
 use crate::mutants::mutant;
 use crate::zab::io_stream::{Completed, IoKind};
 use crate::zab::resync_state::Resync;
+
+impl Base {
+    /// The disk was read, and nothing of it can be used but the fence.
+    pub(crate) fn found_fence(&mut self, fence: Option<Arc<str>>) {
+        self.fence = fence;
+    }
+}
 
 impl Ctx<'_> {
     /// Updates the state in memory to what is durable now (invariant 3), whichever role asked for the operation.
@@ -76,7 +83,7 @@ impl Ctx<'_> {
         let base = &mut *self.base;
         base.epochs.accepted = recovery.accepted;
         base.epochs.current = recovery.current;
-        base.no_history = recovery.no_history;
+        (base.no_history, base.owed) = (recovery.no_history, recovery.owed);
         base.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
         base.resync = Resync::found(recovery.resync.take(), recovery.no_history, base.resync.take());
         base.snapshots.lacks(!recovery.tail.is_empty());

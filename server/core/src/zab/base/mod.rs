@@ -32,7 +32,7 @@ use crate::Shared;
 use crate::acts::Mark;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
 use crate::effect::{ClientMessage, Effect, EndCause, Observation, PersistOp, Sink};
-use crate::input::{LinkId, Room};
+use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::time::{AwakeClock, Instant, Now};
@@ -104,6 +104,8 @@ pub(crate) struct Base {
     /// `digest_mismatches` when the present tree was adopted.
     mismatches_before_tree: u64,
     no_history: bool,
+    /// Counts only with `no_history`.
+    owed: Option<Promised>,
     fence: Option<Arc<str>>,
     /// Room on the disk.
     pub room: Room,
@@ -157,6 +159,7 @@ impl Base {
             digest_mismatches: 0,
             mismatches_before_tree: 0,
             no_history: false,
+            owed: None,
             fence: None,
             room: Room::Enough,
             space_for_data: u64::MAX,
@@ -203,6 +206,12 @@ impl Base {
     /// True if this member may claim no history, not even an empty one, and therefore does not vote (invariant 9).
     pub(crate) const fn no_history(&self) -> bool {
         self.no_history
+    }
+
+    /// What this member had promised before it set its damaged data aside, until it has a leader's (invariant 26).
+    pub(crate) fn owed(&self) -> Option<Promised> {
+        let owed = self.owed.filter(|_| self.no_history && !mutant!("damaged_members_do_not_vote"))?;
+        Some(if mutant!("damaged_members_vote_for_any") { Promised::default() } else { owed })
     }
 
     /// The reason of an operator's fence, as durable on disk.

@@ -47,7 +47,7 @@ fn config(voters: i64) -> PeerConfig {
         leader_serves: true,
         hold_connections: true,
         observer_master: false,
-        wait_unusable: false,
+        on_unusable: crate::config::OnUnusable::Exit,
         epoch_span: EpochSpan::default(),
         memory: MemoryBudget::default(),
         intake: IntakeLimits::default(),

@@ -306,11 +306,12 @@ impl Learner {
     /// being ahead. The member makes that check itself, with the leader's vote.
     fn claimed_zxid(&self, ctx: &Ctx<'_>) -> Zxid {
         let last = ctx.base.votable_zxid();
-        if !ctx.base.needs_image() || last == Zxid::NONE {
-            return last;
-        }
-        let ahead =
-            (i64::from(ctx.base.epochs().current.get()), last) > (self.vote.peer_epoch, self.vote.zxid);
+        let (epoch, zxid) = match ctx.base.owed() {
+            Some(owed) => owed,
+            None if ctx.base.needs_image() && last != Zxid::NONE => (ctx.base.epochs().current, last),
+            None => return last,
+        };
+        let ahead = (i64::from(epoch.get()), zxid) > (self.vote.peer_epoch, self.vote.zxid);
         if ahead || self.observer { Zxid::NONE } else { IMAGE_WANTED }
     }
 

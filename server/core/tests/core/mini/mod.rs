@@ -85,7 +85,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         leader_serves: true,
         hold_connections: true,
         observer_master: true,
-        wait_unusable: true,
+        on_unusable: zk_core::config::OnUnusable::Wait,
         epoch_span: EpochSpan::default(),
         memory: MemoryBudget::default(),
         intake: IntakeLimits::default(),
@@ -524,6 +524,7 @@ impl Disk {
             accepted: self.accepted,
             current: self.current,
             no_history: false,
+            owed: None,
             fence: None,
             resync: None,
         }

@@ -167,6 +167,12 @@ pub(crate) fn remove(disk: &MemDisk, name: &str) {
     disk.sync_dir(&path("")).expect("sync the directory");
 }
 
+/// Makes it the directory of a Java server or of an earlier release.
+pub(crate) fn forget_promises(disk: &MemDisk) {
+    remove(disk, "promises");
+    remove(disk, "promises-copy");
+}
+
 /// Flips one bit of a file.
 pub(crate) fn flip(disk: &MemDisk, name: &str, offset: usize) {
     let mut data = read(disk, name);

@@ -1,0 +1,128 @@
+//! Damage at rest: a disk changes files that were durable.
+//!
+//! The promise of the server is the oracle. If each acknowledged write has one intact copy, none is lost, and the ensemble
+//! serves again without an operator. So damage strikes only where such a copy remains, and no other oracle is relaxed.
+
+use zk_jute::Zxid;
+
+use super::World;
+use crate::clock::MS;
+use crate::event::Event;
+use crate::storage::{CURRENT_EPOCH, DATA_DIR};
+
+/// Bytes that a zeroed block takes. Files are small here.
+const BLOCK: usize = 64;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Harm {
+    FlippedBit,
+    ZeroedBlock,
+    Cut,
+    Deletion,
+    StaleCopy,
+    ReadError,
+}
+
+const HARMS: [Harm; 6] =
+    [Harm::FlippedBit, Harm::ZeroedBlock, Harm::Cut, Harm::Deletion, Harm::StaleCopy, Harm::ReadError];
+
+impl World {
+    pub(super) fn next_damage(&mut self) {
+        if self.options.damage {
+            let delay = self.damage_prng.between(100, 1_000) * MS;
+            self.agenda.after(delay, Event::Damage);
+        }
+    }
+
+    /// Damages one member at a time, beside all other faults. It runs on, or its process ends first.
+    pub(super) fn random_damage(&mut self) {
+        if !self.troubled {
+            return;
+        }
+        self.next_damage();
+        let id = self.damage_prng.between(1, self.nodes.len() as u64) as i64;
+        if self.may_lose_a_copy() && self.is_at_rest(id) {
+            if self.damage_prng.chance(500) {
+                self.kill(id, 0);
+            }
+            self.damage(id);
+        }
+        for node in self.nodes.iter_mut().filter(|_| self.damage_prng.chance(500)) {
+            let read = |path: String| Some((path.clone(), node.disk.durable_bytes(&path)?));
+            node.damage.earlier = node.disk.paths().into_iter().filter_map(read).collect();
+        }
+    }
+
+    /// All processes end, and any number of disks is damaged. The voter with the newest history stays intact, and starts last.
+    pub(super) fn damage_many(&mut self) {
+        if !self.options.damage || !self.may_lose_a_copy() || self.damage_prng.chance(400) {
+            return;
+        }
+        let history = |id: &i64| {
+            let ledger = self.oracles.ledgers.get(id);
+            ledger.map(|ledger| (ledger.current, ledger.durable_last())).unwrap_or_default()
+        };
+        let voters = self.oracles.committed.voters();
+        let Some(intact) = voters.iter().copied().max_by_key(history) else { return };
+        // A cut or an installation that has failed half way leaves the history of a member open.
+        if self.oracles.ledgers.values().any(|ledger| ledger.doubt.is_some()) {
+            return;
+        }
+        for id in self.options.machines() {
+            let strikes = id != intact && self.is_at_rest(id) && self.damage_prng.chance(900);
+            self.kill(id, 0);
+            if strikes {
+                self.damage(id);
+            }
+        }
+        self.node_mut(intact).late = self.now() + self.damage_prng.below(1_500) * MS;
+        self.counters.outages += 1;
+    }
+
+    /// True if the member runs with files that it has read, and that no damage has struck yet.
+    fn is_at_rest(&self, id: i64) -> bool {
+        let node = self.node(id);
+        let is_loaded = self.facts(id).is_some_and(|facts| facts.zxid_logged > Zxid::ZERO);
+        let is_changing = self.oracles.ledgers.get(&id).is_some_and(|ledger| ledger.doubt.is_some());
+        is_loaded && !is_changing && !node.damage.struck && !node.disk.is_dark()
+    }
+
+    fn damage(&mut self, id: i64) {
+        let disk = self.node(id).disk.clone();
+        // The damage comes more than a second after the last write, so the record of promises is durable.
+        disk.write_back();
+        let mut files = disk.paths();
+        files.retain(|path| path.starts_with(&format!("{DATA_DIR}/version-2/")) && !path.contains("/."));
+        // Most files are old, and a start needs the last logs and the epochs.
+        let logs: Vec<&String> = files.iter().filter(|path| path.contains("/log.")).rev().collect();
+        let needed = match self.damage_prng.below(10) {
+            0..3 => logs.first().copied(),
+            3..5 => logs.get(1).copied(),
+            5..7 => files.iter().find(|path| *path == CURRENT_EPOCH),
+            _ => None,
+        };
+        let Some(path) = needed.or_else(|| self.damage_prng.pick(&files)).cloned() else { return };
+        let mut bytes = disk.durable_bytes(&path).unwrap_or_default();
+        let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let at = self.damage_prng.below(used.max(1) as u64) as usize;
+        let harm = *self.damage_prng.pick(&HARMS).unwrap_or(&Harm::Cut);
+        match harm {
+            Harm::FlippedBit => {
+                bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 1 << self.damage_prng.below(8))
+            }
+            Harm::ZeroedBlock => {
+                bytes.iter_mut().skip(at - at % BLOCK).take(BLOCK).for_each(|byte| *byte = 0)
+            }
+            Harm::Cut => bytes.truncate(at),
+            Harm::StaleCopy => bytes = self.node(id).damage.earlier.get(&path).cloned().unwrap_or_default(),
+            Harm::Deletion => disk.delete(&path),
+            Harm::ReadError => disk.make_unreadable(&path, at),
+        }
+        disk.overwrite(&path, &bytes);
+        self.note(&format!("damage {harm:?} {id} {path} at {at}"));
+        let damage = &mut self.node_mut(id).damage;
+        (damage.struck, damage.is_open) = (true, true);
+        damage.file = Some((path.clone(), disk.durable_bytes(&path)));
+        self.counters.damages += 1;
+    }
+}

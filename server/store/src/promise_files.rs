@@ -1,0 +1,114 @@
+//! The two files with the [`Promises`] of a member.
+//!
+//! Both are overwritten in place, one after the other, so a crash leaves at least one intact. After each fsync of the log,
+//! only the first gets the new zxid, without an fsync of its own. It is beside the logs, so that a snapshot of their volume
+//! never has it ahead of them.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use zk_jute::Zxid;
+
+use crate::config::StoreConfig;
+use crate::disk::{Disk, DiskFile};
+use crate::error::StoreError;
+use crate::files;
+use crate::names::{Layout, PROMISES, PROMISES_COPY};
+use crate::promises::{PromiseWriter, Promises, Stage};
+use crate::store::Store;
+
+pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
+    [layout.log_dir.join(PROMISES), layout.snap_dir.join(PROMISES_COPY)]
+}
+
+/// The later of the two copies.
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) promises: Promises,
+    pub(crate) path: PathBuf,
+    /// It is the first copy, which follows each fsync of the log.
+    pub(crate) is_first: bool,
+    /// A tool has copied it here, perhaps at another moment than the logs.
+    pub(crate) is_copied: bool,
+}
+
+/// A copy that cannot be read counts as absent.
+pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
+    let copies = paths(layout).into_iter().enumerate().filter_map(|(at, path)| {
+        let (promises, file) = Promises::decode(&files::read_small_bytes(disk, &path).ok()??)?;
+        let is_copied = disk.identity(&path).is_some_and(|identity| identity != file);
+        Some(Found { promises, path, is_first: at == 0, is_copied })
+    });
+    copies.max_by_key(|found| (found.promises.generation, found.promises.durable, found.is_first))
+}
+
+/// Makes the zxid in the record durable. Call it about once a second while the log grows, from any thread: a power cut
+/// takes the zxids since the last call, and damage to those transactions then looks like a torn write.
+///
+/// # Errors
+/// The file cannot be opened or synced. The record is then older than it could be, which is safe.
+pub fn sync_promises<D: Disk>(disk: &D, cfg: &StoreConfig) -> io::Result<()> {
+    let [first, _] = paths(&Layout::new(cfg));
+    match disk.open(&first, true) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        opened => opened?.sync(),
+    }
+}
+
+impl<D: Disk> Store<D> {
+    /// Changes the record in both files, durably.
+    pub(crate) fn promise(&mut self, change: impl FnOnce(&mut Promises)) -> Result<(), StoreError> {
+        let Some(mut next) = self.record.promises.clone() else { return Ok(()) };
+        change(&mut next);
+        next.generation = next.generation.saturating_add(1);
+        next.boot = self.disk.boot().unwrap_or(0);
+        let [first, second] = paths(&self.layout);
+        // Only the first copy has the last zxid, so it must not be torn before the second has it too.
+        self.write_copy(&second, &next)?;
+        self.record.first = self.write_copy(&first, &next)?;
+        self.record.promises = Some(next);
+        Ok(())
+    }
+
+    /// The log is durable up to `zxid`. Call this before the member acknowledges it.
+    pub(crate) fn promise_logged(&mut self, zxid: Zxid) -> Result<(), StoreError> {
+        let PromiseWriter { promises: Some(promises), first } = &mut self.record else { return Ok(()) };
+        if promises.durable >= zxid {
+            return Ok(());
+        }
+        (promises.durable, promises.stage) = (zxid, Stage::Running);
+        let Some((file, identity)) = first else { return Ok(()) };
+        file.write_at(0, &promises.encode(*identity))
+            .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))
+    }
+
+    /// Starts a record, or goes on with one. With `forceSync=no` it removes the files, which would fall behind.
+    pub(crate) fn begin_promises(&mut self, promises: Promises) -> Result<(), StoreError> {
+        if self.cfg.force_sync {
+            self.record = PromiseWriter::of(Some(promises));
+            return self.promise(|_| {});
+        }
+        self.record = PromiseWriter::of(None);
+        paths(&self.layout).iter().try_for_each(|path| files::remove_durably(&self.disk, path).map(drop))
+    }
+
+    /// Returns `None` if the disk has no room for a copy that does not exist: a member must start on a full disk.
+    fn write_copy(&self, path: &Path, promises: &Promises) -> Result<Option<(D::File, i64)>, StoreError> {
+        let write = |mut file: D::File| {
+            let identity = self.disk.identity(path).unwrap_or(0);
+            file.write_at(0, &promises.encode(identity)).map_err(StoreError::io(path, "write"))?;
+            file.sync().map_err(StoreError::sync(path))?;
+            Ok(Some((file, identity)))
+        };
+        let is_new = !files::exists(&self.disk, path)?;
+        let opened = if is_new { self.disk.create(path) } else { self.disk.open(path, true) };
+        match opened.map_err(StoreError::io(path, "open")).and_then(write) {
+            // A file that is cut off, or on a file system that copies on write, needs space too. An older record must not stay.
+            Err(StoreError::NoSpace { .. }) => files::remove_durably(&self.disk, path).map(|_| None),
+            Ok(written) if is_new => {
+                files::sync_dir(&self.disk, path.parent().unwrap_or(path)).map(|()| written)
+            }
+            other => other,
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! The record of what a member has promised, and its bytes. No I/O.
+//!
+//! Upstream's files cannot tell a torn tail from damage, a lost log from none, or a flipped bit from another epoch. This
+//! record can, because it has a checksum and is written apart from them.
+
+use bytes::Bytes;
+use zk_jute::{Epoch, Reader, Writer, Zxid};
+
+/// "ZKP1".
+const MAGIC: i32 = 0x5a4b_5031;
+/// A member writes a snapshot soon after each start, so a recovery rarely crosses more than one such end.
+const EPOCH_ENDS_MAX: usize = 8;
+/// Every record has this length, so it is overwritten in place and needs no new space.
+pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 3 * 8 + EPOCH_ENDS_MAX * 8 + 4;
+
+/// What the member did when it wrote the record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Stage {
+    #[default]
+    Running = 0,
+    /// It has stopped in good order, and has written the mark `clean`.
+    Stopped = 1,
+    /// Its data is damaged or set aside. It owes the history up to `current` and `durable` until it has a leader's.
+    Owing = 2,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Promises {
+    /// Rises with each durable write. Of two copies, the later one counts.
+    pub(crate) generation: i64,
+    pub(crate) stage: Stage,
+    pub(crate) accepted: Epoch,
+    pub(crate) current: Epoch,
+    /// The log was durable up to here. After a power cut it may have been durable further.
+    pub(crate) durable: Zxid,
+    /// The last transactions of logs after which the next log begins a new epoch. No zxid shows a loss there.
+    pub(crate) epoch_ends: Vec<Zxid>,
+    /// See [`crate::Disk::boot`]; 0 if it is not known.
+    pub(crate) boot: i64,
+}
+
+impl Promises {
+    pub(crate) fn add_epoch_end(&mut self, end: Zxid) {
+        self.epoch_ends.retain(|earlier| *earlier < end);
+        if self.epoch_ends.len() == EPOCH_ENDS_MAX {
+            self.epoch_ends.remove(0);
+        }
+        self.epoch_ends.push(end);
+    }
+
+    /// A member that owes its history goes on owing it.
+    pub(crate) fn stop(&mut self) {
+        if self.stage == Stage::Running {
+            self.stage = Stage::Stopped;
+        }
+    }
+
+    /// Takes back what was promised after `zxid`.
+    pub(crate) fn lower_to(&mut self, zxid: Zxid) {
+        self.durable = self.durable.min(zxid);
+        self.epoch_ends.retain(|end| *end < zxid);
+    }
+
+    /// `file`: see [`crate::Disk::identity`].
+    pub(crate) fn encode(&self, file: i64) -> Vec<u8> {
+        let body = Writer::build(|writer| {
+            writer.i32(MAGIC);
+            writer.i64(self.generation);
+            for number in [self.stage as u32, self.accepted.get(), self.current.get()] {
+                writer.i32(number.cast_signed());
+            }
+            let ends = (0..EPOCH_ENDS_MAX).map(|at| self.epoch_ends.get(at).map_or(0, |end| end.0));
+            for number in [self.durable.0, self.boot, file].into_iter().chain(ends) {
+                writer.i64(number);
+            }
+        });
+        [&body[..], &crc32fast::hash(&body).to_be_bytes()].concat()
+    }
+
+    /// The record, and the identity of the file that it was written to. `None` if the bytes are no record.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<(Self, i64)> {
+        let (body, checksum) = bytes.get(..LEN)?.split_last_chunk::<4>()?;
+        let mut reader = Reader::new(Bytes::copy_from_slice(body));
+        if crc32fast::hash(body) != u32::from_be_bytes(*checksum) || reader.i32().ok()? != MAGIC {
+            return None;
+        }
+        let generation = reader.i64().ok()?;
+        let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
+        let stage = *stages.get(usize::try_from(reader.i32().ok()?).ok()?)?;
+        let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
+        let (accepted, current) = (epoch()?, epoch()?);
+        let (durable, boot, file) = (Zxid(reader.i64().ok()?), reader.i64().ok()?, reader.i64().ok()?);
+        let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
+        let epoch_ends = ends.map(Zxid).collect();
+        let promises = Self { generation, stage, accepted, current, durable, epoch_ends, boot };
+        (current <= accepted).then_some((promises, file))
+    }
+}
+
+/// The record of a store, and its first copy for the writes after each fsync.
+pub(crate) struct PromiseWriter<F> {
+    /// `None` before a recovery, and with `forceSync=no`, which promises nothing.
+    pub(crate) promises: Option<Promises>,
+    /// With the identity of the file.
+    pub(crate) first: Option<(F, i64)>,
+}
+
+impl<F> PromiseWriter<F> {
+    pub(crate) const fn of(promises: Option<Promises>) -> Self {
+        Self { promises, first: None }
+    }
+}
+
+/// Damage to a directory that was in order when this server last used it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Damage {
+    /// The current epoch and the last zxid that the member may have acknowledged. `None` if that is not known: the end
+    /// of the log is lost, and a power cut may have set the record back.
+    pub promised: Option<(Epoch, Zxid)>,
+    /// As [`crate::Recovered::fence`].
+    pub fence: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample() -> Promises {
+        Promises {
+            generation: 7,
+            stage: Stage::Stopped,
+            accepted: Epoch::new(3),
+            current: Epoch::new(2),
+            durable: Zxid(0x2_0000_0009),
+            epoch_ends: vec![Zxid(0x1_0000_0005)],
+            boot: 0x11,
+        }
+    }
+
+    #[test]
+    fn the_format_stays_as_it_was_first_written() {
+        let hex: String = sample().encode(0x22).iter().map(|byte| format!("{byte:02x}")).collect();
+        let head = "5a4b5031 0000000000000007 00000001 00000003 00000002 0000000200000009 0000000000000011 \
+                    0000000000000022 0000000100000005";
+        assert_eq!(hex, format!("{}{}add518e3", head.replace(' ', ""), "0".repeat(7 * 16)));
+        assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
+    }
+
+    #[test]
+    fn no_flipped_bit_and_no_cut_is_a_record() {
+        let whole = sample().encode(0);
+        assert_eq!(whole.len(), LEN);
+        for bit in 0..8 * LEN {
+            let mut bytes = whole.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!((Promises::decode(&bytes), Promises::decode(&whole[..bit / 8])), (None, None));
+        }
+        assert_eq!(Promises::decode(&[0; LEN]), None);
+    }
+}

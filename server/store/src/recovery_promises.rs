@@ -1,0 +1,176 @@
+//! Compares a directory with the record of its promises.
+//!
+//! Files that contradict the record are damaged, with three exceptions. Another server, which does not know the record,
+//! has gone on with the directory. A user has replaced the files with a backup. Or a user has removed the mark that a
+//! refusal named.
+
+use zk_jute::{Epoch, Zxid};
+
+use crate::disk::Disk;
+use crate::error::{NOT_ON_A_MEMBER, StoreError};
+use crate::files::{self, Marker};
+use crate::log_reader::{LogReader, Opened};
+use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
+use crate::promise_files::{self, Found};
+use crate::promises::{Damage, Promises, Stage};
+use crate::recovery_epochs::{EpochFile, read_epoch};
+use crate::recovery_stop::is_replaced_since;
+use crate::store::Store;
+use crate::{log_volume, mutants};
+
+/// A record that still holds for its directory.
+#[derive(Debug)]
+pub(crate) struct Binding {
+    /// With the epochs that count.
+    pub(crate) promises: Promises,
+    /// What `acceptedEpoch` and `currentEpoch` hold.
+    pub(crate) epoch_files: [EpochFile; 2],
+    /// A user has accepted the loss of transactions, or the data is set aside.
+    waived: bool,
+    /// No later zxid can have been acknowledged.
+    is_exact: bool,
+    is_first: bool,
+}
+
+impl Binding {
+    /// `last` is the end of the history. Returns `None` if the record does not hold any more.
+    pub(crate) fn of<D: Disk>(disk: &D, layout: &Layout, last: Zxid) -> Result<Option<Self>, StoreError> {
+        let Some(Found { mut promises, path, is_first, is_copied }) = promise_files::read(disk, layout)
+        else {
+            return Ok(None);
+        };
+        let epoch_files = [ACCEPTED_EPOCH, CURRENT_EPOCH].map(|name| {
+            read_epoch(disk, layout.in_snap_dir(name))
+                .unwrap_or_else(|error| EpochFile::Unreadable(error.to_string()))
+        });
+        let [accepted, current] = epoch_files.each_ref().map(EpochFile::or_zero);
+        // One damaged file cannot show either sign.
+        let went_on = last.epoch() > promises.accepted || accepted > promises.accepted && current == accepted;
+        let differs = last < promises.durable || (accepted, current) != (promises.accepted, promises.current);
+        if went_on || differs && (is_copied || is_replaced_since(disk, layout, &path)?) {
+            return Ok(None);
+        }
+        // A higher accepted epoch only costs an election. A log with a transaction of an epoch has the history of its leader.
+        promises.accepted = promises.accepted.max(accepted);
+        if current > promises.current && (current <= last.epoch() || mutants::is_active("epoch_file_trusted"))
+        {
+            (promises.accepted, promises.current) = (promises.accepted.max(current), current);
+        }
+        let clean = files::read_marker(disk, layout.in_snap_dir(CLEAN));
+        let unmarked = promises.stage == Stage::Stopped && matches!(clean, Ok(Marker::Absent));
+        // `log_volume` decides about a new `dataLogDir`.
+        let new_volume = layout.split() && !is_first && files::list_logs(disk, layout)?.is_empty();
+        let is_aside = promises.stage == Stage::Owing
+            && last == Zxid::ZERO
+            && files::exists(disk, &layout.data_root.join(RESYNC))?;
+        let is_exact = match promises.stage {
+            Stage::Running => is_first && disk.boot() == Some(promises.boot),
+            Stage::Stopped => matches!(clean, Ok(Marker::At(zxid)) if zxid == promises.durable),
+            Stage::Owing => true,
+        };
+        Ok(Some(Self {
+            promises,
+            epoch_files,
+            waived: unmarked || new_volume || is_aside,
+            is_exact,
+            is_first,
+        }))
+    }
+
+    /// Refuses a history that lacks transactions which were durable. It begins after the snapshot `from`, ends at `last`,
+    /// and goes on in a new log and epoch after each of `epoch_ends`.
+    pub(crate) fn check(
+        &self,
+        layout: &Layout,
+        (from, last): (Zxid, Zxid),
+        epoch_ends: &[Zxid],
+    ) -> Result<(), StoreError> {
+        let durable = self.promises.durable;
+        let is_lost = |end: &&Zxid| (from..last).contains(end) && !epoch_ends.contains(end);
+        let lost = match self.promises.epoch_ends.iter().find(is_lost) {
+            _ if self.waived || mutants::is_active("promises_ignored") => return Ok(()),
+            Some(end) if !mutants::is_active("epoch_ends_ignored") => {
+                format!("the logs go on in a new epoch, but not after {end} as they were written")
+            }
+            _ if last >= durable => return Ok(()),
+            _ => format!("the history ends at {last}, and this member has logged {durable}"),
+        };
+        let [first, second] = promise_files::paths(layout);
+        let what = format!(
+            "{lost}, so a log is damaged or missing. Put it back. To start without these writes, remove {} and {}. \
+             {NOT_ON_A_MEMBER}",
+            first.display(),
+            second.display()
+        );
+        Err(StoreError::refused(&layout.log_dir, what))
+    }
+
+    /// The record after a recovery that has found the history up to `last`.
+    fn recovered(mut self, last: Zxid) -> Promises {
+        if self.waived {
+            self.promises.epoch_ends.clear();
+        }
+        self.promises.lower_to(last);
+        Promises { stage: Stage::Running, durable: last, ..self.promises }
+    }
+}
+
+impl<D: Disk> Store<D> {
+    /// What is known of the damage after a recovery was refused. `None` if the cause may be a wrong setting.
+    pub fn damage(&self) -> Option<Damage> {
+        self.damage.as_ref().map(|(damage, _)| damage.clone())
+    }
+
+    /// Writes the record of a directory that is recovered. Returns what the member owes if it has no history.
+    pub(crate) fn renew_promises(
+        &mut self,
+        binding: Option<Binding>,
+        last: Zxid,
+        no_history: bool,
+    ) -> Result<Option<(Epoch, Zxid)>, StoreError> {
+        let promises = match binding {
+            Some(binding) if binding.promises.stage == Stage::Owing && no_history => binding.promises,
+            Some(binding) => binding.recovered(last),
+            None => Promises { durable: last, ..Promises::default() },
+        };
+        let owed = (promises.stage == Stage::Owing).then_some((self.current, promises.durable));
+        let generation = self.record.promises.as_ref().map_or(0, |earlier| earlier.generation);
+        self.begin_promises(Promises {
+            generation,
+            accepted: self.accepted,
+            current: self.current,
+            ..promises
+        })?;
+        Ok(owed)
+    }
+
+    /// Returns the damage, and the record that the member keeps when it sets its data aside.
+    pub(crate) fn assess_damage(&self) -> Option<(Damage, Option<Promises>)> {
+        log_volume::check(&self.disk, &self.layout).ok()?;
+        let seen = self.last_intact().ok();
+        let binding = Binding::of(&self.disk, &self.layout, seen.unwrap_or_default()).ok()??;
+        let Binding { mut promises, is_exact, is_first, .. } = binding;
+        // If the log reaches the record, its end is as certain as that of an intact log.
+        let is_known = is_exact || is_first && seen >= Some(promises.durable);
+        promises.durable = promises.durable.max(seen.unwrap_or_default());
+        promises.stage = Stage::Owing;
+        promises.epoch_ends.clear();
+        let owed = is_known.then_some(promises);
+        let promised = owed.as_ref().map(|owed| (owed.current, owed.durable));
+        Some((Damage { promised, fence: self.read_fence().ok()? }, owed))
+    }
+
+    /// The highest zxid of a snapshot or of an intact record, also behind damage.
+    fn last_intact(&self) -> Result<Zxid, StoreError> {
+        let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
+        let mut last = Zxid::ZERO;
+        for log in files::list_logs(&self.disk, &self.layout)?.iter().rev() {
+            if last == Zxid::ZERO
+                && let Opened::Log(mut reader) = LogReader::open(&self.disk, &log.path, self.cfg.max_record)?
+            {
+                last = reader.last_intact()?;
+            }
+        }
+        Ok(snapshots.first().map_or(last, |newest| newest.zxid.max(last)))
+    }
+}

@@ -1,0 +1,157 @@
+//! The record of promises tells damage from a torn write, and says what a damaged member owes.
+
+use crate::common::*;
+use zk_jute::{Epoch, Zxid};
+use zk_store::mem_disk::Survival;
+use zk_store::{MemDisk, Store, StoreConfig, sync_promises};
+
+const LAST_LOG: &str = "log.100000004";
+type Harm = fn(&MemDisk);
+
+fn damage_of(disk: &MemDisk) -> Option<Option<(Epoch, Zxid)>> {
+    let mut store = Store::open(disk.clone(), config());
+    store.recover(Image::default).expect_err("it is damaged");
+    store.damage().map(|damage| damage.promised)
+}
+
+fn zero_the_first_record(disk: &MemDisk) {
+    let mut data = read(disk, LAST_LOG);
+    data[16..16 + record_len()].fill(0);
+    write(disk, LAST_LOG, &data);
+}
+
+/// Fault: after a kill, each of these passed for a torn write, and the member voted without acknowledged writes.
+#[test]
+fn a_log_that_ends_before_its_promise_is_refused_and_nothing_is_cut() {
+    let harms: [Harm; 4] = [
+        zero_the_first_record,
+        |disk| remove(disk, LAST_LOG),
+        |disk| write(disk, LAST_LOG, &read(disk, LAST_LOG)[..16 + record_len()]),
+        |disk| flip(disk, LAST_LOG, log_len(disk, LAST_LOG) - 3),
+    ];
+    for harm in harms {
+        let disk = two_logs();
+        harm(&disk);
+        let refusal = refused(&disk).to_string();
+        assert!(refusal.contains("this member has logged 0x100000006"), "{refusal}");
+        assert!(refusal.contains("/promises and /data/version-2/promises-copy"), "{refusal}");
+        forget_promises(&disk);
+        assert!(recovered(&disk).1.last_logged < zxid(1, 6), "the remedy works");
+    }
+}
+
+#[test]
+fn a_log_that_has_lost_the_end_of_its_epoch_is_refused() {
+    let (disk, _) = two_epochs(5);
+    write(&disk, "log.100000001", &read(&disk, "log.100000001")[..16 + 4 * record_len()]);
+    assert!(refused(&disk).to_string().contains("not after 0x100000005"));
+    assert!(!zk_store::check::check_dir(&disk, &config()).expect("readable").is_usable());
+}
+
+#[test]
+fn the_record_restores_the_epoch_files_and_one_copy_restores_the_other() {
+    let harms: [fn(&MemDisk, &str); 3] =
+        [remove, |disk, name| write(disk, name, b""), |disk, name| flip(disk, name, 0)];
+    for name in ["acceptedEpoch", "currentEpoch", "promises", "promises-copy"] {
+        for harm in harms {
+            let (disk, mut store) = two_epochs(5);
+            accept(&mut store, 5);
+            store.write_current_epoch(Epoch::new(2)).expect("enter the epoch");
+            harm(&disk, name);
+            let (_, found) = recovered(&disk);
+            assert_eq!(
+                (found.accepted.get(), found.current.get(), found.last_logged),
+                (5, 2, zxid(2, 2)),
+                "{name}"
+            );
+            assert_eq!(
+                (read(&disk, "acceptedEpoch"), read(&disk, "currentEpoch")),
+                (b"5".into(), b"2".into())
+            );
+            assert_eq!(read(&disk, "promises"), read(&disk, "promises-copy"));
+        }
+    }
+}
+
+#[test]
+fn a_directory_with_which_another_server_went_on_is_taken_as_it_is() {
+    let disk = two_logs();
+    // That server has cut the log for the leader of epoch 4.
+    remove(&disk, LAST_LOG);
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        write(&disk, name, b"4");
+    }
+    let (_, found) = recovered(&disk);
+    assert_eq!((found.current, found.last_logged), (Epoch::new(4), zxid(1, 3)));
+}
+
+#[test]
+fn after_a_power_cut_a_member_knows_what_it_owes_only_if_the_end_of_its_log_is_intact() {
+    let cut = |harm: Harm| {
+        let disk = two_logs();
+        let (mut store, _) = recovered(&disk);
+        log(&mut store, 1, 7..=8);
+        sync_promises(&disk, &config()).expect("sync");
+        log(&mut store, 1, 9..=9);
+        disk.power_cut(Survival::Nothing);
+        harm(&disk);
+        damage_of(&disk)
+    };
+    assert_eq!(cut(zero_the_first_record), Some(Some((Epoch::ZERO, zxid(1, 9)))), "beyond the record");
+    assert_eq!(cut(|disk| remove(disk, "log.100000007")), Some(None));
+}
+
+#[test]
+fn a_directory_without_a_record_is_not_known_to_be_damaged() {
+    let disk = two_logs();
+    flip(&disk, LAST_LOG, 40);
+    forget_promises(&disk);
+    assert_eq!(damage_of(&disk), None);
+}
+
+#[test]
+fn what_a_member_owes_outlives_its_data_and_each_power_cut() {
+    let owed = Some((Epoch::ZERO, zxid(1, 6)));
+    for after in 1.. {
+        let disk = two_logs();
+        flip(&disk, LAST_LOG, 40);
+        let heal = |disk: &MemDisk| {
+            let mut store = Store::open(disk.clone(), config());
+            store.recover(Image::default).or_else(|_| {
+                store.begin_resync(0, "")?;
+                store.recover(Image::default)
+            })
+        };
+        disk.fail_after(after);
+        let is_done = heal(&disk).is_ok();
+        disk.power_cut(Survival::Nothing);
+        let found = heal(&disk).expect("nothing fails");
+        assert_eq!((found.no_history, found.owed), (true, owed), "after {after}");
+        if is_done {
+            let (mut store, _) = recovered(&disk);
+            store
+                .install_snapshot(&image("leader", zxid(1, 6)), zxid(1, 6), &[], Epoch::new(1))
+                .expect("install");
+            return assert_eq!(recovered(&disk).1.owed, None);
+        }
+    }
+}
+
+#[test]
+fn a_server_without_fsyncs_keeps_no_record() {
+    let disk = two_logs();
+    recovered_with(&disk, StoreConfig { force_sync: false, ..config() });
+    assert!(!names(&disk).iter().any(|name| name.starts_with("promises")));
+}
+
+/// Fault: a purge trusted the snapshots that its process had written, and removed the only intact ones.
+#[test]
+fn a_purge_reads_the_snapshots_that_it_keeps() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    for counter in 4..=6 {
+        snapshot(&mut store, zxid(1, counter));
+        flip(&disk, &format!("snapshot.10000000{counter}"), 40);
+    }
+    assert_eq!(store.purge(3).expect("purge"), Vec::<std::path::PathBuf>::new());
+}

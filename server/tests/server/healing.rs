@@ -1,0 +1,115 @@
+//! Members with damaged files heal without an operator, and no acknowledged write is lost meanwhile.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::common::ensemble::{Ensemble, is_synced};
+use crate::common::process::{Member, eventually};
+
+const WRITES: usize = 40;
+
+fn entries(dir: &Path, prefix: &str) -> Vec<PathBuf> {
+    let all = fs::read_dir(dir).expect("a directory").flatten();
+    all.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+        .map(|entry| entry.path())
+        .collect()
+}
+
+fn write(member: &Member, name: &str) {
+    let mut client = member.client();
+    for number in 0..WRITES {
+        client.create(&format!("/{name}{number}"), &[b'x'; 200]).expect("create");
+    }
+}
+
+/// Zeroes 1 KiB from the transaction that creates `path` on, as a write that never reached the disk would leave it.
+fn zero_at(member: &Member, path: &str) {
+    let place = |log: PathBuf| {
+        let bytes = fs::read(&log).expect("a log");
+        let at = bytes.windows(path.len()).position(|window| window == path.as_bytes())?;
+        Some((log, bytes, at))
+    };
+    let (log, mut bytes, at) = entries(&member.data().join("version-2"), "log.")
+        .into_iter()
+        .find_map(place)
+        .expect("it has the write");
+    bytes[at..at + 1024].fill(0);
+    fs::write(log, bytes).expect("damage");
+}
+
+fn check_healed(ensemble: &Ensemble, names: &[&str], quarantines: [usize; 3]) {
+    eventually("all members serve", || ensemble.members.iter().all(is_synced));
+    for (member, quarantines) in ensemble.members.iter().zip(quarantines) {
+        let children = member.client().children("/").expect("children");
+        assert_eq!(children.len(), 1 + names.len() * WRITES, "{}", member.log());
+        assert_eq!(entries(&member.data(), "quarantine-").len(), quarantines, "{}", member.log());
+    }
+}
+
+fn started(dir: &Path) -> Ensemble {
+    let mut ensemble = Ensemble::new(3, |id| dir.join(id.to_string()), "preAllocSize=64");
+    ensemble.start();
+    write(&ensemble.members[0], "a");
+    ensemble
+}
+
+/// Fault: the damaged member cut its log, and elected a leader with the lagging one. The intact member then cut its log too.
+#[test]
+fn a_damaged_and_a_lagging_member_wait_for_the_intact_one() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = started(dir.path());
+    ensemble.members[0].kill();
+    eventually("the others serve", || ensemble.members[1..].iter().all(is_synced));
+    write(&ensemble.members[ensemble.leader()], "b");
+    ensemble.members[1..].iter_mut().for_each(Member::kill);
+    zero_at(&ensemble.members[1], "/b10");
+    ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
+    eventually("the damage is found", || ensemble.members[1].role() == "unusable");
+    std::thread::sleep(Duration::from_secs(2));
+    assert_eq!(ensemble.members[1].role(), "unusable", "no other member has its writes yet");
+    assert!(!is_synced(&ensemble.members[0]));
+    ensemble.members[2].spawn(&[]);
+    check_healed(&ensemble, &["a", "b"], [0, 1, 0]);
+}
+
+/// Fault: nothing served until a person had emptied both members and asked for a recovery.
+#[test]
+fn one_intact_member_heals_two() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = started(dir.path());
+    let logged = |member: &Member| member.facts().map(|facts| facts["zxid_logged"].clone());
+    eventually("all have the same log", || {
+        ensemble.members.iter().all(|member| logged(member) == logged(&ensemble.members[0]))
+    });
+    // The intact member goes last, so it has each write that the others have.
+    let intact = ensemble.leader();
+    let mut quarantines = [0; 3];
+    for (damaged, path) in ensemble.others(intact).into_iter().zip(["/a10", "/a20"]) {
+        ensemble.members[damaged].kill();
+        zero_at(&ensemble.members[damaged], path);
+        quarantines[damaged] = 1;
+    }
+    ensemble.members[intact].kill();
+    ensemble.start();
+    check_healed(&ensemble, &["a"], quarantines);
+}
+
+/// A backup tool may copy the record after the log has gone on.
+#[test]
+fn a_copy_of_a_running_server_starts() {
+    let dir = tempfile::tempdir().expect("directory");
+    let [mut original, mut copy] =
+        ["original", "copy"].map(|name| Member::new(&dir.path().join(name), "preAllocSize=64"));
+    let (from, to) = (original.data().join("version-2"), copy.data().join("version-2"));
+    fs::create_dir_all(&to).expect("create");
+    original.start();
+    for (name, prefix) in [("a", ""), ("b", "promises")] {
+        write(&original, name);
+        for file in entries(&from, prefix) {
+            fs::copy(&file, to.join(file.file_name().expect("a name"))).expect("copy");
+        }
+    }
+    assert_eq!(copy.start().children("/").expect("children").len(), 1 + WRITES);
+    assert!(copy.log().contains("the files were copied or replaced"), "{}", copy.log());
+}
