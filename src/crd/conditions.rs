@@ -82,6 +82,8 @@ pub enum Reason {
     ForeignLeader,
     /// The next restart or change of members waits until it is safe. The message says for what.
     GateClosed,
+    /// A member keeps a history that its leader never had. Acknowledged writes may be lost.
+    HistoryKept,
     /// This version of the operator cannot read the resource.
     Invalid,
     /// `spec.replicas` is even, or not from 1 to 7.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::client::Client;
-use crate::support::{Local, THREE, base_port};
+use crate::support::{Local, THREE, base_port, have_one_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 const LONG: Duration = Duration::from_secs(180);
@@ -59,6 +59,34 @@ fn a_lost_majority_waits_for_a_person_and_goes_on_from_the_copy_that_is_left() {
     local.stop();
 }
 
+/// Fault: nothing served until a person had moved the data of a member away and asked for a recovery.
+#[test]
+fn two_damaged_members_take_over_the_data_of_the_third() {
+    let base = base_port();
+    let mut local = Local::start(THREE, base, &[]);
+    local.wait_for("ready:", LONG);
+    let mut client = Client::serving(base);
+    client.must_create("/kept", "by all");
+    client.close();
+    local.wait_until("the same zxid at all members", LONG, |_| have_one_zxid([base, base + 1, base + 2]));
+    local.crash();
+    for id in [1, 2] {
+        let files = std::fs::read_dir(local.path(&format!("data/three-members-{id}/data/version-2")));
+        for file in files.expect("its data").flatten() {
+            if file.file_name().to_string_lossy().starts_with("log.") {
+                std::fs::write(file.path(), "").expect("damage");
+            }
+        }
+    }
+    local.again();
+    local.wait_for("resync member", LONG);
+    local.wait_until("all to be back", LONG, |local| (1..=3).all(|id| local.member_joined(id)));
+    for port in [base, base + 1, base + 2] {
+        assert_eq!(Client::serving(port).get("/kept").0, "by all");
+    }
+    local.stop();
+}
+
 /// Fault: such a member ended with exit code 3 and was started again for ever, and a dead process can be told nothing.
 #[test]
 fn a_member_that_cannot_use_its_data_takes_over_the_leaders() {
@@ -68,7 +96,7 @@ fn a_member_that_cannot_use_its_data_takes_over_the_leaders() {
     Client::connect(base).expect("a member serves").must_create("/kept", "by all");
     let data = local.path("data/three-members-2/data");
     for (file, content, says) in [
-        ("version-2/acceptedEpoch", "five", "is not an epoch"),
+        ("version-2/installing", "five", "announces no installation"),
         // A user took the wrong directory for a backup.
         ("myid", "3\n", "this is the data of server 3"),
     ] {

@@ -257,6 +257,43 @@ fn members_whose_data_is_of_no_use_are_no_reason_to_wait_for_each_other() {
     assert!(fake.done(), "{}", fake.picture());
 }
 
+/// Fault: with a damaged majority, nothing served until a person asked for a recovery.
+#[test]
+fn one_intact_voter_heals_all_others() {
+    for voters in [3, 5] {
+        let mut fake = Fake::settled(ensemble(voters, 0));
+        (2..=voters).for_each(|id| fake.damage_with_record(MemberId(id.try_into().expect("an id")), 0));
+        fake.run(200);
+        assert_eq!(fake.acts().first(), Some(&"resync member 2"));
+        assert!(fake.done(), "{}", fake.picture());
+    }
+}
+
+#[test]
+fn a_damaged_voter_keeps_its_data_while_no_other_has_its_last_write() {
+    for (ahead, first) in [(1, None), (0, Some("resync member 3"))] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        fake.damage_with_record(MemberId(2), 1);
+        fake.damage_with_record(MemberId(3), ahead);
+        fake.run(100);
+        assert_eq!(fake.acts().first().copied(), first);
+        assert_eq!(fake.done(), first.is_some(), "{}", fake.picture());
+    }
+}
+
+/// Fault: only the member's log said that acknowledged writes were lost.
+#[test]
+fn a_kept_history_degrades_the_ensemble_until_it_is_deleted() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(2).lie = Some(|facts| facts.kept_histories = Some(vec!["kept-1-a".to_owned()]));
+    let planned = fake.run(2);
+    let (status, reason, message) = told(&planned, ConditionType::Degraded);
+    assert_eq!((status, reason), ("True", "HistoryKept"));
+    assert!(message.starts_with("member 2 keeps") && message.contains("kept-1-a"), "{message}");
+    fake.member(2).lie = None;
+    assert!(!fake.run(2).status.is_true(ConditionType::Degraded));
+}
+
 /// Fault: with one member gone for good, another one's damaged data kept it away for good too.
 #[test]
 fn a_member_without_usable_data_waits_for_no_member_that_is_away() {

@@ -22,7 +22,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let mut seats: Vec<&Seat<'_>> = scene.view.seats.iter().filter(|seat| !seat.held()).collect();
     // A member that needs another template first may wait for a restart, which in turn waits for the others. So it
     // comes last.
-    seats.sort_by_key(|seat| seat.unusable() && scene.view.stray(seat));
+    seats.sort_by_key(|seat| {
+        (!resync::keeps_its_vote(scene, seat), seat.unusable() && scene.view.stray(seat))
+    });
     for seat in seats {
         if seat.unusable() {
             match scene.confirmed(seat.id, Trouble::Unusable) {

@@ -1,7 +1,9 @@
 //! A member replaces its data with a copy of the leader's, because its data differs from the majority's or because a
 //! user asked for it.
 //!
-//! Only one member does so at a time, and only while all others have joined. If that leaves more than a quorum, the
+//! Without a leader, damaged voters resync until a quorum can vote again: see [`keeps_its_vote`].
+//!
+//! Otherwise only one member does so at a time, and only while all others have joined. If that leaves more than a quorum, the
 //! member first loses its vote. Then a fence keeps it from taking part. Then the server moves the data aside, together
 //! with the fence, and copies the leader's data. The fence's reason contains the time at which it was set. So an
 //! operator that starts in the middle knows the purpose of the fence, and whether a reported resync came after it.
@@ -154,6 +156,23 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
     }
 }
 
+/// Whether an ensemble without a leader gains a vote from the resync of a damaged voter. That voter then votes for another
+/// that has all that it acknowledged, and copies its data.
+pub(crate) fn keeps_its_vote(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let Some(promised) = seat.facts().and_then(|facts| facts.promised) else { return false };
+    let voters = || scene.view.seats.iter().filter(|other| other.voter).filter_map(Seat::facts);
+    let has_data = |facts: &MemberFacts| !facts.no_history && !facts.fenced && facts.data_error.is_none();
+    let votes = voters().filter(|facts| has_data(facts) || facts.promised.is_some() && in_resync(facts));
+    let covers = |facts: &MemberFacts| {
+        has_data(facts) && (facts.current_epoch, facts.zxid_logged) >= (promised.epoch, promised.zxid)
+    };
+    seat.voter
+        && seat.unusable()
+        && matches!(scene.view.leadership, Leadership::None)
+        && votes.count() < scene.view.membership.quorum()
+        && voters().any(covers)
+}
+
 /// The first step, if the ensemble can do without the member.
 fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     let Some(seat) = scene.view.seat(id) else {
@@ -168,6 +187,10 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     }
     if seat.held() {
         return Turn::Wait(format!("member {id} must wait {WHAT}: {}", Closed::Held(id)));
+    }
+    if keeps_its_vote(scene, seat) {
+        return Step::Resync { member: id, reason: "no leader can be elected without its vote".to_owned() }
+            .into();
     }
     if seat.unusable() && scene.view.stray(seat) {
         // With its present template the member may not be able to copy the data.

@@ -117,6 +117,8 @@ fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
     let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
     let (holds, reason, text) = if let Some(trouble) = scene.found.trouble() {
         (true, inconsistency(scene.found), trouble)
+    } else if let Some(text) = kept_history(view) {
+        (true, Reason::HistoryKept, text)
     } else if let Some(error) = failed {
         (true, Reason::ResyncFailed, error)
     } else if scene.rollout.phase == Phase::Stalled {
@@ -138,6 +140,18 @@ fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
         (false, Reason::AsExpected, String::new())
     };
     (ConditionType::Degraded, Some(holds), reason, text)
+}
+
+/// The directory is the only evidence of a loss, so the condition lasts until a person removes it.
+fn kept_history(view: &View<'_>) -> Option<String> {
+    view.seats.iter().find_map(|seat| {
+        let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?.join(", ");
+        Some(format!(
+            "member {} keeps a history that its leader never had in {names}: acknowledged writes may be lost. \
+             Restore what you need from there, and then delete the directory",
+            seat.id
+        ))
+    })
 }
 
 fn synced(view: &View<'_>) -> Verdict {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use zk_member_api::{Promised, Zxid};
 use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Stage};
 
 use super::{Fake, FakeMember, Quality, State, Store, TICK};
@@ -150,6 +151,13 @@ impl Fake {
         }
     }
 
+    /// As [`Self::damage`], and the member knows that it has acknowledged `ahead` transactions more than the others have.
+    pub(crate) fn damage_with_record(&mut self, id: MemberId, ahead: i64) {
+        let promised = Promised { epoch: self.epoch, zxid: Zxid(self.zxid + ahead) };
+        self.damage(id);
+        self.member(id.0).store.promised = Some(promised);
+    }
+
     pub(super) fn check_leader(&mut self) {
         let lost =
             self.leader.is_some_and(|id| self.members.get(&id).is_none_or(|m| m.state != State::Synced));
@@ -196,8 +204,8 @@ impl Fake {
             && member.state == State::Looking
         {
             // The fence goes with the data that it was for.
-            member.store =
-                Store { no_history: true, resync: Some((ResyncPhase::Syncing, decided)), ..Store::default() };
+            let (resync, promised) = (Some((ResyncPhase::Syncing, decided)), member.store.promised);
+            member.store = Store { no_history: true, resync, promised, ..Store::default() };
             (member.epoch_files_error, member.rotten) = (None, false);
             member.old_faults = std::mem::take(&mut member.faults);
             return;
@@ -232,6 +240,11 @@ impl Fake {
         }
     }
 
+    /// Whether the members with data have all that a damaged one has acknowledged.
+    pub(super) fn covers(&self, promised: Promised) -> bool {
+        promised <= Promised { epoch: self.epoch, zxid: Zxid(self.zxid) }
+    }
+
     fn elect(&mut self) {
         if self.leader.is_some() || self.election > 0 {
             self.election = self.election.saturating_sub(1);
@@ -256,12 +269,17 @@ impl Fake {
             able.iter().filter(near).copied().collect::<Vec<_>>()
         });
         let candidates = circles.max_by_key(Vec::len).unwrap_or_default();
-        if candidates.len() < membership.quorum() {
+        let owes = |id: &&MemberId| {
+            let member = self.members.get(*id).filter(|m| m.state == State::Looking && m.store.no_history);
+            member.and_then(|m| m.store.promised).is_some_and(|promised| self.covers(promised))
+        };
+        let debtors: Vec<MemberId> = membership.voters.iter().filter(owes).copied().collect();
+        if candidates.is_empty() || candidates.len() + debtors.len() < membership.quorum() {
             return;
         }
         let leader = self.winner(&candidates);
         let data = self.members[&leader].store.data;
-        for id in candidates {
+        for id in candidates.into_iter().chain(debtors) {
             self.members.get_mut(&id).expect("a candidate exists").synchronize(data);
             self.down_by_us.remove(&id);
         }
@@ -277,7 +295,7 @@ fn understand(one: &Revision, other: &Revision) -> bool {
 impl FakeMember {
     /// The member takes part from now on. Without data it gets the leader's. With data it keeps that, right or wrong.
     fn synchronize(&mut self, data: u64) {
-        (self.state, self.store.until) = (State::Synced, None);
+        (self.state, self.store.until, self.store.promised) = (State::Synced, None, None);
         if self.store.no_history || self.store.empty {
             (self.store.data, self.store.no_history, self.store.empty) = (data, false, false);
             self.lag = 30;

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_member_api::Promised;
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
     Certificate, History, Hold, MemberFacts, MemberId, Membership, Observed, Plan, Refusal, Release,
@@ -74,6 +75,8 @@ pub(crate) struct Store {
     pub(crate) promoted: bool,
     /// Whether no server can use what it holds.
     pub(crate) unusable: bool,
+    /// What it had acknowledged when its data was damaged, if it knows that.
+    pub(crate) promised: Option<Promised>,
     /// Whether the node that it is on was deleted.
     pub(crate) stranded: bool,
     /// Why it is fenced, if it is.

@@ -161,6 +161,7 @@ impl Fake {
             memory: self.memory(member, leads),
             fenced: store.fenced.is_some(),
             fence_reason: store.fenced.clone(),
+            promised: store.promised,
             no_history: store.no_history,
             zone: member.zone.clone(),
             reload: self.reloads.then(|| member.reload_facts()),

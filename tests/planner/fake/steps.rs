@@ -243,12 +243,22 @@ impl Fake {
     }
 
     fn resync(&mut self, id: MemberId) {
-        let leader = self.leader.expect("there is a leader to copy from");
-        assert_ne!(leader, id, "a leader never gives its data up");
-        assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
-        // A resync that is tried again has given up its data already.
-        if matches!(self.members[&id].store.resync, None | Some((ResyncPhase::Done, _))) {
-            self.check_source(id, leader);
+        let store = &self.members[&id].store;
+        if let Some(leader) = self.leader {
+            assert_ne!(leader, id, "a leader never gives its data up");
+            assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
+            // A resync that is tried again has given up its data already.
+            if matches!(store.resync, None | Some((ResyncPhase::Done, _))) {
+                self.check_source(id, leader);
+            }
+        } else {
+            let is_covered = store.unusable && store.promised.is_some_and(|promised| self.covers(promised));
+            let has_holder = self.members.values().any(|m| m.store.has_data() && !m.store.unusable);
+            assert!(
+                is_covered && has_holder,
+                "member {id} gives up the only copy of a write:\n{}",
+                self.picture()
+            );
         }
         let now = self.now;
         self.member(id.0).store.resync = Some((ResyncPhase::MovingAside, now));
