@@ -214,6 +214,8 @@ def members_restart(site):
         manifest = page.folder / "keeper.json"
         manifest.write_text(zoo.kubectl("get", "-o", r"jsonpath={.metadata.annotations.kubectl\.kubernetes\.io/last-applied-configuration}"))
         zoo.apply(podTemplate={"sidecars": [{"name": "broken", "image": "missing:1", "imagePullPolicy": "Never"}]}, rollout={"progressDeadlineSeconds": 5})
+        # If the old pod ends slowly, the rollout stalls once before that, and the new pod counts as progress.
+        until(lambda: "fails at revision" in zoo.condition("Progressing")["message"], "the new template fails")
         wait_reason(zoo, "Progressing", "RolloutStalled")
         page.expect("RolloutStalled", "zk status", "Progressing is false")
         page.run("RolloutStalled", "apply", FILE=str(manifest))
