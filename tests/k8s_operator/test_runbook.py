@@ -8,6 +8,7 @@ import contextlib
 import json
 import re
 import tarfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -28,6 +29,8 @@ NOT_RUN = {
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
 }
+# `Volume.offline` cordons a node. Without this lock, one procedure can uncordon the node while another needs the cordon.
+CORDON = threading.Lock()
 HOST = "kubernetes.io/hostname"
 WAIT_S = 240
 
@@ -166,7 +169,7 @@ def no_majority_agrees(site):
         leader = zoo.leader()
         wrong, right = sorted(zoo.pods().keys() - {leader})
         for pod, zxid in zip((wrong, right), zxids, strict=True):
-            with Volume(zoo.namespace, pod).offline() as volume:
+            with CORDON, Volume(zoo.namespace, pod).offline() as volume:
                 assert volume.drop(zxid) > 0
             until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         page.run("EpochFileUnhealthy", "zk resume")
@@ -195,7 +198,7 @@ def a_majority_is_damaged(site):
         damaged = sorted(zoo.pods().keys() - {survivor})
         for pod in damaged:
             # Without the record of promises, the member cannot know what it has acknowledged.
-            with Volume(zoo.namespace, pod).offline() as volume:
+            with CORDON, Volume(zoo.namespace, pod).offline() as volume:
                 volume.shell("rm promises*; echo five >acceptedEpoch")
         for pod in damaged:
             wait_state(zoo, pod, "data cannot be used")
