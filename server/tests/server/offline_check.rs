@@ -14,12 +14,9 @@ fn problems(json: &serde_json::Value) -> Vec<String> {
     list.iter().map(|p| format!("{}: {}", p["severity"].as_str().expect("severity"), p["what"])).collect()
 }
 
-/// As a Java server or an earlier release leaves it.
 fn without_promises() -> History {
     let history = History::usual();
-    for record in ["promises", "promises-copy"] {
-        std::fs::remove_file(history.file(record)).expect("remove");
-    }
+    crate::common::process::forget_promises(history.dir());
     history
 }
 

@@ -111,14 +111,11 @@ impl Member {
         self.log.lock().expect("log").clone()
     }
 
-    /// Clears the log of earlier processes.
-    /// Makes its data that of a Java server or of an earlier release.
     pub fn forget_promises(&self) {
-        for record in ["promises", "promises-copy"] {
-            fs::remove_file(self.data().join("version-2").join(record)).expect("the record of promises");
-        }
+        forget_promises(&self.data());
     }
 
+    /// Clears the log of earlier processes.
     pub fn forget_log(&self) {
         self.log.lock().expect("log").clear();
     }
@@ -214,5 +211,12 @@ pub fn eventually(what: &str, mut check: impl FnMut() -> bool) {
     while !check() {
         assert!(began.elapsed() < LIMIT, "not within {LIMIT:?}: {what}");
         std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Makes a data directory that of a Java server or of an earlier release.
+pub fn forget_promises(data: &Path) {
+    for record in ["promises", "promises-copy"] {
+        fs::remove_file(data.join("version-2").join(record)).expect("the record of promises");
     }
 }
