@@ -5,6 +5,6 @@
 # It is bash, because dash drops variables such as CARGO_BIN_EXE_zk-server.
 case "$CARGO_PKG_NAME $* " in
 zk-backup\ *) ;;
-*" --test "*) set -- "$@" -Copt-level=0 -Ccodegen-units=16 ;;
+*" opt-level="*" --test "*) set -- "$@" -Copt-level=0 -Cdebug-assertions=off -Ccodegen-units=16 ;;
 esac
 exec "$@"

@@ -48,7 +48,7 @@ def test_rustdoc() -> None:
 
 @pytest.mark.full
 def test_examples_in_doc_comments() -> None:
-    check("cargo", "test", "--quiet", "--locked", "--workspace", "--exclude", "zk-sim", "--doc")
+    check("cargo", "test", "--quiet", "--locked", "--workspace", "--features", "zk-sim/mutants", "--doc")
 
 
 @pytest.mark.full

@@ -1,6 +1,9 @@
 //! Named wrong behaviours, each taken from a real fault, to show that the simulator finds it.
 //!
-//! Without the cargo feature `mutants` every `mutant!` is the constant `false` and nothing of this is compiled in.
+//! Without the cargo feature `mutants` every `mutant!` is the constant `false`. The code is the same with and without it, so
+//! the tests and lints of one build cover both.
+
+use std::cell::Cell;
 
 /// Every mutant, with the fault that it repeats.
 pub const ALL: &[(&str, &str)] = &[
@@ -135,39 +138,26 @@ pub const ALL: &[(&str, &str)] = &[
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 
-#[cfg(feature = "mutants")]
-mod active {
-    use std::cell::Cell;
-
-    thread_local! {
-        static ACTIVE: Cell<Option<&'static str>> = const { Cell::new(None) };
-    }
-
-    /// Switches one mutant on for this thread, or all off. Returns its name, for other crates that have mutants.
-    ///
-    /// # Panics
-    /// If no mutant has that name.
-    pub fn activate(name: Option<&str>) -> Option<&'static str> {
-        let find =
-            |name| super::ALL.iter().find(|(known, _)| *known == name).expect("a mutant of mutants::ALL");
-        let known = name.map(|name| find(name).0);
-        ACTIVE.with(|active| active.set(known));
-        known
-    }
-
-    /// True if `name` is switched on.
-    pub fn is_active(name: &str) -> bool {
-        ACTIVE.with(Cell::get) == Some(name)
-    }
+thread_local! {
+    static ACTIVE: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
-#[cfg(feature = "mutants")]
-pub use active::{activate, is_active};
+/// Switches one mutant on for this thread, or all off. Returns its name, for other crates that have mutants.
+///
+/// # Panics
+/// If no mutant has that name, or the build has no mutants.
+pub fn activate(name: Option<&str>) -> Option<&'static str> {
+    assert!(cfg!(feature = "mutants") || name.is_none(), "a mutant needs a build with --features mutants");
+    let find = |name| ALL.iter().find(|(known, _)| *known == name).expect("a mutant of mutants::ALL");
+    let known = name.map(|name| find(name).0);
+    ACTIVE.set(known);
+    known
+}
 
-/// Without the feature no mutant is ever active.
-#[cfg(not(feature = "mutants"))]
-pub(crate) const fn is_active(_name: &str) -> bool {
-    false
+/// True if `name` is switched on.
+#[inline]
+pub fn is_active(name: &str) -> bool {
+    cfg!(feature = "mutants") && ACTIVE.get() == Some(name)
 }
 
 pub(crate) const fn is_known(name: &str) -> bool {

@@ -158,17 +158,7 @@ impl std::fmt::Display for Found {
 /// Switches one mutant on for this thread, or all off.
 ///
 /// # Panics
-/// If no mutant has that name.
-#[cfg(feature = "mutants")]
+/// If no mutant has that name, or the build has no mutants.
 pub fn activate(mutant: Option<&str>) {
     zk_store::mutants::activate(zk_core::mutants::activate(mutant));
-}
-
-/// Without the feature there is nothing to switch on.
-///
-/// # Panics
-/// If a mutant is asked for.
-#[cfg(not(feature = "mutants"))]
-pub fn activate(mutant: Option<&str>) {
-    assert!(mutant.is_none(), "mutant {mutant:?} needs a build with --features mutants");
 }

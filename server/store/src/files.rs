@@ -9,6 +9,7 @@ use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::names::{self, Layout, Named};
+use crate::zeros;
 
 /// Longest small file that is read: epoch files and markers hold one number.
 const MAX_SMALL_FILE: usize = 4096;
@@ -177,7 +178,7 @@ impl<F: DiskFile> Window<F> {
                 break;
             }
             let bytes = &self.buf[(offset - self.start) as usize..];
-            if let Some(at) = bytes.iter().position(|byte| *byte != 0) {
+            if let Some(at) = zeros::first_nonzero(bytes) {
                 return Ok(Some(offset + at as u64));
             }
             offset += bytes.len() as u64;

@@ -52,6 +52,7 @@ mod snapshot_writer;
 mod store;
 mod truncate;
 mod utc;
+mod zeros;
 
 pub use compression::Compression;
 pub use config::{DEFAULT_MAX_RECORD, LONGEST_RECORD, MAX_UNSYNCED, StoreConfig};

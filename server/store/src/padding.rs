@@ -10,6 +10,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log_reader::END_OF_RECORD;
 use crate::names::Layout;
+use crate::zeros;
 
 /// So much padding stays, because it is not worth an fsync.
 const NEGLIGIBLE: u64 = 8 << 10;
@@ -50,7 +51,6 @@ pub(crate) fn cut_closed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), Store
 
 /// The length of a log without its padding. Zeros count as padding only behind the byte that ends a record.
 pub(crate) fn unpadded_len<F: DiskFile>(file: &mut F) -> io::Result<u64> {
-    static ZEROS: [u8; CHUNK] = [0; CHUNK];
     let size = file.size()?;
     let mut buffer = vec![0; size.min(CHUNK as u64) as usize];
     let mut end = size;
@@ -58,10 +58,7 @@ pub(crate) fn unpadded_len<F: DiskFile>(file: &mut F) -> io::Result<u64> {
         let start = end.saturating_sub(CHUNK as u64);
         let read = file.read_at(start, &mut buffer[..(end - start) as usize])?;
         let chunk = &buffer[..read];
-        // The comparison is much faster than the search.
-        if chunk != &ZEROS[..read]
-            && let Some(last) = chunk.iter().rposition(|byte| *byte != 0)
-        {
+        if let Some(last) = zeros::last_nonzero(chunk) {
             return Ok(if chunk[last] == END_OF_RECORD { start + last as u64 + 1 } else { size });
         }
         end = start;

@@ -7,6 +7,9 @@ from pathlib import Path
 
 from zkharness.places import REPO
 
+# One selection for all builds, so that cargo resolves the same features and compiles each crate once. No server can switch a mutant on.
+WORKSPACE = "--workspace --features zk-sim/mutants"
+
 
 @dataclass(frozen=True)
 class Program:
@@ -29,8 +32,7 @@ def programs(messages: str) -> dict[Path, Program]:
             target, manifest = message["target"], Path(message["manifest_path"])
             kind = target["kind"][0]
             which = f"--{kind}={target['name']}" if kind in ("bin", "test", "bench", "example") else "--lib"
-            packages = "-p zk-sim --features mutants" if manifest.parent.name == "sim" else "--workspace --exclude zk-sim"
-            found[Path(target["src_path"])] = Program(Path(message["executable"]), manifest.parent, f"{packages} {which}")
+            found[Path(target["src_path"])] = Program(Path(message["executable"]), manifest.parent, f"{WORKSPACE} {which}")
     return found
 
 

@@ -8,12 +8,10 @@ from dataclasses import dataclass, field
 
 from zkharness.places import REPO, TARGET, VENV_PYTHON
 
+from .cargo import WORKSPACE
 from .suites import Level
 
-# One selection of packages for all of them, so that cargo resolves the same features and compiles each crate once.
-WORKSPACE = ["--locked", "--workspace", "--exclude", "zk-sim"]
-# The simulator has the wrong behaviours of the core that it must find; no server may have them.
-SIM = ["--locked", "-p", "zk-sim", "--features", "mutants"]
+PROGRAMS = [f"--bin={name}" for name in ("zk-server", "zk-operator", "kubectl-zk", "zk-cli", "zk-load")]
 SANDBOX = str(REPO / "tests/harness/sandbox.sh")
 QUICK_TEST_PROGRAMS = {"RUSTC_WRAPPER": str(REPO / "tests/harness/rustc.sh")}
 # Where the kernel shares the cores between sessions, `nice` alone has no effect on another session.
@@ -33,8 +31,8 @@ class Stage:
     environment: dict[str, str] = field(default_factory=dict)
 
 
-def build(*selection: str) -> list[str]:
-    return ["cargo", "build", "--message-format=json-render-diagnostics", *selection]
+def build(*targets: str) -> list[str]:
+    return ["cargo", "build", "--message-format=json-render-diagnostics", "--locked", *WORKSPACE.split(), *targets]
 
 
 def pytest(level: Level, stage: str, workers: int, limit_s: int) -> list[str]:
@@ -51,14 +49,12 @@ def sweeps(level: Level) -> dict[str, str]:
 def stages(level: Level) -> list[Stage]:
     """Tests of processes mostly wait, and fail if they get no core in time. So all that only computes runs in the background."""
     cores, full = len(os.sched_getaffinity(0)), level == Level.FULL
-    programs = Stage("programs", build(*WORKSPACE, "--bins", "--test=server", "--test=local", "--test=hostile"), has_tests=False)
+    programs = Stage("programs", build(*PROGRAMS, "--test=server", "--test=local", "--test=hostile"), has_tests=False)
     if level == Level.RELEASE:
         return [programs, Stage("release", pytest(level, "release", 1, 300), needs=("programs",))]
-    # The second call waits for the lock of the first anyway.
-    both = ["sh", "-c", " && ".join(" ".join(build(*selection, "--all-targets")) for selection in (WORKSPACE, SIM))]
     table = [
         programs,
-        Stage("test_programs", [*IN_BACKGROUND, *both], needs=("programs",), has_tests=False, environment=QUICK_TEST_PROGRAMS),
+        Stage("test_programs", [*IN_BACKGROUND, *build("--all-targets")], needs=("programs",), has_tests=False, environment=QUICK_TEST_PROGRAMS),
         Stage("lints", [*IN_BACKGROUND, *pytest(level, "lints", 1, 3600)], after=("test_programs",)),
         Stage("models", [*IN_BACKGROUND, SANDBOX, *pytest(level, "models", cores, 9000 if full else 1800)], needs=("test_programs",), environment=sweeps(level)),
     ]

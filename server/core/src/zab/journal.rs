@@ -146,7 +146,6 @@ impl Journal {
     }
 
     /// Mutant `no_drain_before_election` only.
-    #[cfg(feature = "mutants")]
     pub(crate) const fn pretend_logged(&mut self) {
         self.durable = self.appended;
     }

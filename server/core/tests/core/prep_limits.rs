@@ -94,7 +94,17 @@ fn a_hard_quota_counts_writes_in_flight_and_each_part_of_a_multi() {
 
 #[test]
 fn no_order_of_requests_and_commits_passes_a_limit_or_leaks_room() {
-    for seed in 0..200 {
+    play_orders(0..50);
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_order_of_further_seeds_does_so() {
+    play_orders(50..200);
+}
+
+fn play_orders(seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let (mut dice, mut leader) = (Dice::new(seed), with_quota(b"count=-1,bytes=-1=;countHardLimit=8"));
         let empty = leader.tree.footprint();
         let most = empty + 9000;

@@ -497,10 +497,7 @@ impl Model {
 
 /// A mutant of the store: its recovery relies on what it reads, and writes none of it anew.
 fn writes_nothing_anew() -> bool {
-    #[cfg(feature = "mutants")]
-    return zk_core::mutants::is_active("recovery_trusts_cache");
-    #[cfg(not(feature = "mutants"))]
-    false
+    zk_core::mutants::is_active("recovery_trusts_cache")
 }
 
 fn commit_name(names: &mut BTreeMap<String, u64>, change: NameChange) {

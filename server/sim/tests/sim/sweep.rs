@@ -9,10 +9,19 @@ use zk_sim::sweep::Sweep;
 /// Seeds of the sweep; `SIM_SEEDS` asks for more or less.
 const SEEDS: u64 = 2_000;
 
+fn seeds() -> u64 {
+    std::env::var("SIM_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS)
+}
+
+/// A run that keeps its trace is slow, so only a part of the seeds is played that way.
+fn traced_seeds() -> u64 {
+    (seeds() / 30).clamp(1, 40)
+}
+
 #[test]
 fn the_core_passes_the_sweep() {
     quiet_panics();
-    let seeds = std::env::var("SIM_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS);
+    let seeds = seeds();
     let found = Sweep { keep_going: true, ..Sweep::of(seeds) }.play();
     println!("{found}");
     let failed: Vec<String> = found
@@ -88,7 +97,7 @@ fn members_that_need_slow_images_for_their_quorum_recover() {
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();
-    for seed in 0..40 {
+    for seed in 0..traced_seeds() {
         let (one, two) = (run(Options::swarm(seed), true), run(Options::swarm(seed), true));
         assert!(one.trace.len() > 50, "seed {seed} left {} lines", one.trace.len());
         for (number, (a, b)) in one.trace.iter().zip(&two.trace).enumerate() {
@@ -101,7 +110,7 @@ fn the_same_seed_gives_the_same_trace_to_the_byte() {
 #[test]
 fn keeping_the_trace_does_not_change_the_run() {
     quiet_panics();
-    for seed in 40..60 {
+    for seed in 40..40 + traced_seeds() {
         let (kept, bare) = (run(Options::swarm(seed), true), run(Options::swarm(seed), false));
         assert_eq!(
             (kept.steps, kept.committed, kept.counters),

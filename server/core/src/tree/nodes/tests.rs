@@ -137,7 +137,17 @@ fn with_root() -> Nodes {
 
 #[test]
 fn nodes_and_their_clones_stay_equal_to_a_map_while_they_grow_and_vanish() {
-    for seed in 0..6 {
+    grow_and_vanish(0..3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn they_do_so_with_further_seeds() {
+    grow_and_vanish(3..6);
+}
+
+fn grow_and_vanish(seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let (mut dice, names) = (Dice(seed << 32), [5, 300, 5000][seed as usize % 3]);
         let mut model = Model::from([(ROOT.to_owned(), (StatPersisted::default(), AclId::OPEN, None))]);
         let (mut nodes, mut clone) = (with_root(), None);

@@ -124,7 +124,6 @@ pub(crate) struct Base {
     /// The members that are known to have the extensions of ClickHouse Keeper.
     extended: BTreeSet<ServerId>,
     /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
-    #[cfg(feature = "mutants")]
     held: Option<Arc<LoggedTxn>>,
 }
 
@@ -171,7 +170,6 @@ impl Base {
             load: LoadState::default(),
             last_link: 0,
             extended: BTreeSet::new(),
-            #[cfg(feature = "mutants")]
             held: None,
             shared,
             config,
@@ -292,7 +290,6 @@ impl Base {
 
     /// The role ended. Only the mutant `no_drain_before_election` still holds a transaction then, and loses it.
     pub(crate) fn lose_held(&mut self) {
-        #[cfg(feature = "mutants")]
         if self.held.take().is_some() {
             self.journal.pretend_logged();
         }
@@ -302,7 +299,6 @@ impl Base {
 impl Ctx<'_> {
     /// Appends a proposal that came from the leader.
     pub(crate) fn append_received(&mut self, txn: Arc<LoggedTxn>) {
-        #[cfg(feature = "mutants")]
         if mutant!("no_drain_before_election") && self.base.my_id().0 % 2 == 1 {
             self.base.journal.push(Arc::clone(&txn));
             if let Some(earlier) = self.base.held.replace(txn) {
