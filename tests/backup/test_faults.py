@@ -14,6 +14,7 @@ from zkharness.agents import VOLUME, Operated
 from zkharness.clients import client
 from zkharness.clocks import DAY, Clock
 from zkharness.servers import listens, wait_until
+from zkharness.variants import slow
 
 
 def test_an_agent_moves_to_the_newer_backup_of_another(single, tmp_path):
@@ -95,7 +96,11 @@ def test_a_lost_end_is_refused_with_a_point_that_is_restored(single, tmp_path):
     assert f"the transactions after {point[2]} are missing" in refusal(tmp_path)
 
 
-def test_the_history_after_a_recovery_is_not_appended_to_the_lost_one(zoo, tmp_path):
+# A member whose snapshot is at the last zxid of the backup has no such transaction to compare, so the next digest shows the other history.
+@pytest.mark.parametrize(
+    ("joins_at_the_end", "cause"), [(False, "the members have another transaction"), slow(True, r"the members do not continue backup \S+ the digest at")]
+)
+def test_the_history_after_a_recovery_is_not_appended_to_the_lost_one(zoo, tmp_path, joins_at_the_end, cause):
     """Fault: the survivor had missed an election, so the same zxids came again. The agent appended them, and was healthy."""
     with zoo.backups() as agent:
         agent.wait_copied(write(zoo)[0])
@@ -109,15 +114,22 @@ def test_the_history_after_a_recovery_is_not_appended_to_the_lost_one(zoo, tmp_p
         for member in lost:
             shutil.rmtree(member.data / "version-2")
             member.config.write_text(f"{member.config.read_text()}db.autocreate=false\n")
-        for member in zoo.members:
+        late = lost[1:] if joins_at_the_end else []
+        for member in (member for member in zoo.members if member not in late):
             member.launch()
-        wait_until(lambda: all(map(listens, zoo.admin_ports)), 30, "the admin ports")
+            wait_until(lambda member=member: listens(zoo.admin_ports[member.sid - 1]), 30, "the admin port")
         act = f"http://127.0.0.1:{zoo.admin_ports[lost[0].sid - 1]}/acts/initialize"
         urlopen(Request(act, json.dumps({"beside": survivor.sid}).encode(), {"Authorization": "Bearer token"}), timeout=30).close()
+        for member in late:
+            survivor.wait_ready()
+            with client(survivor.address) as zk:
+                for _ in range(5):
+                    zk.create("/n-", b"y", sequence=True)
+            member.launch()
+        zoo.wait_ready()
         zxid, digest = write(zoo, 30)
         agent.process.send_signal(signal.SIGCONT)
-        # The agent finds the other history at the last transaction of its backup, or by the digest of a later one.
-        assert re.match(r"the members (have another transaction|do not continue backup \S+ the digest at)", agent.wait("gap"))
+        assert re.match(cause, agent.wait("gap"))
         agent.wait_copied(zxid)
     assert restored(tmp_path) == digest
 

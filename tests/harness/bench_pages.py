@@ -24,8 +24,9 @@ HEADLINES = {
     f"3 members set 100 B, 16 x 32{RATE}": "writes a second, 16 sessions with 32 requests each",
     f"3 members get 100 B, 16 x 32{RATE}": "reads a second, the same sessions",
     "3 members: RSS of a member after the writes, MiB": "memory of a member after the writes, MiB",
-    "leader killed: pause of the Java client, median session, ms": "pause of a Java client when the leader is killed, ms",
+    "leader killed: pause of the Java client, median session, ms": "pause when the leader is killed, median of nine Java clients, ms",
     "leader stopped (SIGTERM): pause of the Java client, median session, ms": "the same when the leader is stopped, ms",
+    "leader stopped (SIGTERM): pause of the Java client, slowest session, ms": "the same for the slowest of those clients, ms",
 }
 # The file has further figures of each load, such as its processor time.
 SHOWN = (RATE, ": p99 ms", ", MiB", ", ms")
@@ -80,13 +81,14 @@ def readme_block(results: dict[str, Measurement], has_chart: bool) -> str:
     paragraphs = [f"![Operations a second of one server: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
     if labels := {row: label for row, label in HEADLINES.items() if row in figures.rows}:
         measurements = list(results.values())
+        commits = " and ".join(sorted({one.setting.commit for one in measurements}))
         passes, secs, cores = (
             " or ".join(f"{value:g}" for value in sorted(values))
             for values in ({one.passes for one in measurements}, {one.secs for one in measurements}, {one.setting.cores for one in measurements})
         )
         paragraphs.append(
-            f"The table shows three members. Each figure is the median of {passes} alternating passes of {secs} s against a warm Java server, with the lowest and\n"
-            f"the highest pass. A difference within that spread is a tie. Servers and load share {cores} cores."
+            f"The table shows three members at commit {commits}. Each figure is the median of {passes} alternating passes of {secs} s, with the lowest and the\n"
+            f"highest pass. A difference within that spread is a tie. The Java server is warm, except after a change of leader. Servers and load share {cores} cores."
         )
         paragraphs.append(table(figures, labels, measurements[0].setting.zookeeper))
     return "\n\n".join(paragraphs) or UNMEASURED

@@ -159,7 +159,7 @@ class Bench:
             for point in ROWS[self.arguments.rows]:
                 # A JVM compiles again when the load changes.
                 for server, targets in running.items():
-                    self.drive(server, targets, point, self.secs if server == JAVA else min(SHORT_WARM_UP_S, self.secs))
+                    self.warm_up(server, partial(self.drive, server, targets, point))
                 for server in self.turns(servers):
                     with self.floor() if server == FLOOR else contextlib.nullcontext(running[server]) as targets:
                         self.note("{} {} {} B, {} x {}".format(name, *point), server, self.drive(server, targets, point, self.secs, LEAD_IN_S))
@@ -179,7 +179,8 @@ class Bench:
         for server in self.turns(servers):
             for how, end in (("killed", Member.kill), ("stopped (SIGTERM)", Member.stop)):
                 # The member that started last is a new JVM, so a single warm-up at the start would not last.
-                self.drive(server, running[server], ("set", 100, 16, 1), min(WINDOW_S if server == JAVA else SHORT_WARM_UP_S, self.secs))
+                report = self.drive(server, running[server], ("set", 100, 16, 1), min(WINDOW_S if server == JAVA else SHORT_WARM_UP_S, self.secs))
+                self.other_cores.append(report["other_cores"])
                 self.end_leader(server, running[server], classes, f"leader {how}", end)
 
     def end_leader(self, server: str, members: list[Member], classes: str, row: str, end: Callable[[Member], object]) -> None:

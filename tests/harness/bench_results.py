@@ -20,6 +20,9 @@ PUBLISHED = ("ensemble", "failover", "standalone")
 SECS_MIN = 10
 # Fewer passes have no median that ignores an outlier.
 PASSES_MIN = 3
+# Other work takes more from the server that needs more of the processor.
+OTHER_CORES_MAX = 0.25
+CHANGED = " with changes"
 
 
 @dataclass(frozen=True)
@@ -62,7 +65,7 @@ def setting(jvm_options: str) -> Setting:
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     return Setting(
         date=time.strftime("%Y-%m-%d"),
-        commit=first_line("git", "rev-parse", "--short", "HEAD"),
+        commit=first_line("git", "rev-parse", "--short", "HEAD") + (CHANGED if first_line("git", "status", "--porcelain", "server", "tests/load") else ""),
         cores=len(os.sched_getaffinity(0)),
         machine=f"{model[1] if model else platform.machine()}, {memory_gib:.0f} GiB, Linux {platform.release().partition('-')[0]}",
         zookeeper=VERSIONS["ZOOKEEPER_VERSION"],
@@ -81,6 +84,8 @@ def refusals(part: str, measurement: Measurement) -> list[str]:
         "The programs may be a debug build. Run without --programs and ZK_SERVER_BIN, so that the benchmark builds them.": not measurement.release,
         f"A measurement failed: {measurement.failure}": bool(measurement.failure),
         "Each row needs all passes of our server and of the Java server.": part in PUBLISHED and not complete,
+        f"Other work used {measurement.other_cores} cores. It may use {OTHER_CORES_MAX}.": measurement.other_cores > OTHER_CORES_MAX,
+        "The server or the load has changes that are not committed.": measurement.setting.commit.endswith(CHANGED),
         "The run includes another build (--before).": any(BEFORE in cells for cells in rows),
     }
     return [reason for reason, applies in reasons.items() if applies]

@@ -91,6 +91,7 @@ def test_more_is_better_only_for_a_rate(row: str, ours: list[float], java: list[
         ("ensemble", {"rows": {WRITES: {"ours": [3, 3, 3]}}}, "all passes"),
         ("ensemble", {"rows": {WRITES: CLEAR | {"java": [1, 1]}}}, "all passes"),
         ("ensemble", {"rows": {WRITES: CLEAR | {"before": [1, 1, 1]}}}, "--before"),
+        ("ensemble", {"other_cores": 0.5}, "Other work"),
         ("proxy", {}, "no table"),
     ],
 )
@@ -109,7 +110,7 @@ def test_a_part_replaces_its_own_table_and_keeps_the_others(root: Path) -> None:
     publish("ensemble", measured({WRITES: CLEAR}), root)
     readme, benchmarks = ((root / page).read_text() for page in (README, BENCHMARKS))
     assert "| writes a second, one at a time | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) | 3.0 times better |\n" in readme
-    assert "leader is killed, ms | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) | 3.0 times worse |\n" in readme
+    assert "nine Java clients, ms | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) | 3.0 times worse |\n" in readme
     assert "7,777" not in readme + benchmarks
     assert benchmarks.count(UNMEASURED) == 1
     assert all(fact in benchmarks for fact in ("Java 3.9.0", "2001-02-03", "abc1234", "3 alternating passes of 10 s", "2 cores (Model 1, 8 GiB)", "openjdk 17"))

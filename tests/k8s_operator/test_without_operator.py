@@ -47,11 +47,15 @@ def test_a_member_whose_node_loses_power_comes_back_with_its_volume(namespace, m
     node = members[name]["spec"]["nodeName"]
     # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
     with writing(namespace.service_address("zk-client"), 2, timeout=40) as writers:
-        machine("power-off", node)
-        wait_until(lambda: any(mode_of(pod) == "leader" for pod in members.values()), 60, "another leader")
+        # A client that lists the members needs no long session.
+        with writing(",".join(f"{pod['status']['podIP']}:2181" for pod in members.values()), 1, name="direct") as direct:
+            machine("power-off", node)
+            wait_until(lambda: any(mode_of(pod) == "leader" for pod in members.values()), 60, "another leader")
+            before = direct[0].history.acknowledged()
+            wait_until(lambda: direct[0].history.acknowledged() > before + 3, 60, "writes under the new leader")
         machine("power-on", node)
         # Until then the API has what the node said last.
         wait_until(lambda: namespace.get("pod", name)["status"]["containerStatuses"][0]["restartCount"], 60, "the container starts again")
         pods = namespace.wait_ready(3)
     assert pods[name]["metadata"]["uid"] == members[name]["metadata"]["uid"]
-    assert_each_has_all(pods, writers)
+    assert_each_has_all(pods, writers + direct)
