@@ -5011,6 +5011,11 @@ spec:
                       description: Used share of its disk. While it does not answer, the last known value.
                       nullable: true
                       type: string
+                    divergedAt:
+                      description: When it was last seen with wrong data, to the minute.
+                      format: date-time
+                      nullable: true
+                      type: string
                     epoch:
                       description: Its current epoch.
                       format: int64

@@ -129,6 +129,11 @@ pub enum Command {
         #[command(flatten)]
         ask: AskArgs,
     },
+    /// Let the data of this member count, if the members differ and no majority agrees. The others then copy it.
+    Trust {
+        #[command(flatten)]
+        ask: AskArgs,
+    },
     /// Let a server without a history begin with an empty one. Run this once for each member of a new ensemble.
     Initialize {
         #[command(flatten)]

@@ -250,6 +250,7 @@ const fn cause_of(cause: EndCause) -> Cause {
         EndCause::FullDisk => Cause::FullDisk,
         EndCause::DiskFault => Cause::DiskFault,
         EndCause::Fenced => Cause::Fenced,
+        EndCause::WrongData => Cause::WrongData,
         EndCause::NoQuorum => Cause::NoQuorum,
         EndCause::LeaderSilent => Cause::LeaderSilent,
         EndCause::LeaderClosed => Cause::LeaderClosed,

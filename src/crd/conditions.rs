@@ -68,6 +68,8 @@ pub enum Reason {
     CertificateNotReady,
     /// The times of the backups cannot be trusted, because a clock is or was wrong.
     ClockWrong,
+    /// Members take no clients, because their data may be wrong and no quorum has confirmed it.
+    DataInDoubt,
     /// A member cannot use the data on its volume.
     DataUnusable,
     /// The leader refuses writes that add data, because its disk is full.

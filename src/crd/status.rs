@@ -292,6 +292,9 @@ pub struct MemberStatus {
     /// When its process last ended, if it was killed for lack of memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oom_killed_at: Option<Time>,
+    /// When it was last seen with wrong data, to the minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diverged_at: Option<Time>,
     /// When and how its process last ended without a request, in its present pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_end: Option<String>,

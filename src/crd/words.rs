@@ -105,6 +105,9 @@ pub enum MemberState {
     /// Its data differs from the majority's.
     #[serde(rename = "divergent")]
     Divergent,
+    /// It takes no clients until other members confirm its data.
+    #[serde(rename = "in doubt")]
+    InDoubt,
 }
 
 impl Display for MemberState {

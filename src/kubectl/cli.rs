@@ -153,6 +153,8 @@ pub(super) enum Command {
     /// The operator waits until all members are in sync and a node without a voter is free. The request expires after an hour.
     Move(MemberRequest),
     /// Make a voter the leader, once.
+    ///
+    /// If there is no leader because the members differ and no majority agrees, the data of this voter replaces that of the others.
     Lead(MemberRequest),
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
     Drain { name: String, member: String },

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_crd::{
-    APPROVE, FENCE, LEAD, MOVE, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT, RESYNC,
-    ZkEnsemble,
+    APPROVE, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT,
+    RESYNC, ZkEnsemble,
 };
 use zk_plan::Timestamp;
 
@@ -171,7 +171,13 @@ pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> any
 pub(super) fn lead(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
     let member = member(ensemble, word)?;
     ensure!(member.voter, "{} has no vote, so it cannot lead", member.name);
-    let told = format!("the leader hands over to {} as soon as that member is in sync", member.name);
+    let told = match member.state == MemberState::InDoubt {
+        true => format!(
+            "unless a majority agrees first, the data of {} replaces that of the members that differ",
+            member.name
+        ),
+        false => format!("the leader hands over to {} as soon as that member is in sync", member.name),
+    };
     Ok(Edit { annotation: LEAD, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 

@@ -302,7 +302,17 @@ const SHOWN: &[Shown] = &[
     Shown {
         name: "zk_ensemble_member_oom_killed_timestamp_seconds",
         help: "When the member last ended, if it was killed for lack of memory",
-        samples: kills,
+        samples: |known| times(known, |row| &row.oom_killed_at),
+    },
+    Shown {
+        name: "zk_ensemble_member_diverged_timestamp_seconds",
+        help: "When the member was last seen with wrong data",
+        samples: |known| times(known, |row| &row.diverged_at),
+    },
+    Shown {
+        name: "zk_ensemble_member_kept_histories",
+        help: "Directories with a history that its leader never had",
+        samples: |known| known.each(|facts| Some(float(facts.kept_histories.as_ref()?.len() as u64))),
     },
     Shown {
         name: "zk_ensemble_writes_refused",
@@ -424,10 +434,9 @@ fn lags(known: &Known) -> Samples {
     members.filter_map(|row| Some((member(MemberId(row.id)), float(row.lag?.try_into().ok()?)))).collect()
 }
 
-fn kills(known: &Known) -> Samples {
+fn times(known: &Known, time: fn(&zk_crd::MemberStatus) -> &Option<Time>) -> Samples {
     let members = known.status.members.iter();
-    let times =
-        members.filter_map(|row| Some((row.id, row.oom_killed_at.as_ref()?.0.as_second().try_into().ok()?)));
+    let times = members.filter_map(|row| Some((row.id, time(row).as_ref()?.0.as_second().try_into().ok()?)));
     times.map(|(id, seconds)| (member(MemberId(id)), float(seconds))).collect()
 }
 

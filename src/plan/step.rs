@@ -31,6 +31,8 @@ pub enum Step {
     Fence { member: MemberId, reason: String },
     /// Let a fenced member take part again.
     Unfence { member: MemberId, reason: String },
+    /// Let the data of a member count, although it is in doubt and no majority agrees.
+    Trust { member: MemberId, reason: String },
     /// Ask a member to move its data aside and copy the leader's.
     Resync { member: MemberId, reason: String },
     /// Let a member without a history vote as if its history were empty. `beside` is the member whose data to keep, if
@@ -92,6 +94,7 @@ impl Step {
             Self::Reconfigure { .. } => "reconfigure",
             Self::Fence { .. } => "fence",
             Self::Unfence { .. } => "unfence",
+            Self::Trust { .. } => "trust",
             Self::Resync { .. } => "resync",
             Self::Initialize { .. } => "initialize",
             Self::Promote { .. } => "promote",
@@ -115,6 +118,7 @@ impl Step {
             | Self::Resign { member, .. }
             | Self::Fence { member, .. }
             | Self::Unfence { member, .. }
+            | Self::Trust { member, .. }
             | Self::Resync { member, .. }
             | Self::Initialize { member, .. }
             | Self::Promote { member, .. }
@@ -147,6 +151,7 @@ impl std::fmt::Display for Step {
             }
             Self::Fence { member, reason } => write!(f, "fence member {member}: {reason}"),
             Self::Unfence { member, reason } => write!(f, "unfence member {member}: {reason}"),
+            Self::Trust { member, reason } => write!(f, "trust member {member}: {reason}"),
             Self::Resync { member, reason } => write!(f, "resync member {member}: {reason}"),
             Self::Initialize { member, beside: None, reason } => {
                 write!(f, "let member {member} begin empty: {reason}")

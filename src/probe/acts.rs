@@ -27,6 +27,7 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
         }
         Step::Fence { member, reason } => (*member, Act::Fence { reason: reason.clone() }),
         Step::Unfence { member, reason } => (*member, Act::Unfence { reason: reason.clone() }),
+        Step::Trust { member, .. } => (*member, Act::Trust {}),
         Step::Resync { member, reason } => (*member, Act::Resync { reason: reason.clone() }),
         Step::Initialize { member, beside, .. } => {
             (*member, Act::Initialize { beside: beside.map(Into::into) })
@@ -52,6 +53,7 @@ fn limit(act: &Act) -> Duration {
         Act::Initialize { beside: None }
         | Act::Fence { .. }
         | Act::Unfence { .. }
+        | Act::Trust { .. }
         | Act::Purge { .. }
         | Act::Zone { .. } => Duration::from_secs(5),
         // These may take longer: a successor may have to catch up, a quorum has to log a change, a disk has to be

@@ -18,8 +18,44 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: Members of ZooKeeper ensemble prod/zoo hold different data.
-              description: "1 member(s) differ from the majority at the same zxid. Their clients may read wrong data."
+              description: "1 member(s) have other data than the majority, and need a resync."
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
+
+  - name: MemberDiverged
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_member_diverged_timestamp_seconds{namespace="prod", ensemble="zoo", member="2"}'
+        values: '_x5 300x70'
+    alert_rule_test:
+      - alertname: MemberDiverged
+        eval_time: 4m
+      - alertname: MemberDiverged
+        eval_time: 64m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
+            exp_annotations:
+              summary: Member 2 of ZooKeeper ensemble prod/zoo had wrong data in the last hour.
+              description: After its resync, its old files are in quarantine-TIME on its volume. Find out why they were wrong.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberdiverged
+      - alertname: MemberDiverged
+        eval_time: 65m
+
+  - name: HistoryKept
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_member_kept_histories{namespace="prod", ensemble="zoo", member="2"}'
+        values: '0x4 1x5'
+    alert_rule_test:
+      - alertname: HistoryKept
+        eval_time: 4m
+      - alertname: HistoryKept
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
+            exp_annotations:
+              summary: Member 2 of ZooKeeper ensemble prod/zoo keeps data that its leader never had.
+              description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
 
   - name: DigestMismatch
     interval: 1m

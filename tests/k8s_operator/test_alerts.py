@@ -38,6 +38,7 @@ def test_a_member_that_lacks_a_write_alerts_until_the_user_resyncs_it(operator, 
     page.run("MembersDivergent", "zk resync", POD=pod)
     zoo.wait_resynced(pod)
     prometheus.wait_silent(*alerts)
+    assert pod_of(zoo, prometheus.wait_firing("MemberDiverged")) == pod
     assert zoo.served_by(pod, "/lost") == b"by one"
     assert "quarantine-" in namespace.kubectl("exec", pod, "--", "ls", "/var/lib/zookeeper/data")
 

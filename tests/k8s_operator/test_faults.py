@@ -26,6 +26,7 @@ def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(op
         zoo.wait_resynced(volume.pod)
     assert {"MembersDivergent", "MemberFenced", "MemberResyncing"} <= set(namespace.reasons("zoo"))
     assert "quarantine" in volume.shell("ls ..") and zoo.served_by(volume.pod, "/lost") == b"by one"
+    assert "zk_ensemble_member_diverged_timestamp_seconds{" in operator.get("/metrics")
     counted = f'zk_ensemble_resyncs_total{{namespace="{namespace.name}",ensemble="zoo",result="done"}} 1'
     wait_until(lambda: counted in operator.get("/metrics"), 30, counted, pause_s=0.5)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])

@@ -158,36 +158,35 @@ def members_do_not_trust_each_other(site, uses, path):
 
 
 def no_majority_agrees(site):
-    """Each member has different data. The user chooses that of a follower."""
+    """Each member has different data. The user chooses that of the second one."""
     with site.ensemble("divergent", node=1, config=LONG_MEMORY) as (zoo, page):
         with client(zoo.apply().wait(timeout_s=WAIT_S).address()) as zk:
-            zxids = [zk.create(path, b"here", include_data=True)[1].czxid for path in ("/kept", "/dropped")]
+            zxids = [zk.create(path, b"here", include_data=True)[1].czxid for path in ("/kept", "/dropped", "/dropped-too")]
         zoo.hand_over()
         with client(zoo.address()) as zk:
             zk.create("/later")
         zoo.annotate("pause", "true")
-        leader = zoo.leader()
-        wrong, right = sorted(zoo.pods().keys() - {leader})
-        for pod, zxid in zip((wrong, right), zxids, strict=True):
-            with CORDON, Volume(zoo.namespace, pod).offline() as volume:
+        wrong, right, last = sorted(zoo.pods())
+        with CORDON, contextlib.ExitStack() as stack:
+            volumes = [stack.enter_context(Volume(zoo.namespace, pod).offline()) for pod in (wrong, right, last)]
+            for volume, zxid in zip(volumes, zxids, strict=True):
                 assert volume.drop(zxid) > 0
-            until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         page.run("EpochFileUnhealthy", "zk resume")
-        wait_reason(zoo, "MembersConsistent", "NoMajority")
-        page.expect("DigestMismatch", "zk status", "no majority agrees")
+        for pod in (wrong, right, last):
+            wait_state(zoo, pod, "in doubt")
+        page.expect("DigestMismatch", "zk status", "until other members confirm their data")
         page.expect("DigestMismatch", "grep", "zxid=", POD=wrong)
         page.expect("MembersDivergent", "zk check", "digests:", "last zxid", POD=wrong)
-        page.expect("Runbook", "describe zke", "NoMajority", "Events:")
+        page.expect("Runbook", "describe zke", "DataInDoubt", "Events:")
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
         page.run("DigestMismatch", "zk lead", POD=right)
-        until(lambda: zoo.status().get("leader") == right, f"{right} leads")
-        page.run("DigestMismatch", "zk resync", POD=wrong)
-        # With that member, the leader has a majority, and the operator resyncs the last one.
-        zoo.wait_resynced(leader)
+        for pod in (wrong, last):
+            zoo.wait_resynced(pod)
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
+        page.expect("MemberDiverged", "ls", "quarantine-", POD=wrong)
 
 
 def a_majority_is_damaged(site):

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::client::{Client, Writer, check_history};
-use crate::support::{Local, THREE, base_port, have_one_zxid, reported};
+use crate::support::{Local, THREE, base_port, have_one_zxid};
 
 const LONG: Duration = Duration::from_secs(120);
 const ANNOTATIONS: &str = "  annotations:\n";
@@ -78,11 +78,7 @@ struct Damaged {
 }
 
 impl Damaged {
-    /// Starts the ensemble. If `id` is 3, that member leads, and member 1 is fenced. If `id` is 1, it follows.
-    ///
-    /// A snapshot would remove the difference before the operator sees it, so each member must get a DIFF. For that, all
-    /// logs end at the same zxid, and the leader keeps all later transactions in memory. Of equal logs, the higher
-    /// number wins an election.
+    /// Starts the ensemble. If `id` is 3, member 1 is fenced, and the damaged member would win the election by its number.
     fn start(id: u8) -> Self {
         let base = base_port();
         let settings = "  config:\n    commitLogCount: \"1000000\"\n";
@@ -95,17 +91,12 @@ impl Damaged {
         this.local.again();
         this.write_to_all("/later");
         if id == 3 {
-            // Otherwise members 1 and 2 could elect a leader before member 3 has started.
             this.local.edit(ANNOTATIONS, FENCE_OF_1);
             this.local.wait_until("the fence", LONG, |local| local.status().contains("state: fenced"));
         }
         this.local.crash();
         forget(&this.data(id).join("version-2"), "/lost");
         this.local.again();
-        if id == 3 {
-            let leads = |_: &Local| reported(base + 2, "Mode: ").as_deref() == Some("leader");
-            this.local.wait_until("member 3 to lead", LONG, leads);
-        }
         this
     }
 
@@ -145,7 +136,7 @@ impl Damaged {
             let expected = if member == id { [1, 0] } else { [0, 0] };
             let (found, resyncs) = (Self::set_aside(&self.data(member)), format!("resync member {member}"));
             assert_eq!(found, expected, "member {member}: {}", self.local.report());
-            assert_eq!(self.local.lines_with(&resyncs).len(), expected[0], "{}", self.local.report());
+            assert_eq!(self.local.output().matches(&resyncs).count(), expected[0], "{}", self.local.report());
             check_history(port, &written);
         }
         self.local.stop();
@@ -159,13 +150,14 @@ fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
     damaged.check_mended(writer);
 }
 
-/// Fault: the member with the highest number won the election, and the two sound members took its snapshot.
+/// Fault: the member with the highest number won the election, and the sound members took its snapshot.
 #[test]
-fn a_leader_that_lacks_a_write_does_not_give_its_data_to_the_others() {
+fn a_member_that_lacks_a_write_heals_from_the_only_other_one_that_takes_part() {
     let mut damaged = Damaged::start(3);
+    damaged.local.wait_for("resync member 3", LONG);
+    let writer = Writer::start(damaged.ports[1..].to_vec());
+    assert_eq!(Client::serving(damaged.ports[2]).get("/lost").0, "by all");
     damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
-    // If clients wrote under this leader, its followers would log its wrong digests.
-    damaged.local.wait_for("fence member 3", LONG);
-    let writer = Writer::start(damaged.ports.into());
+    damaged.local.wait_until("member 1 to be back", LONG, |local| local.member_joined(1));
     damaged.check_mended(writer);
 }

@@ -1,6 +1,6 @@
 //! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
-use zk_crd::{ConditionType, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
+use zk_crd::{ConditionType, LEAD, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
 use zk_plan::{MemberId, Plan, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, Store, ensemble};
@@ -357,4 +357,39 @@ fn two_members_that_need_data_do_not_wait_for_each_other() {
         fake.run(600);
         assert!(fake.done(), "{}", fake.picture());
     }
+}
+
+/// Fault: a repair took 13 s, and left no trace for an alert.
+#[test]
+fn an_outvoted_member_is_named_and_repaired_and_the_status_keeps_the_time() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.outvote(MemberId(3));
+    let seen = fake.run(6);
+    assert_eq!(
+        (told(&seen, ConditionType::MembersConsistent).1, seen.status.divergent),
+        ("MembersDivergent", 1)
+    );
+    let later = fake.run(60);
+    assert_eq!(fake.acts(), ["fence member 3", "resync member 3"]);
+    assert_eq!(told(&later, ConditionType::MembersConsistent).0, "True");
+    let times: Vec<bool> = later.status.members.iter().map(|row| row.diverged_at.is_some()).collect();
+    assert_eq!(times, [false, false, true]);
+}
+
+#[test]
+fn members_in_doubt_wait_until_a_user_names_the_one_that_leads() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(LEAD, &format!("2@{}", fake.now));
+    fake.tick();
+    for id in 1..=3 {
+        fake.member(id).store.in_doubt = true;
+        fake.hang(MemberId(id), 0);
+    }
+    let planned = fake.run(20);
+    let (_, reason, message) = told(&planned, ConditionType::MembersConsistent);
+    assert!(reason == "DataInDoubt" && message.contains("kubectl zk lead"), "{reason}: {message}");
+    assert_eq!(fake.acts(), [""; 0], "a request from before the outage chooses no data");
+    fake.annotate(LEAD, &format!("2@{}", fake.now));
+    fake.run(5);
+    assert_eq!(fake.acts(), ["trust member 2"]);
 }

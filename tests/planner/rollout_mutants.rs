@@ -14,10 +14,7 @@ use zk_plan::{
 use self::Wrong::{Decides, Reads};
 use crate::beginnings::all_facts;
 use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble};
-use crate::walk::walk;
-
-/// Seeds that are played for a mutant at most. A change of the walk or the planner moves the seeds that catch a mutant.
-const SEARCH: u64 = 1000;
+use crate::walk::{SEEDS, SILENT_LEADER, walk};
 
 // The checks, each by a part of its message.
 const LEADER_LAST: &str = "the leader goes last";
@@ -87,7 +84,7 @@ fn leader_restarts_first(ensemble: &ZkEnsemble, observed: &Observed, now: Timest
 fn leader_hands_over_first(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     changed(plan(ensemble, observed, now), |step| {
         let (member, successor) = leader_and_follower(observed, step)?;
-        Some(Step::Resign { member, successor, reason: "the leader, last".to_owned() })
+        Some(Step::Resign { member, successor, reason: "a mutant decided it".to_owned() })
     })
 }
 
@@ -159,8 +156,8 @@ fn silent_means_down(observed: &mut Observed) {
     observed.members.values_mut().for_each(|member| member.server_ready = member.facts.is_some());
 }
 
-/// Each mutant with the check that must catch it, and the seed that caught it last. If the test has to search for a seed, it
-/// prints the seed. Write it here.
+/// Each mutant with the check that must catch it, and the seed that caught it last. Only the seeds that the planner itself walks
+/// count. If the test has to search among them, it prints the seed. Write it here.
 const IN_WALKS: [(&str, Wrong, &str, u64); 13] = [
     ("the leader restarts first", Decides(leader_restarts_first), LEADER_LAST, 0),
     ("the leader hands over first", Decides(leader_hands_over_first), LEADER_LAST, 0),
@@ -177,15 +174,15 @@ const IN_WALKS: [(&str, Wrong, &str, u64); 13] = [
     ),
     ("a dead member is the second", Decides(dead_members_need_no_proof), UNPROVEN, 2),
     ("a lost member is the second", Decides(lost_members_need_no_proof), UNPROVEN, 2),
-    ("a resync of the majority", Reads(the_leader_is_always_right), MAJORITY, 0),
-    ("a sidecar hides the leader", Reads(only_the_pod_can_be_ready), UNPROVEN, 909),
+    ("a resync of the majority", Reads(the_leader_is_always_right), MAJORITY, 2),
+    ("a sidecar hides the leader", Reads(only_the_pod_can_be_ready), UNPROVEN, SILENT_LEADER),
     ("a silent voter is down", Reads(silent_means_down), OUTAGE, 0),
 ];
 
 #[test]
 fn a_walk_catches_each_wrong_decision_with_the_check_for_it() {
     let missed = IN_WALKS.into_iter().filter(|(name, wrong, check, last)| {
-        let found = (*last..last + SEARCH).find_map(|seed| {
+        let found = [*last].into_iter().chain(0..SEEDS).find_map(|seed| {
             let message = failure(|| _ = walk(seed, |fake| wrong.put_into(fake)))?;
             message.contains(check).then_some((seed, message))
         });
@@ -287,8 +284,108 @@ fn a_second_later(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) ->
     plan(ensemble, observed, now + std::time::Duration::from_secs(1))
 }
 
+fn new_template(fake: &mut Fake) {
+    fake.edit(2000, Quality::Good);
+}
+
+/// Passes go on until `is_reached`.
+fn roll_until(fake: &mut Fake, is_reached: impl Fn(&Fake) -> bool) {
+    new_template(fake);
+    let reached = (0..200).any(|_| {
+        fake.pass();
+        fake.tick();
+        is_reached(fake)
+    });
+    assert!(reached, "{}", fake.picture());
+}
+
+fn is_new(fake: &Fake, id: u64) -> bool {
+    fake.members.get(&MemberId(id)).is_some_and(|member| member.revision == fake.target)
+}
+
+/// Only the leader is outdated, and the follower with the higher id is behind.
+fn follower_lags_at_the_handover(fake: &mut Fake) {
+    roll_until(fake, |fake| is_new(fake, 2) && is_new(fake, 3));
+    fake.member(3).lag = 900;
+}
+
+/// The observer is back with the new template, and far behind.
+fn new_member_lags(fake: &mut Fake) {
+    fake.zxid += 10_000;
+    roll_until(fake, |fake| is_new(fake, 101));
+    fake.member(101).lag = fake.spec().rollout.max_lag_zxids + 400;
+}
+
+fn paused(fake: &mut Fake) {
+    fake.spec().rollout.paused = true;
+    new_template(fake);
+}
+
+fn observer_differs(fake: &mut Fake) {
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.member(101).store.data = 1;
+    new_template(fake);
+}
+
+fn configurations_differ(fake: &mut Fake) {
+    fake.member(2).config_version = -1;
+    new_template(fake);
+}
+
+fn voter_has_little_room(fake: &mut Fake) {
+    fake.member(2).store.disk_low = true;
+    new_template(fake);
+}
+
+fn no_member_lags(observed: &mut Observed) {
+    all_facts(observed).for_each(|facts| facts.zxid_logged = facts.zxid_committed);
+}
+
+fn no_member_differs(observed: &mut Observed) {
+    all_facts(observed).for_each(|facts| facts.digests.clear());
+}
+
+fn one_configuration(observed: &mut Observed) {
+    let version = leader(observed).map(|leader| leader.config_version).unwrap_or_default();
+    all_facts(observed).for_each(|facts| facts.config_version = version);
+}
+
+fn no_disk_is_low(observed: &mut Observed) {
+    all_facts(observed).for_each(|facts| facts.disk_free_bytes = facts.disk_total_bytes);
+}
+
+fn pause_is_ignored(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut ensemble = ensemble.clone();
+    ensemble.spec.rollout.paused = false;
+    plan(&ensemble, observed, now)
+}
+
+fn all_restart_at_once(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut planned = plan(ensemble, observed, now);
+    if matches!(planned.steps[..], [Step::Restart { .. }]) {
+        planned.steps = observed.members.keys().map(|id| restart(observed, *id, None)).collect();
+    }
+    planned
+}
+
+/// The observer is down, so no other member may stop. The reason says that a user asked.
+fn fence_without_a_request(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let steps = vec![Step::Fence { member: MemberId(2), reason: "asked for by a user".to_owned() }];
+    Plan { steps, ..plan(ensemble, observed, now) }
+}
+
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 9] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 17] = [
+    ("any follower takes over", Reads(no_member_lags), "has the longest log", follower_lags_at_the_handover),
+    ("a member that lags settles", Reads(no_member_lags), SETTLED, new_member_lags),
+    ("a pause is ignored", Decides(pause_is_ignored), "the rollout is paused", paused),
+    ("all members restart in an outage", Decides(all_restart_at_once), "one by one", outage),
+    ("a fence claims a request", Decides(fence_without_a_request), "are away", |fake| {
+        fake.crash(MemberId(101), 50)
+    }),
+    ("different data stops no rollout", Reads(no_member_differs), "hold different data", observer_differs),
+    ("nor do different configurations", Reads(one_configuration), "versions differ", configurations_differ),
+    ("nor does a disk that is nearly full", Reads(no_disk_is_low), "nearly full", voter_has_little_room),
     ("settling ends a second early", Decides(|e, o, now| hasty(1, e, o, now)), SETTLED, odd_settle_time),
     (
         "no wait for readiness",

@@ -14,7 +14,9 @@ use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
-const SEEDS: u64 = 16;
+pub(crate) const SEEDS: u64 = 16;
+/// A walk that each run plays beside those.
+pub(crate) const SILENT_LEADER: u64 = 909;
 
 fn fail(fake: &mut Fake, random: &mut Random) {
     let wanted = Membership::wanted(&fake.ensemble.spec);
@@ -49,7 +51,7 @@ fn fail(fake: &mut Fake, random: &mut Random) {
     let kept = |other: &&MemberId| **other != id && fake.members.get(*other).is_some_and(whole);
     let spared = voters.iter().filter(kept).count() >= fake.wanted().quorum();
     if spared && random.one_in(60) {
-        fake.damage(id);
+        if fake.zxid % 2 == 0 { fake.damage(id) } else { fake.outvote(id) }
     } else if spared && !fake.local && !fake.volumes.is_empty() && random.one_in(60) {
         fake.strand(id);
     }
@@ -266,7 +268,7 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
 /// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
 #[test]
 fn a_silent_leader_gets_no_unproven_template() {
-    assert!(walk(909, |_| {}) > 0);
+    assert!(walk(SILENT_LEADER, |_| {}) > 0);
 }
 
 #[test]

@@ -10,8 +10,27 @@ groups:
           severity: critical
         annotations:
           summary: Members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} hold different data.
-          description: "{{ $value }} member(s) differ from the majority at the same zxid. Their clients may read wrong data."
+          description: "{{ $value }} member(s) have other data than the majority, and need a resync."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
+
+      - alert: MemberDiverged
+        # A repair can be over before the next scrape.
+        expr: time() - max by (namespace, ensemble, member) (zk_ensemble_member_diverged_timestamp_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} had wrong data in the last hour.
+          description: After its resync, its old files are in quarantine-TIME on its volume. Find out why they were wrong.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberdiverged
+
+      - alert: HistoryKept
+        expr: max by (namespace, ensemble, member) (zk_ensemble_member_kept_histories) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} keeps data that its leader never had.
+          description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
 
       - alert: DigestMismatch
         # Only a restart resets the count. So the condition decides when the alert ends.

@@ -32,6 +32,9 @@ pub enum Act {
     Fence { reason: Arc<str> },
     /// Take part again.
     Unfence,
+    /// Let the tree of this member count, although it is in doubt and no quorum confirms it. That holds until it has served a
+    /// write, or its process ends.
+    Trust,
     /// Claim the empty history that this member has, as upstream's file `initialize` lets it. A new ensemble begins so.
     /// Every voter must answer that it has no history either. The exception: a majority has lost its data, and a person
     /// has decided that the copy of `beside` counts. Then no other voter may have more than that copy, and voters that
@@ -90,6 +93,7 @@ pub enum Done {
     AskedToLead,
     Fenced,
     Unfenced,
+    Trusted,
     Initialized,
     /// Not needed: the ensemble has this leader, which synchronizes this member.
     LedBy(ServerId),
@@ -137,4 +141,6 @@ pub enum Mark {
     },
     /// The new data is proven.
     Resynced,
+    /// The member sets this one itself: its tree is wrong, so the disk cannot be used until a resync.
+    Diverged,
 }

@@ -8,6 +8,7 @@ use crate::config::Membership;
 use crate::input::Promised;
 pub use crate::role::Role;
 use crate::session::Expiries;
+pub use crate::zab::base::Doubt;
 pub use crate::zab::resync_state::{Resync, ResyncPhase};
 
 /// A learner as its leader or observer master sees it.
@@ -72,6 +73,12 @@ pub struct Facts {
     pub resync: Option<Resync>,
     /// What is wrong with the data on disk, while that cannot be used.
     pub unusable: Option<Arc<str>>,
+    /// The cause of `unusable` is that its tree is wrong.
+    pub diverged: bool,
+    /// Why its tree may be wrong, until it has compared it with others.
+    pub doubt: Option<Doubt>,
+    /// See [`crate::acts::Act::Trust`].
+    pub trusted: bool,
     /// What it had acknowledged, if it knows that, from the damage of its data until it has a leader's.
     pub promised: Option<Promised>,
     /// The most counted bytes of the tree; at a leader, those of the smallest voter.

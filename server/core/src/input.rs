@@ -93,6 +93,8 @@ pub struct Damage {
     /// `None` if the member cannot know.
     pub promised: Option<Promised>,
     pub fence: Option<Arc<str>>,
+    /// The cause is a [`crate::acts::Mark::Diverged`].
+    pub diverged: bool,
 }
 
 /// Why a disk operation failed.

@@ -51,6 +51,18 @@ pub const ALL: &[(&str, &str)] = &[
     ("guard_of_leader_only", "a leader lets the data grow beyond the memory of a smaller voter"),
     ("guard_ignores_outstanding", "writes in flight together take the data beyond its limit"),
     ("divergence_not_admitted", "sound followers replace their data with that of a leader that has diverged"),
+    (
+        "wrong_tree_leads",
+        "a member leads without a comparison of the trees, although its own log contradicts it",
+    ),
+    ("snapshot_trusted", "a member does not compare its snapshot with the digest in its log"),
+    (
+        "doubted_history_sent",
+        "a leader in doubt makes a member that lags its copy, and takes it for a witness",
+    ),
+    ("outvoted_member_serves", "a member serves although its tree differs from that of the others"),
+    ("mismatch_only_counted", "a member serves on after a digest has not fit its tree"),
+    ("first_witness_decides", "a leader replaces the data of the first member that differs from it"),
     ("promises_ignored", "a member takes a damaged or missing end of its log for a torn write"),
     (
         "epoch_ends_ignored",

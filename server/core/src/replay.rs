@@ -9,6 +9,7 @@ use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::LoggedTxn;
 
 use crate::config::Membership;
+use crate::mutants::mutant;
 use crate::tree::{DataTree, TreeBuilder};
 
 /// How many changes of epoch and digest mismatches a replay remembers.
@@ -82,6 +83,12 @@ impl LogSink for Replay {
                 }
             }
             Err(why) => self.refuted = Some(why),
+        }
+    }
+
+    fn last_change(&mut self, txn: &LoggedTxn) {
+        if !mutant!("snapshot_trusted") {
+            self.tree.compare_snapshot(txn);
         }
     }
 

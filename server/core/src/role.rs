@@ -52,5 +52,7 @@ pub enum EndCause {
     LeaderSilent,
     LeaderClosed,
     Reconfiguration,
+    /// The tree of this member is wrong, or may be.
+    WrongData,
     Other,
 }

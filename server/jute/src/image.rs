@@ -32,6 +32,8 @@ pub trait LogSink {
     type Database;
     /// Called for each transaction that does not stay in memory, in order.
     fn txn(&mut self, txn: &LoggedTxn);
+    /// Called before [`Self::finish`] if no transaction after the snapshot changes it: the last one before it that did.
+    fn last_change(&mut self, _txn: &LoggedTxn) {}
     /// Called last, with the transactions that stay. An error text says why the snapshot is not what it claims.
     fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String>;
 }

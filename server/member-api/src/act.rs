@@ -21,6 +21,8 @@ pub enum Act {
         #[serde(default)]
         reason: String,
     },
+    /// Let the data of this member count, if it is in doubt and no quorum confirms it. Members that differ copy it.
+    Trust {},
     /// Begin with an empty history. This is for a new ensemble, once for each member; or, with `beside`, for members
     /// that lost their data when a majority has, beside the one member whose data counts.
     Initialize {
@@ -79,6 +81,7 @@ impl Act {
             Self::Drain { .. } => "drain",
             Self::Fence { .. } => "fence",
             Self::Unfence { .. } => "unfence",
+            Self::Trust { .. } => "trust",
             Self::Initialize { .. } => "initialize",
             Self::Promote { .. } => "promote",
             Self::Resign { .. } => "resign",

@@ -22,6 +22,8 @@ pub enum Cause {
     LeaderSilent,
     LeaderClosed,
     Reconfiguration,
+    /// Its tree differed from its log, or from that of other members.
+    WrongData,
     #[serde(other)]
     Other,
 }
@@ -148,6 +150,7 @@ fn cause(leader: Option<i64>, accounts: &[(i64, &Absence)], name: &dyn Fn(i64) -
         Cause::FullDisk => format!("the disk of {leader} was nearly full"),
         Cause::DiskFault => format!("{leader} could not write to its disk: {}", own.reason),
         Cause::Fenced => format!("{leader} was fenced"),
+        Cause::WrongData => "the members had to compare their data".to_owned(),
         Cause::Reconfiguration => "the members were changed".to_owned(),
         _ if own.stood_still_ms > 0 => {
             format!(

@@ -83,6 +83,12 @@ pub struct MemberFacts<Id = i64> {
     pub fence_reason: Option<String>,
     /// Why the data on its disk cannot be used. While this is set, it takes no part.
     pub data_error: Option<String>,
+    /// Whether the cause of `data_error` is that other members have shown its data to be wrong.
+    pub diverged: Option<bool>,
+    /// Why its data may be wrong. It takes no clients until it has compared its data with that of other members.
+    pub doubt: Option<String>,
+    /// Whether a person has said that its data counts in spite of a doubt.
+    pub trusted: Option<bool>,
     /// What it had acknowledged, from the damage of its data until it has a leader's. After a resync it votes for a
     /// candidate that has as much. None if it has no damage, or cannot know.
     pub promised: Option<Promised>,

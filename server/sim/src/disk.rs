@@ -31,6 +31,10 @@ pub struct DiskDamage {
     pub struck: bool,
     /// The member has not yet read the damaged disk with success, so its copy may be lost.
     pub is_open: bool,
+    /// The member has read the damaged disk with success.
+    pub is_loaded: bool,
+    /// The damage is a wrong tree with valid checksums. The copy counts as lost until the member serves after a load.
+    pub has_wrong_snapshot: bool,
     /// The damaged file and its new content, until the member writes it again.
     pub file: Option<(String, Option<Vec<u8>>)>,
     /// The files as they were some time ago.

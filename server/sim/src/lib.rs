@@ -23,3 +23,4 @@ pub mod trace;
 pub mod wire;
 pub mod workload;
 pub mod world;
+pub mod wrong_tree;

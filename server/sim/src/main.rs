@@ -60,6 +60,9 @@ enum Command {
         /// Plays only seeds in which disks damage files.
         #[arg(long)]
         damage: bool,
+        /// Plays only those of them in which snapshots get wrong trees.
+        #[arg(long)]
+        wrong_trees: bool,
         /// Goes on after a failure and lists all failing seeds at the end.
         #[arg(long)]
         keep_going: bool,
@@ -95,6 +98,7 @@ fn main() -> Result<()> {
             proxied,
             slow_images,
             damage,
+            wrong_trees,
             keep_going,
             mutant,
         } => {
@@ -108,6 +112,7 @@ fn main() -> Result<()> {
                 proxied,
                 slow_images,
                 damage,
+                wrong_trees,
                 keep_going,
                 mutant,
                 threads,

@@ -107,6 +107,8 @@ pub struct Options {
     pub on_unusable: OnUnusable,
     /// Disks damage files that were durable.
     pub damage: bool,
+    /// Most of that damage is a snapshot with a wrong tree and valid checksums.
+    pub wrong_trees: bool,
     pub tick_ms: u64,
     pub init_limit: u64,
     pub sync_limit: u64,
@@ -203,6 +205,7 @@ impl Options {
             observer_master: prng.chance(700),
             on_unusable: OnUnusable::Resync,
             damage: seed % 5 == 2 && voters >= 3 && !calm,
+            wrong_trees: seed % 10 == 7,
             tick_ms: 100,
             init_limit: 10,
             sync_limit,

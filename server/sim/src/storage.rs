@@ -77,6 +77,10 @@ impl LogSink for Watched {
         self.replay.txn(txn);
     }
 
+    fn last_change(&mut self, txn: &LoggedTxn) {
+        self.replay.last_change(txn);
+    }
+
     fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String> {
         Ok((self.replay.finish(rest)?, self.applied))
     }
@@ -247,6 +251,7 @@ impl Storage {
             PersistOp::Mark(Mark::Unfence) => self.store.unfence(),
             PersistOp::Mark(Mark::Initialize) => self.store.initialize(),
             PersistOp::Mark(Mark::Resync { since_ms, reason }) => self.store.begin_resync(*since_ms, reason),
+            PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
             PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),
             PersistOp::WriteCleanMarker { zxid, committed } => {
                 self.store.write_clean_marker(*zxid).and_then(|()| self.store.note_committed(*committed))
@@ -262,10 +267,10 @@ impl Storage {
         let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
         let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
             self.fail();
-            let Some(zk_store::Damage { promised, fence }) = self.store.damage() else {
+            let Some(zk_store::Damage { promised, fence, diverged }) = self.store.damage() else {
                 return disk_error(&error);
             };
-            DiskError::Damaged(error.to_string(), Damage { promised, fence: fence.map(Into::into) })
+            DiskError::Damaged(error.to_string(), Damage { promised, fence: fence.map(Into::into), diverged })
         })?;
         let ((tree, replayed), applied) = found.image;
         self.replayed = applied;

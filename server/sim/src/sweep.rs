@@ -25,6 +25,8 @@ pub struct Sweep {
     pub slow_images: bool,
     /// Plays only seeds in which disks damage files: one of six.
     pub damage: bool,
+    /// Plays only those of them in which snapshots get wrong trees: a half.
+    pub wrong_trees: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,
     /// A named wrong behaviour of the core, switched on for every run (needs the cargo feature `mutants`).
@@ -60,6 +62,7 @@ impl Sweep {
             proxied: false,
             slow_images: false,
             damage: false,
+            wrong_trees: false,
             keep_going: false,
             mutant: None,
             threads,
@@ -89,6 +92,7 @@ impl Sweep {
         (!self.operated || is_operated)
             && (!self.proxied || options.proxied)
             && (!self.damage || options.damage)
+            && (!self.wrong_trees || options.damage && options.wrong_trees)
             && (!self.slow_images || waits_for_images)
     }
 

@@ -100,6 +100,8 @@ pub struct Counters {
     pub damages: u64,
     pub refusals: u64,
     pub outages: u64,
+    /// Snapshots that got a wrong tree.
+    pub wrong_trees: u64,
 }
 
 impl std::ops::AddAssign for Counters {
@@ -120,6 +122,7 @@ impl std::ops::AddAssign for Counters {
             acts,
             moves,
             damages,
+            wrong_trees,
             refusals,
             outages,
         } = other;
@@ -138,6 +141,7 @@ impl std::ops::AddAssign for Counters {
         self.acts += acts;
         self.moves += moves;
         self.damages += damages;
+        self.wrong_trees += wrong_trees;
         self.refusals += refusals;
         self.outages += outages;
     }

@@ -196,6 +196,7 @@ impl Acts {
             Act::Resign { successor } => CoreAct::Resign { successor: successor.map(ServerId) },
             Act::Fence { reason } => CoreAct::Fence { reason: reason.into() },
             Act::Unfence { .. } => CoreAct::Unfence,
+            Act::Trust {} => CoreAct::Trust,
             Act::Initialize { beside } => CoreAct::Initialize { beside: beside.map(ServerId) },
         };
         Ok(answer(self.tell_core(act).await?))
@@ -264,6 +265,7 @@ fn answer(done: Done) -> Value {
     match done {
         Done::Fenced => json!({ "fenced": true }),
         Done::Unfenced => json!({ "fenced": false }),
+        Done::Trusted => json!({ "trusted": true }),
         Done::Initialized => json!({ "initialized": true }),
         Done::Resyncing => json!({ "resyncing": true }),
         Done::Resigned { successor } => json!({ "resigned": true, "successor": successor.0 }),

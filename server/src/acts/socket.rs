@@ -67,7 +67,7 @@ pub fn start(data_dir: &Path, acts: Arc<Acts>, questions: Questions) -> Option<S
                 path = %data_dir.join(SOCKET).display(),
                 %error,
                 remedy = WITHOUT_SOCKET,
-                "cannot create the control socket, so the commands drain, resign, fence, unfence, resync, initialize, purge and reconfig do not work"
+                "cannot create the control socket, so the commands drain, resign, fence, unfence, resync, trust, initialize, purge and reconfig do not work"
             );
             None
         }

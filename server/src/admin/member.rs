@@ -94,6 +94,9 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         fenced: facts.fence.is_some(),
         fence_reason: facts.fence.as_deref().map(str::to_owned),
         data_error: facts.unusable.as_deref().map(str::to_owned),
+        diverged: Some(facts.diverged),
+        doubt: facts.doubt.map(|doubt| doubt.to_string()),
+        trusted: Some(facts.trusted),
         promised: facts.promised.map(promised),
         kept_histories: Some(disk.kept_histories),
         no_history: facts.no_history,
@@ -126,6 +129,8 @@ pub(super) const fn role(facts: &Facts) -> api::Role {
         return api::Role::Draining;
     }
     match facts.role {
+        // It may stay in that role for as long as the doubt lasts, and serves no client.
+        Role::Leading | Role::Following | Role::Observing if facts.doubt.is_some() => api::Role::Looking,
         Role::Leading => api::Role::Leader,
         Role::Following => api::Role::Follower,
         Role::Observing => api::Role::Observer,

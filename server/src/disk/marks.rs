@@ -22,6 +22,7 @@ impl Storage {
                 }
                 self.store.begin_resync(*since_ms, reason)
             }
+            Mark::Diverged => self.store.mark_diverged(),
             Mark::Resynced => {
                 self.store.end_resync()?;
                 self.keep_one_quarantine();

@@ -353,8 +353,8 @@ impl Storage {
             self.failed = true;
             let damage = self.store.damage();
             match (disk_error(error), damage) {
-                (DiskError::Corrupt(text), Some(zk_store::Damage { promised, fence })) => {
-                    DiskError::Damaged(text, Damage { promised, fence: fence.map(Into::into) })
+                (DiskError::Corrupt(text), Some(zk_store::Damage { promised, fence, diverged })) => {
+                    DiskError::Damaged(text, Damage { promised, fence: fence.map(Into::into), diverged })
                 }
                 (error, _) => error,
             }

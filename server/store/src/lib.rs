@@ -21,6 +21,7 @@ mod history;
 mod initialize;
 mod install;
 mod keep;
+mod last_change;
 mod log_chain;
 pub mod log_piece;
 mod log_reader;

@@ -10,6 +10,8 @@ use zk_jute::{Epoch, Reader, Writer, Zxid};
 const MAGIC: i32 = 0x5a4b_5031;
 /// A member writes a snapshot soon after each start, so a recovery rarely crosses more than one such end.
 const EPOCH_ENDS_MAX: usize = 8;
+/// Beside the stage.
+const DIVERGED: u32 = 1 << 8;
 /// Every record has this length, so it is overwritten in place and needs no new space.
 pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 3 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 
@@ -29,6 +31,8 @@ pub(crate) struct Promises {
     /// Rises with each durable write. Of two copies, the later one counts.
     pub(crate) generation: i64,
     pub(crate) stage: Stage,
+    /// A comparison with other members has shown that the tree of these files is wrong.
+    pub(crate) diverged: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
     /// The log was durable up to here. After a power cut it may have been durable further.
@@ -66,7 +70,8 @@ impl Promises {
         let body = Writer::build(|writer| {
             writer.i32(MAGIC);
             writer.i64(self.generation);
-            for number in [self.stage as u32, self.accepted.get(), self.current.get()] {
+            let stage = self.stage as u32 | if self.diverged { DIVERGED } else { 0 };
+            for number in [stage, self.accepted.get(), self.current.get()] {
                 writer.i32(number.cast_signed());
             }
             let ends = (0..EPOCH_ENDS_MAX).map(|at| self.epoch_ends.get(at).map_or(0, |end| end.0));
@@ -86,13 +91,14 @@ impl Promises {
         }
         let generation = reader.i64().ok()?;
         let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
-        let stage = *stages.get(usize::try_from(reader.i32().ok()?).ok()?)?;
+        let number = reader.i32().ok()?.cast_unsigned();
+        let (stage, diverged) = (*stages.get((number & !DIVERGED) as usize)?, number & DIVERGED != 0);
         let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
         let (accepted, current) = (epoch()?, epoch()?);
         let (durable, boot, file) = (Zxid(reader.i64().ok()?), reader.i64().ok()?, reader.i64().ok()?);
         let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
         let epoch_ends = ends.map(Zxid).collect();
-        let promises = Self { generation, stage, accepted, current, durable, epoch_ends, boot };
+        let promises = Self { generation, stage, diverged, accepted, current, durable, epoch_ends, boot };
         (current <= accepted).then_some((promises, file))
     }
 }
@@ -119,6 +125,8 @@ pub struct Damage {
     pub promised: Option<(Epoch, Zxid)>,
     /// As [`crate::Recovered::fence`].
     pub fence: Option<String>,
+    /// The files are intact, and their tree is wrong. See [`crate::Store::mark_diverged`].
+    pub diverged: bool,
 }
 
 #[cfg(test)]
@@ -129,6 +137,7 @@ mod tests {
         Promises {
             generation: 7,
             stage: Stage::Stopped,
+            diverged: false,
             accepted: Epoch::new(3),
             current: Epoch::new(2),
             durable: Zxid(0x2_0000_0009),
@@ -144,6 +153,9 @@ mod tests {
                     0000000000000022 0000000100000005";
         assert_eq!(hex, format!("{}{}add518e3", head.replace(' ', ""), "0".repeat(7 * 16)));
         assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
+        let diverged = Promises { diverged: true, ..sample() };
+        assert_eq!(diverged.encode(0)[12..16], [0, 0, 1, 1]);
+        assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
     }
 
     #[test]

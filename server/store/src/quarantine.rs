@@ -115,7 +115,7 @@ impl<D: Disk> Store<D> {
         }
         let Some(mut resync) = marked else { return Ok(None) };
         if !resync.moved {
-            (self.last_durable, self.read_errors) = (Zxid::ZERO, ReadErrors::default());
+            (self.last_durable, self.read_errors, self.diverged) = (Zxid::ZERO, ReadErrors::default(), false);
             for dir in self.layout.data_dirs() {
                 self.move_aside(&dir, &resync.quarantine)?;
             }
@@ -189,7 +189,7 @@ impl<D: Disk> Store<D> {
             files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
         }
         match record.filter(|record| record.stage == Stage::Owing) {
-            Some(owed) => self.begin_promises(Promises { accepted, ..owed }),
+            Some(owed) => self.begin_promises(Promises { accepted, diverged: false, ..owed }),
             None => Ok(()),
         }
     }

@@ -16,6 +16,7 @@ use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
 use crate::files::{self, Marker, WINDOW};
+use crate::last_change::{changes_nothing, last_change};
 use crate::log_chain::{FilledLog, Walked};
 use crate::log_reader::HEADER_LEN;
 use crate::log_replay::LogReplay;
@@ -24,7 +25,7 @@ use crate::names::{self, Layout, Named, ORIGIN};
 use crate::promise_files;
 use crate::promises::PromiseWriter;
 use crate::quarantine::Resync;
-use crate::recovery_promises::Binding;
+use crate::recovery_promises::{Binding, refusal_of_diverged};
 use crate::repair::Repair;
 use crate::snapshot_reader::load_within;
 use crate::store::{State, Store};
@@ -161,6 +162,9 @@ impl<D: Disk> Store<D> {
     ) -> Result<Recovered<L::Database>, StoreError> {
         self.drop_stale_initialize()?;
         let resync = self.set_aside()?;
+        if self.diverged {
+            return Err(refusal_of_diverged(&self.layout));
+        }
         self.check_directories()?;
         let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
         self.record = PromiseWriter::of(found.clone());
@@ -318,15 +322,24 @@ impl<D: Disk> Store<D> {
             }
         };
         let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, hold };
-        let read =
-            replay.run(&mut see, &mut |txn| sink.txn(txn)).and_then(|(tail, walked)| match walked.first {
-                Some(first) if after.is_none() && !self.begins_at(first)? => Err(StoreError::Gap {
-                    after: Zxid::ZERO,
-                    found: Some(first),
-                    file: self.layout.log(first),
-                }),
-                Some(_) | None => Ok((tail, walked)),
-            });
+        let mut has_changed = false;
+        let read = replay.run(&mut see, &mut |txn| {
+            has_changed |= !changes_nothing(txn);
+            sink.txn(txn);
+        });
+        if let (Ok((tail, _)), Some(snapshot)) = (&read, after)
+            && !has_changed
+            && tail.iter().all(changes_nothing)
+            && let Some(txn) = last_change(&self.disk, logs, self.cfg.max_record, snapshot)
+        {
+            sink.last_change(&txn);
+        }
+        let read = read.and_then(|(tail, walked)| match walked.first {
+            Some(first) if after.is_none() && !self.begins_at(first)? => {
+                Err(StoreError::Gap { after: Zxid::ZERO, found: Some(first), file: self.layout.log(first) })
+            }
+            Some(_) | None => Ok((tail, walked)),
+        });
         let Some((newest, why)) = skipped.first() else {
             return read.map_err(|error| match error {
                 StoreError::Gap { after: Zxid::ZERO, found: Some(first), .. } if after.is_none() => {

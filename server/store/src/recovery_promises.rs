@@ -7,7 +7,7 @@
 use zk_jute::{Epoch, Zxid};
 
 use crate::disk::Disk;
-use crate::error::{NOT_ON_A_MEMBER, StoreError};
+use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
 use crate::files::{self, Marker};
 use crate::log_reader::{LogReader, Opened};
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
@@ -77,14 +77,17 @@ impl Binding {
         }))
     }
 
-    /// Refuses a history that lacks transactions which were durable. It begins after the snapshot `from`, ends at `last`,
-    /// and goes on in a new log and epoch after each of `epoch_ends`.
+    /// Refuses a history that has diverged, or lacks transactions which were durable. It begins after the snapshot `from`, ends
+    /// at `last`, and goes on in a new log and epoch after each of `epoch_ends`.
     pub(crate) fn check(
         &self,
         layout: &Layout,
         (from, last): (Zxid, Zxid),
         epoch_ends: &[Zxid],
     ) -> Result<(), StoreError> {
+        if self.promises.diverged {
+            return Err(refusal_of_diverged(layout));
+        }
         let durable = self.promises.durable;
         let is_lost = |end: &&Zxid| (from..last).contains(end) && !epoch_ends.contains(end);
         let lost = match self.promises.epoch_ends.iter().find(is_lost) {
@@ -115,7 +118,29 @@ impl Binding {
     }
 }
 
+pub(crate) fn refusal_of_diverged(layout: &Layout) -> StoreError {
+    let [first, second] = promise_files::paths(layout);
+    let what = format!(
+        "this member has diverged: its tree contradicts its log and differs from the leader's. To replace the data: \
+         {REPLACE}. If no other copy is left, remove {} and {}",
+        first.display(),
+        second.display()
+    );
+    StoreError::refused(&layout.snap_dir, what)
+}
+
 impl<D: Disk> Store<D> {
+    /// Stores that other members have shown this one's tree to be wrong. Each recovery refuses the files from now on.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn mark_diverged(&mut self) -> Result<(), StoreError> {
+        self.ready()?;
+        self.diverged = true;
+        let written = self.promise(|promises| promises.diverged = true);
+        self.fail_on_error(written)
+    }
+
     /// What is known of the damage after a recovery was refused. `None` if the cause may be a wrong setting.
     pub fn damage(&self) -> Option<Damage> {
         self.damage.as_ref().map(|(damage, _)| damage.clone())
@@ -148,16 +173,20 @@ impl<D: Disk> Store<D> {
     pub(crate) fn assess_damage(&self) -> Option<(Damage, Option<Promises>)> {
         log_volume::check(&self.disk, &self.layout).ok()?;
         let seen = self.last_intact().ok();
-        let binding = Binding::of(&self.disk, &self.layout, seen.unwrap_or_default()).ok()??;
+        let fence = self.read_fence().ok()?;
+        let Some(binding) = Binding::of(&self.disk, &self.layout, seen.unwrap_or_default()).ok()? else {
+            return self.diverged.then_some((Damage { promised: None, fence, diverged: true }, None));
+        };
         let Binding { mut promises, is_exact, is_first, .. } = binding;
         // If the log reaches the record, its end is as certain as that of an intact log.
         let is_known = is_exact || is_first && seen >= Some(promises.durable);
         promises.durable = promises.durable.max(seen.unwrap_or_default());
         promises.stage = Stage::Owing;
         promises.epoch_ends.clear();
+        let diverged = self.diverged || promises.diverged;
         let owed = is_known.then_some(promises);
         let promised = owed.as_ref().map(|owed| (owed.current, owed.durable));
-        Some((Damage { promised, fence: self.read_fence().ok()? }, owed))
+        Some((Damage { promised, fence, diverged }, owed))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.

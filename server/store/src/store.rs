@@ -51,6 +51,8 @@ pub struct Store<D: Disk> {
     pub(crate) record: PromiseWriter<D::File>,
     /// Set by a recovery that has found damage: see [`Store::assess_damage`].
     pub(crate) damage: Option<(Damage, Option<Promises>)>,
+    /// This process has called [`Store::mark_diverged`]. With `forceSync=no`, no record says so.
+    pub(crate) diverged: bool,
     pub(crate) read_errors: ReadErrors,
     /// Last transaction appended, durable or not.
     pub(crate) last_appended: Zxid,
@@ -92,6 +94,7 @@ impl<D: Disk> Store<D> {
             state: State::Closed,
             record: PromiseWriter::of(None),
             damage: None,
+            diverged: false,
             read_errors: ReadErrors::default(),
             last_appended: Zxid::ZERO,
             last_durable: Zxid::ZERO,

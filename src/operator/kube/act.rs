@@ -32,6 +32,7 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Reconfigure { .. } => "MembersChanged",
         Step::Fence { .. } => "MemberFenced",
         Step::Unfence { .. } => "MemberUnfenced",
+        Step::Trust { .. } => "MemberTrusted",
         Step::Resync { .. } => "MemberResyncing",
         Step::Initialize { .. } => "MemberInitialized",
         Step::Promote { .. } => "MemberPromoted",

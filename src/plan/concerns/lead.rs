@@ -1,13 +1,17 @@
 //! Makes a voter the leader, because a user asked for it. The request ends as soon as that voter has led, so it never works
 //! against a later handover.
+//!
+//! If the members have no leader because their data differs, the request also says whose data counts.
 
-use zk_crd::{LEAD, RequestKind, RequestState};
+use zk_crd::{ConditionExt as _, ConditionType, LEAD, RequestKind, RequestState};
 
 use super::gate;
 use super::handover::{Handover, hand_over};
 use super::requests::{self, Timed};
 use super::scene::Scene;
 use super::turn::Turn;
+use crate::observation::view::Seat;
+use crate::step::Step;
 
 /// What a member waits for, in messages.
 const WHAT: &str = "to lead";
@@ -18,6 +22,15 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let id = request.member;
     let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
     let Some(leader) = scene.view.leader().map(|leader| leader.my_id) else {
+        let facts = scene.view.seat(id).and_then(Seat::facts);
+        if facts.is_some_and(|facts| facts.doubt.is_some() && facts.trusted != Some(true)) {
+            if !is_made_in_outage(scene, &request) {
+                return wait(
+                    "its data is in doubt, and the request is older than the outage: to let its data count, ask again",
+                );
+            }
+            return Step::Trust { member: id, reason: "a user asked it to lead".to_owned() }.into();
+        }
         return Turn::closed(id, WHAT, &gate::Closed::NoLeader);
     };
     if scene.successor(|seat| seat.id == id).is_none() {
@@ -32,6 +45,15 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
             wait(&format!("member {leader} did not hand over although it was asked several times"))
         }
     }
+}
+
+/// A user who asked while the ensemble served did not mean to choose its data.
+fn is_made_in_outage(scene: &Scene<'_>, request: &Timed) -> bool {
+    let available =
+        scene.ensemble.status.as_ref().and_then(|status| status.condition(ConditionType::Available));
+    available.is_some_and(|available| {
+        available.holds() == Some(false) && available.last_transition_time.0 <= request.time
+    })
 }
 
 /// The state of a request. None while it is valid and another member leads.

@@ -26,6 +26,10 @@ pub struct Consistency {
     /// The highest zxid at which members differ and the digests of others are still missing. While clients write,
     /// members report digests of different zxids. They share one again a moment later.
     pub unconfirmed: Option<Zxid>,
+    /// Members that the other members have outvoted. They take no part until their resync, like any member with unusable data.
+    pub outvoted: BTreeSet<MemberId>,
+    /// Members that take no clients until they have compared their data with others.
+    pub in_doubt: BTreeSet<MemberId>,
     /// For each member, the highest zxid at which it has the digest of a majority of the voters.
     agreed: BTreeMap<MemberId, Zxid>,
 }
@@ -52,10 +56,15 @@ impl Consistency {
         let mut found = Self::default();
         let mut groups: BTreeMap<_, ByDigest<'_>> = BTreeMap::new();
         for (seat, facts) in view.seats.iter().filter_map(|seat| Some((seat, Seat::facts(seat)?))) {
-            if facts.digest_mismatches > 0 {
+            if facts.diverged == Some(true) {
+                found.outvoted.insert(seat.id);
+            } else if facts.doubt.is_some() {
+                found.in_doubt.insert(seat.id);
+            } else if facts.digest_mismatches > 0 && !facts.no_history {
                 found.reporters.insert(seat.id);
             }
-            for digest in &facts.digests {
+            // A tree in doubt is no witness, and the members decide about it among themselves.
+            for digest in facts.digests.iter().filter(|_| facts.doubt.is_none()) {
                 let at = groups.entry((digest.zxid, digest.version)).or_default();
                 at.entry(&digest.digest).or_default().insert(seat.id);
             }
@@ -107,12 +116,15 @@ impl Consistency {
         self.agreed.contains_key(&id)
     }
 
+    /// The members that are known to have wrong data.
+    pub(crate) fn wrong(&self) -> BTreeSet<MemberId> {
+        &self.divergent | &self.outvoted
+    }
+
     /// Whether no difference and no mismatch is known.
     #[must_use]
     pub fn holds(&self) -> bool {
-        self.divergent.is_empty()
-            && self.reporters.is_empty()
-            && self.undecided.or(self.unconfirmed).is_none()
+        self.trouble().is_none()
     }
 
     /// A message about what was found and how it ends. None if nothing was found.
@@ -130,6 +142,18 @@ impl Consistency {
         }
         if !self.divergent.is_empty() {
             parts.push(format!("members {:?} differ from the majority", ids(&self.divergent)));
+        }
+        if !self.outvoted.is_empty() {
+            parts.push(format!(
+                "members {:?} have wrong data, and take no clients until their resync",
+                ids(&self.outvoted)
+            ));
+        }
+        if !self.in_doubt.is_empty() {
+            parts.push(format!(
+                "members {:?} take no clients until other members confirm their data: start the voters that are down, or run `kubectl zk lead` for the member whose data is right",
+                ids(&self.in_doubt)
+            ));
         }
         if !self.reporters.is_empty() {
             let reporters = ids(&self.reporters);

@@ -168,8 +168,10 @@ fn synced(view: &View<'_>) -> Verdict {
 fn inconsistency(found: &Consistency) -> Reason {
     if found.undecided.is_some() {
         Reason::NoMajority
-    } else if !found.divergent.is_empty() {
+    } else if !found.wrong().is_empty() {
         Reason::MembersDivergent
+    } else if !found.in_doubt.is_empty() {
+        Reason::DataInDoubt
     } else {
         Reason::MismatchSeen
     }

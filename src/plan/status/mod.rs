@@ -54,7 +54,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
         zxid: leader.map(|facts| facts.zxid_committed.to_string()),
-        divergent: i32::try_from(found.divergent.len()).unwrap_or(i32::MAX),
+        divergent: i32::try_from(found.wrong().len()).unwrap_or(i32::MAX),
         disk: view.seats.iter().filter_map(used).max().map(percent),
         memory: view.seats.iter().filter_map(memory::used).max().map(percent),
         volumes: storage::sizes(observed),
@@ -118,6 +118,19 @@ fn versions(view: &View<'_>) -> Option<String> {
     }
 }
 
+/// A repair takes seconds, so the status keeps this time for an alert.
+fn diverged_at(scene: &Scene<'_>, seat: &Seat<'_>, before: Option<&MemberStatus>) -> Option<Time> {
+    // Each new time is a write of the status.
+    const RENEWED_SECONDS: i64 = 60;
+    let before = before.and_then(|row| row.diverged_at.clone());
+    let is_old = |at: &Time| scene.now.duration_since(at.0).as_secs() >= RENEWED_SECONDS;
+    if scene.found.wrong().contains(&seat.id) && before.as_ref().is_none_or(is_old) {
+        Some(Time(scene.now))
+    } else {
+        before
+    }
+}
+
 fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleStatus) -> MemberStatus {
     let facts = seat.facts();
     let before = old.members.iter().find(|row| row.id == seat.id.0);
@@ -146,6 +159,7 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
         purged_at: purged.or_else(|| before.and_then(|row| row.purged_at.clone())),
         restarts: i32::try_from(seat.restarts()).unwrap_or(i32::MAX),
         oom_killed_at: seat.observed.and_then(|member| member.oom_killed_at).map(Time),
+        diverged_at: diverged_at(scene, seat, before),
         last_end: seat.observed.and_then(|member| member.last_end.clone()),
         node: seat.node().map(|node| node.name.clone()),
     }
@@ -188,10 +202,12 @@ fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<
         Some("taking over the leader's data".to_owned())
     } else if facts.fenced {
         Some("fenced".to_owned())
-    } else if let Some(why) = &facts.data_error {
+    } else if let Some(why) = facts.data_error.as_ref().filter(|_| facts.diverged != Some(true)) {
         Some(format!("data cannot be used: {why}"))
-    } else if scene.found.divergent.contains(&seat.id) {
+    } else if scene.found.wrong().contains(&seat.id) {
         Some(MemberState::Divergent.to_string())
+    } else if facts.doubt.is_some() {
+        Some(MemberState::InDoubt.to_string())
     } else if scene.found.reporters.contains(&seat.id) {
         Some("saw a digest mismatch".to_owned())
     } else if facts.no_history {

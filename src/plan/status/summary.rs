@@ -105,7 +105,7 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
 #[must_use]
 pub fn of_member(member: &MemberStatus) -> Mood {
     match member.joined {
-        _ if member.state == MemberState::Divergent => Mood::Bad,
+        _ if member.state == MemberState::Divergent || member.state == MemberState::InDoubt => Mood::Bad,
         true if member.state == MemberState::InSync => Mood::Good,
         _ if member.role.is_empty() => Mood::Bad,
         _ => Mood::Busy,

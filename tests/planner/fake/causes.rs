@@ -80,7 +80,7 @@ impl Fake {
             (Reason::NodeLost, any(&|m| m.node_lost || m.store.stranded)),
             (Reason::MemberNotReady, any(&|m| self.sidecar_fault(m).is_some())),
             (Reason::MembersOutdated, any(&|m| m.revision != *target)),
-            (Reason::MembersDivergent, differ),
+            (Reason::MembersDivergent, differ || any(&|m| m.store.diverged)),
             (Reason::NoMajority, differ),
             (Reason::DataUnusable, any(&|m| m.store.unusable)),
             (Reason::DiskFull, any(&|m| m.store.disk_critical)),

@@ -28,6 +28,7 @@ type Spans = BTreeMap<MemberId, Span>;
 pub(super) struct Clock {
     /// The time of the last pass.
     now: Timestamp,
+    zxid: i64,
     outage_since: Option<Timestamp>,
     synced: Spans,
     /// Members that are synced and ready for clients.
@@ -81,6 +82,7 @@ impl Fake {
         let heard = self.leader.filter(|id| self.members.get(id).is_some_and(|it| it.unreachable == 0));
         self.clock = Clock {
             now: self.now,
+            zxid: self.zxid,
             outage_since: outage.then(|| self.clock.outage_since.unwrap_or(self.now)),
             synced: self.spans(&self.clock.synced, |_| true),
             serving: self.spans(&self.clock.serving, |member| self.sidecar_fault(member).is_none()),
@@ -103,8 +105,18 @@ impl Fake {
 
     /// Continues the spans of the synced members that `counts` accepts, and ends all others.
     fn spans(&self, before: &Spans, counts: impl Fn(&FakeMember) -> bool) -> Spans {
-        let synced =
-            self.members.iter().filter(|(_, member)| member.state == State::Synced && counts(member));
+        // A member joins when it has nearly caught up, and may lag later. The operator may compare with the last pass.
+        let has_joined = |id: &MemberId, member: &FakeMember| {
+            let lag_max =
+                self.ensemble.spec.rollout.max_lag_zxids + self.zxid - self.clock.zxid.min(self.zxid);
+            // A member has all transactions of earlier epochs.
+            member.lag.min(self.zxid & i64::from(u32::MAX)) <= lag_max
+                || self.clock.synced.get(id).is_some_and(|span| span.boot == member.boot)
+        };
+        let synced = self
+            .members
+            .iter()
+            .filter(|(id, member)| member.state == State::Synced && has_joined(id, member) && counts(member));
         let span = |id: &MemberId, boot: u64| match before.get(id) {
             Some(span) if span.boot == boot => Span { passes: span.passes + 1, ..*span },
             _ => Span { boot, since: self.now, passes: 1 },

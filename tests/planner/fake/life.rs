@@ -151,6 +151,14 @@ impl Fake {
         }
     }
 
+    /// The other members have found the data of this one wrong. It leaves them at once.
+    pub(crate) fn outvote(&mut self, id: MemberId) {
+        self.damage(id);
+        if let Some(member) = self.members.get_mut(&id) {
+            member.store.diverged = member.store.unusable;
+        }
+    }
+
     /// As [`Self::damage`], and the member knows that it has acknowledged `ahead` transactions more than the others have.
     pub(crate) fn damage_with_record(&mut self, id: MemberId, ahead: i64) {
         let promised = Promised { epoch: self.epoch, zxid: Zxid(self.zxid + ahead) };
@@ -253,7 +261,8 @@ impl Fake {
         let membership = self.wanted();
         let able = |id: &&MemberId| {
             self.members.get(*id).is_some_and(|m| {
-                let votes = m.store.fenced.is_none() && !m.store.no_history && !m.store.unusable;
+                let votes =
+                    m.store.fenced.is_none() && !m.store.no_history && !m.store.unusable && !m.store.in_doubt;
                 let quality = self.quality.get(&m.revision).copied().unwrap_or_default();
                 let finds = matches!(quality, Quality::Good | Quality::BadSidecar);
                 m.state == State::Looking && votes && finds && !self.follows_old(m)

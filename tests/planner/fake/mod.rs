@@ -75,6 +75,10 @@ pub(crate) struct Store {
     pub(crate) promoted: bool,
     /// Whether no server can use what it holds.
     pub(crate) unusable: bool,
+    /// Whether the cause is that the other members have outvoted its tree.
+    pub(crate) diverged: bool,
+    /// Whether it takes no part until a person trusts its data.
+    pub(crate) in_doubt: bool,
     /// What it had acknowledged when its data was damaged, if it knows that.
     pub(crate) promised: Option<Promised>,
     /// Whether the node that it is on was deleted.
@@ -214,6 +218,8 @@ pub(crate) struct Fake {
     pub(crate) refusals: u32,
     /// Every step carried out, in words.
     pub(crate) log: Vec<String>,
+    /// The last request for a resync that was carried out.
+    met_resync: Option<String>,
     election: u32,
     uids: u64,
     repeated: (String, u32),
@@ -292,6 +298,7 @@ impl Fake {
             local: false,
             refusals: 0,
             log: Vec::new(),
+            met_resync: None,
             election: 0,
             uids: 0,
             repeated: (String::new(), 0),

@@ -161,6 +161,8 @@ impl Fake {
             memory: self.memory(member, leads),
             fenced: store.fenced.is_some(),
             fence_reason: store.fenced.clone(),
+            diverged: Some(store.diverged),
+            doubt: store.in_doubt.then(|| "another member has another tree".to_owned()),
             promised: store.promised,
             no_history: store.no_history,
             zone: member.zone.clone(),

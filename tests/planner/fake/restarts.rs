@@ -1,7 +1,8 @@
 //! Restarts a member of the fake ensemble, and holds the restart to the promises of `docs/rollouts.md`. The mutants in
 //! `rollout_mutants` show that these checks can fail.
 
-use zk_plan::{MemberId, Revision};
+use zk_crd::{FENCE, LEAD, MOVE, RESYNC};
+use zk_plan::{MemberId, Membership, Revision};
 
 use super::{Fake, FakeMember, State};
 
@@ -21,6 +22,10 @@ impl Fake {
         assert!(!matches!(member.state, State::Terminating(_)), "a stopping member is left alone");
         let told = member.store.fenced.is_some() && member.state == State::Looking && member.unreachable == 0;
         assert!(!told, "a fenced member is left alone");
+        assert!(
+            !self.ensemble.spec.rollout.paused || grows || !membership.contains(id),
+            "no member is restarted while the rollout is paused"
+        );
         let dead = matches!(member.state, State::Dead(_));
         assert!(dead || self.refuses(&target, true).is_none(), "no member stops for a pod that is refused");
         self.check_unproven(id, &target);
@@ -113,6 +118,17 @@ impl Fake {
             self.clock.outage_seconds(),
             self.picture()
         );
+        let stops = |(other, member): (&MemberId, &FakeMember)| {
+            self.wanted().contains(*other)
+                && matches!(member.state, State::Terminating(_))
+                && !member.node_lost
+        };
+        let is_dead = matches!(member.state, State::Dead(_));
+        assert!(
+            is_dead || !self.members.iter().any(stops),
+            "members restart one by one:\n{}",
+            self.picture()
+        );
     }
 
     /// Before a live member restarts, each member with the new template has settled, and so has a quorum of the other voters.
@@ -132,6 +148,41 @@ impl Fake {
         assert!(
             left >= members.quorum() || members.voters.iter().eq([&id]),
             "member {id} is restarted while only {left} other voters have settled:\n{}",
+            self.picture()
+        );
+    }
+
+    /// Whether anything but a rollout can be the cause of a handover from `id` to `successor`.
+    pub(super) fn has_other_cause(&self, id: MemberId, successor: MemberId) -> bool {
+        let leader = &self.members[&id];
+        let is_asked = self.is_named(LEAD, successor)
+            || [FENCE, RESYNC, MOVE].iter().any(|request| self.is_named(request, id));
+        let needs_room = leader.store.disk_low
+            || leader.store.disk_critical
+            || [&self.volumes, &self.log_volumes]
+                .iter()
+                .any(|all| all.get(&id).is_some_and(|volume| volume.awaits_pod.is_some()));
+        let needs_repair = !leader.faults.is_empty()
+            || self
+                .members
+                .values()
+                .any(|other| other.epoch_files_error.is_some() || other.store.data != leader.store.data);
+        let leaves = leader.node_trouble.is_some()
+            || !Membership::wanted(&self.ensemble.spec).voters.contains(&id)
+            || self.wanted().voters.len().is_multiple_of(2);
+        is_asked || needs_room || needs_repair || leaves
+    }
+
+    /// The follower with the longest log has the least to catch up on.
+    pub(super) fn check_successor(&self, id: MemberId, successor: MemberId) {
+        let lag = self.members[&successor].lag;
+        let is_better = |other: &MemberId| {
+            let heard = self.members.get(other).filter(|it| it.unreachable == 0 && it.lie.is_none());
+            *other != id && heard.is_some_and(|it| it.state == State::Synced && it.lag < lag)
+        };
+        assert!(
+            !self.wanted().voters.iter().any(is_better),
+            "the successor has the longest log:\n{}",
             self.picture()
         );
     }

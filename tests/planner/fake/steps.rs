@@ -1,7 +1,7 @@
 //! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth. Restarts are in
 //! `restarts`.
 
-use zk_crd::RESYNC;
+use zk_crd::{FENCE, RESYNC};
 use zk_plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, State, Store};
@@ -24,10 +24,14 @@ impl Fake {
             Step::Start { member, revision, .. } => self.start(*member, revision),
             Step::Restart { member, uid, successor, .. } => self.restart(*member, uid, *successor),
             Step::Remove { member, uid, .. } => self.remove(*member, uid),
-            Step::Resign { member, successor, reason } => self.resign(*member, *successor, reason),
+            Step::Resign { member, successor, .. } => self.resign(*member, *successor),
             Step::Reconfigure { leader, change, version, .. } => self.reconfigure(*leader, change, *version),
             Step::Fence { member, reason } => self.fence(*member, reason),
             Step::Unfence { member, .. } => self.unfence(*member),
+            Step::Trust { member, .. } => {
+                assert_eq!(self.leader, None, "no tree is trusted beside a leader");
+                self.member(member.0).store.in_doubt = false;
+            }
             Step::Resync { member, .. } => self.resync(*member),
             Step::Initialize { member, beside: Some(beside), .. } => self.initialize(*member, *beside),
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
@@ -110,13 +114,14 @@ impl Fake {
         (member.state, member.leaving) = (State::Terminating(2), true);
     }
 
-    fn resign(&mut self, id: MemberId, successor: MemberId, reason: &str) {
+    fn resign(&mut self, id: MemberId, successor: MemberId) {
         assert_eq!(self.leader, Some(id), "only the leader hands over");
         let next = &self.members[&successor];
         assert!(successor != id && next.state == State::Synced && self.wanted().voters.contains(&successor));
         assert!(!next.store.disk_low && !next.store.disk_critical, "a successor has room");
-        if reason.starts_with("the leader, last") {
+        if !self.has_other_cause(id, successor) {
             self.check_leader_last(id);
+            self.check_successor(id, successor);
         }
         self.lead(successor);
     }
@@ -168,7 +173,7 @@ impl Fake {
         assert_ne!(self.leader, Some(id), "a leader hands over before it is fenced");
         let (before, quorum) = (self.sound(), self.wanted().quorum());
         // A person may fence as many as a quorum can spare.
-        if !reason.starts_with("asked for") {
+        if !self.is_named(FENCE, id) {
             self.check_no_member_copies(id);
             // One that cannot use its data is not taken down by that.
             if !self.members[&id].store.unusable {
@@ -181,9 +186,15 @@ impl Fake {
         self.check_quorum(before, quorum);
     }
 
-    /// Whether a person asked for the member's data to be replaced, whatever others hold.
+    /// Whether a request names the member, as `2@TIME` or in a list.
+    pub(super) fn is_named(&self, annotation: &str, id: MemberId) -> bool {
+        let ids = self.ensemble.annotation(annotation).and_then(|value| value.split('@').next());
+        ids.is_some_and(|ids| ids.split(['[', ']', ',', ' ']).any(|word| word == id.to_string()))
+    }
+
+    /// Whether a person asked for the member's data to be replaced, whatever others hold. A request counts once.
     fn resync_asked(&self, id: MemberId) -> bool {
-        self.ensemble.annotation(RESYNC).is_some_and(|value| value.starts_with(&format!("{id}@")))
+        self.is_named(RESYNC, id) && self.ensemble.annotation(RESYNC) != self.met_resync.as_deref()
     }
 
     /// Checks that only the member that gives up its data is away.
@@ -259,6 +270,9 @@ impl Fake {
                 "member {id} gives up the only copy of a write:\n{}",
                 self.picture()
             );
+        }
+        if self.is_named(RESYNC, id) {
+            self.met_resync = self.ensemble.annotation(RESYNC).map(str::to_owned);
         }
         let now = self.now;
         self.member(id.0).store.resync = Some((ResyncPhase::MovingAside, now));

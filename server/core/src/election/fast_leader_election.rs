@@ -93,6 +93,9 @@ pub struct Election {
     settled: BTreeMap<ServerId, Vote>,
     /// Set until this member may offer itself: the members that it has heard from. See [`Self::listen_first`].
     heard: Option<BTreeSet<ServerId>>,
+    /// How long it waits when it has heard a quorum, and from then on when that time ends.
+    delay_ms: u64,
+    offers_at: Option<Instant>,
     interval_ms: u64,
     next_broadcast: Instant,
     /// Set while a quorum supports the proposal: when it is final unless a better vote comes first.
@@ -123,25 +126,32 @@ impl Election {
             received: BTreeMap::new(),
             settled: BTreeMap::new(),
             heard: None,
+            delay_ms: 0,
+            offers_at: None,
             interval_ms: intervals.min_ms,
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
         }
     }
 
-    /// This member offers itself only when it has heard from a quorum. Otherwise a leader that can send and not receive
-    /// would win with its longer log, and the others would wait initLimit for it. Call this before [`Self::begin`].
-    pub fn listen_first(&mut self) {
+    /// This member offers itself only `delay_ms` after it has heard from a quorum. Otherwise a leader that can send and not
+    /// receive would win with its longer log, and the others would wait initLimit for it. Call this before [`Self::begin`].
+    pub fn listen_first(&mut self, delay_ms: u64) {
+        self.delay_ms = delay_ms;
         self.heard = Some(BTreeSet::new());
         self.own.leader = NO_CANDIDATE;
         self.proposal = self.own;
     }
 
     /// True if the proposal has changed, because `from` completes the quorum that this member waited for.
-    fn hear(&mut self, from: ServerId, quorum: &QuorumVerifier) -> bool {
+    fn hear(&mut self, from: ServerId, quorum: &QuorumVerifier, now: Instant) -> bool {
         let Some(heard) = self.heard.as_mut().filter(|_| quorum.is_voter(from)) else { return false };
         heard.insert(from);
         if !quorum.is_quorum_of_any(heard.iter().copied().chain([self.my_id])) {
+            return false;
+        }
+        if self.delay_ms > 0 {
+            self.offers_at.get_or_insert(now.plus_ms(self.delay_ms));
             return false;
         }
         self.heard = None;
@@ -173,13 +183,13 @@ impl Election {
 
     /// When [`Self::tick`] is wanted.
     pub fn deadline(&self) -> Instant {
-        let others = [self.finalize_at, self.candidacy.turn_ends()];
+        let others = [self.finalize_at.or(self.offers_at), self.candidacy.turn_ends()];
         others.into_iter().flatten().fold(self.next_broadcast, Instant::min)
     }
 
     /// What to do at the start: broadcast, and count the own vote.
     pub fn begin(&mut self, quorum: &QuorumVerifier, now: Instant) -> Vec<ElectionAction> {
-        self.hear(self.my_id, quorum);
+        self.hear(self.my_id, quorum, now);
         self.evaluate(quorum, now);
         vec![ElectionAction::Broadcast]
     }
@@ -192,6 +202,10 @@ impl Election {
                 leader: self.proposal.leader,
                 vote: self.proposal,
             })];
+        }
+        if self.finalize_at.is_none() && self.offers_at.take_if(|at| *at <= now).is_some() {
+            self.heard = None;
+            return self.start_over(self.round.next(), quorum, now);
         }
         if let Candidacy::NewVoter(turns) = &mut self.candidacy
             && turns.end(now)
@@ -216,7 +230,7 @@ impl Election {
         quorum: &QuorumVerifier,
         now: Instant,
     ) -> Vec<ElectionAction> {
-        let offers = self.hear(from, quorum);
+        let offers = self.hear(from, quorum, now);
         let mut actions = self.count(from, notification, quorum, now);
         if offers && !actions.contains(&ElectionAction::Broadcast) {
             actions.insert(0, ElectionAction::Broadcast);

@@ -51,6 +51,14 @@ impl Peer {
             Act::Fence { reason } => self.mark(parts, Mark::Fence { reason }),
             Act::Unfence if self.base.fence().is_none() => self.finish_act(parts, Ok(Done::Unfenced)),
             Act::Unfence => self.mark(parts, Mark::Unfence),
+            Act::Trust => {
+                let result = if self.base.trust() {
+                    Ok(Done::Trusted)
+                } else {
+                    refused("the data of this member is in no doubt")
+                };
+                self.finish_act(parts, result);
+            }
             Act::Initialize { .. } if self.unusable().is_some() => {
                 self.finish_act(parts, refused("this member has data, which cannot be used"));
             }
@@ -246,6 +254,7 @@ impl Peer {
             | Act::Restore { .. }
             | Act::Snapshot
             | Act::BeginSnapshot
+            | Act::Trust
             | Act::Lead => {}
         }
     }
@@ -271,6 +280,11 @@ impl Peer {
         self.kept_votes.clear();
         self.role = RoleState::Fenced;
         self.role_changed(parts.out, Role::Fenced, self.base.epochs().current);
+        self.answer_fence(parts);
+    }
+
+    /// This member takes part in nothing now, so a fence that waited for that is done.
+    pub(super) fn answer_fence(&mut self, parts: &mut CtxParts<'_>) {
         if let Some(PendingAct { act: Act::Fence { .. }, step: Step::Leaving, .. }) = &self.acting {
             self.finish_act(parts, Ok(Done::Fenced));
         }

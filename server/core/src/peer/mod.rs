@@ -8,6 +8,7 @@ mod acts;
 mod audit;
 mod candidacy;
 mod commands;
+mod doubt;
 mod drain;
 mod facts;
 mod handover_pause;
@@ -78,6 +79,7 @@ enum RoleState {
 struct Unusable {
     why: Arc<str>,
     promised: Option<Promised>,
+    diverged: bool,
     /// When the member next asks the others whether it may resync. `None` if it waits for an operator.
     heals_at: Option<Instant>,
 }
@@ -108,6 +110,8 @@ pub struct Peer {
     designated: Option<Outcome>,
     /// The last role was that of a leader that heard from no quorum.
     unheard: bool,
+    /// The last role was that of a leader whose tree was in doubt.
+    gave_way: bool,
     read_only: ReadOnlyService,
     /// Links of learners that know the outcome of the election before this member does.
     waiting: WaitingLinks,
@@ -136,6 +140,7 @@ impl Peer {
             announced_members: None,
             designated: None,
             unheard: false,
+            gave_way: false,
             read_only: ReadOnlyService::default(),
             waiting: WaitingLinks::default(),
             drain: None,
@@ -170,6 +175,7 @@ impl Peer {
             Input::Resident(bytes) => self.base.resident_measured(bytes),
             Input::Space(space) => self.space_measured(parts, &space),
         }
+        self.leave_if_in_doubt(parts);
         self.take_deferred(parts);
         self.tick(parts);
         self.watch_disk(parts);
@@ -351,6 +357,7 @@ impl Peer {
     fn conclude(&mut self, parts: &mut CtxParts<'_>, flow: RoleResult) {
         let Err(end) = flow else { return };
         let designated = end.successor.map(|leader| self.designated(leader));
+        self.gave_way = end.cause == EndCause::WrongData && matches!(self.role, RoleState::Leading(_));
         self.end_role(parts, end.cause, &end.why);
         (self.designated, self.unheard) = (designated, end.cause == EndCause::NoQuorum);
         self.await_disk(parts);

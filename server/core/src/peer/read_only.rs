@@ -65,8 +65,8 @@ impl ReadOnlyService {
     /// An election begins. If it finds no leader soon, reads are served.
     pub(super) fn expect(&mut self, base: &Base, now: Instant) {
         let waits = self.due.is_some() || self.sessions.is_some();
-        // Without history there is nothing to read.
-        if base.config.rules.read_only_mode && !waits && !base.no_history() {
+        // Without history there is nothing to read, and a tree in doubt must not be read.
+        if base.config.rules.read_only_mode && !waits && !base.no_history() && base.doubt().is_none() {
             self.due = Some(now.plus_ms(base.config.tick_ms.max(PATIENCE_MS)));
         }
     }

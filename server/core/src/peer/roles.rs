@@ -191,8 +191,9 @@ impl Peer {
         self.read_only.expect(&self.base, now);
         let candidacy = self.candidacy(now);
         let mut election = Election::start(self.base.my_id(), candidacy, intervals, self.round, offer, now);
-        if self.unheard && !mutant!("deaf_leader_stands") {
-            election.listen_first();
+        let delay_ms = self.candidacy_delay_ms();
+        if delay_ms > 0 || self.unheard && !mutant!("deaf_leader_stands") {
+            election.listen_first(delay_ms);
         }
         let actions = election.begin(self.base.quorum(), now);
         self.round = election.round();
@@ -214,7 +215,7 @@ impl Peer {
     /// Leads, or learns from the leader.
     fn go_with(&mut self, parts: &mut CtxParts<'_>, outcome: Outcome) {
         self.read_only.stop(&mut parts.ctx(&mut self.base));
-        (self.vote, self.unheard) = (Some(outcome.vote), false);
+        (self.vote, self.unheard, self.gave_way) = (Some(outcome.vote), false, false);
         self.act_elected(parts, outcome.leader);
         if outcome.leader == self.base.my_id() {
             self.lead(parts, outcome);

@@ -19,14 +19,13 @@ impl Peer {
     /// What was read from disk cannot be used because of `why`.
     pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String, damage: Option<Damage>) {
         let policy = self.base.config.on_unusable;
-        let is_loading = matches!(self.role, RoleState::Loading);
         let has_others = self.base.quorum().voters().into_iter().any(|id| id != self.base.my_id());
         let may_heal = policy == OnUnusable::Resync && damage.is_some() && has_others;
         let leaderless = self.base.config.membership.is_none();
         if !may_heal && policy != OnUnusable::Wait || leaderless || self.drain.is_some() {
             return self.halt(parts, HaltReason::CorruptData(why));
         }
-        if !is_loading {
+        if !matches!(self.role, RoleState::Loading) {
             // The member reads its disk again, as after a start. If only writes fail, that finds no fault, and the member would
             // vote and fail again at once. That can keep the others from electing a leader, so it rests first.
             return self.give_up(parts, &why);
@@ -34,13 +33,16 @@ impl Peer {
         self.waiting.refuse_all(parts.out);
         self.kept_votes.clear();
         self.base.journal.mark_dirty();
+        self.base.forget_tree();
         if let Some(damage) = &damage {
             self.base.found_fence(damage.fence.clone());
         }
+        let diverged = damage.as_ref().is_some_and(|damage| damage.diverged);
         let (promised, heals_at) =
             (damage.and_then(|damage| damage.promised), may_heal.then_some(parts.now.mono));
-        self.role = RoleState::Unusable(Unusable { why: why.into(), promised, heals_at });
+        self.role = RoleState::Unusable(Unusable { why: why.into(), promised, diverged, heals_at });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
+        self.answer_fence(parts);
         self.begin_act(parts);
     }
 

@@ -10,6 +10,7 @@ use imbl::GenericHashMap;
 use imbl::shared_ptr::DefaultSharedPtr;
 use zk_jute::records::{Acl, Id};
 
+use super::fingerprint::acl_checksum;
 use super::footprint::acl_footprint;
 use crate::znode::OPEN_ACL;
 
@@ -39,6 +40,7 @@ struct Entry {
     acl: Arc<[Acl]>,
     /// Nodes that use it.
     uses: u64,
+    checksum: u64,
 }
 
 /// The table. Cloned in O(1).
@@ -48,6 +50,8 @@ pub(super) struct AclTable {
     by_acl: Map<Arc<[Acl]>, AclId>,
     last: u32,
     footprint: usize,
+    /// Of the checksum of each use.
+    sum: u64,
 }
 
 impl AclTable {
@@ -57,21 +61,25 @@ impl AclTable {
             return AclId::OPEN;
         }
         if let Some(id) = self.by_acl.get(acl).copied() {
-            self.entry(id).uses += 1;
+            self.reuse(id);
             return id;
         }
         let id = self.next_id();
         self.footprint += acl_footprint(acl);
         let acl: Arc<[Acl]> = acl.into();
         self.by_acl.insert(acl.clone(), id);
-        self.by_id.insert(id, Entry { acl, uses: 1 });
+        let checksum = acl_checksum(&acl);
+        self.sum = self.sum.wrapping_add(checksum);
+        self.by_id.insert(id, Entry { acl, uses: 1, checksum });
         id
     }
 
     /// One use more of a number already given out.
     pub(super) fn reuse(&mut self, id: AclId) {
         if id != AclId::OPEN {
-            self.entry(id).uses += 1;
+            let entry = self.entry(id);
+            entry.uses += 1;
+            self.sum = entry.checksum.wrapping_add(self.sum);
         }
     }
 
@@ -83,8 +91,9 @@ impl AclTable {
         let entry = self.entry(id);
         assert!(entry.uses > 0, "ACL {id:?} released more often than acquired");
         entry.uses -= 1;
-        if entry.uses == 0 {
-            let acl = entry.acl.clone();
+        let (unused, checksum) = ((entry.uses == 0).then(|| entry.acl.clone()), entry.checksum);
+        self.sum = self.sum.wrapping_sub(checksum);
+        if let Some(acl) = unused {
             self.footprint -= acl_footprint(&acl);
             self.by_acl.remove(&acl);
             self.by_id.remove(&id);
@@ -107,6 +116,16 @@ impl AclTable {
 
     pub(super) const fn footprint(&self) -> usize {
         self.footprint
+    }
+
+    /// The part of the ACLs in [`super::Fingerprint::rest`].
+    pub(super) const fn sum(&self) -> u64 {
+        self.sum
+    }
+
+    /// What one use of `id` adds to [`Self::sum`].
+    pub(super) fn checksum(&self, id: AclId) -> u64 {
+        self.by_id.get(&id).map_or(0, |entry| entry.checksum)
     }
 
     /// Number of lists kept.

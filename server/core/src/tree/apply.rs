@@ -58,7 +58,7 @@ impl DataTree {
             Txn::Multi(entries) => (0, self.apply_multi(&logged.header, entries, watches, &mut events)),
             Txn::CreateSession { timeout_ms } => {
                 let id = SessionId(logged.header.client_id);
-                self.sessions.insert(id, *timeout_ms);
+                self.add_session(id, *timeout_ms);
                 session = Some(SessionChange::Created { session: id, timeout_ms: *timeout_ms });
                 (0, Response::Empty)
             }
@@ -136,7 +136,7 @@ impl DataTree {
         if DigestLog::wants(zxid) {
             Arc::make_mut(&mut self.digest_log).push(zxid, actual);
         }
-        expected.filter(|expected| *expected != actual).map(|expected| (expected, actual))
+        self.note_digest(logged).map(|mismatch| (mismatch.expected, mismatch.actual))
     }
 
     /// One change that may also be an entry of a multi. `op` is the header's or the entry's code.
@@ -264,7 +264,7 @@ impl DataTree {
         watches: &mut WatchManager,
         events: &mut Events,
     ) {
-        self.sessions.remove(&session);
+        self.remove_session(session);
         let owned = self.ephemerals.remove(&session).unwrap_or_default();
         let mut outcome = Outcome { zxid: zxid.0, time: 0, watches, events };
         for path in listed {

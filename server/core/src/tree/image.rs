@@ -165,7 +165,9 @@ impl TreeBuilder {
 
 impl SnapshotSink for TreeBuilder {
     fn head(&mut self, head: SnapshotHead) {
-        self.tree.sessions = head.sessions.into_iter().collect();
+        for (session, timeout_ms) in head.sessions {
+            self.tree.add_session(session, timeout_ms);
+        }
         for (number, acl) in head.acls {
             // One use by this map until the end, so that a list is not dropped between two nodes that have it.
             let id = Arc::make_mut(&mut self.tree.acls).acquire(&acl);

@@ -15,6 +15,7 @@ mod batch;
 mod change;
 mod digest;
 mod ephemeral;
+mod fingerprint;
 mod footprint;
 mod image;
 mod keeper_read;
@@ -54,6 +55,7 @@ pub use ephemeral::{
     CONTAINER_OWNER, EphemeralType, MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID, MAX_TTL_MS,
     understand_old_ttls,
 };
+pub use fingerprint::{Fingerprint, Mismatch};
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
 pub use keeper_read::process_keeper_read;
@@ -84,6 +86,8 @@ pub struct DataTree {
     acls: Arc<AclTable>,
     /// Open sessions and their timeouts, milliseconds.
     sessions: OrdMap<SessionId, i32>,
+    /// Their part of [`Fingerprint::rest`].
+    session_sum: u64,
     /// Ephemeral nodes by owner; no empty sets.
     ephemerals: OrdMap<SessionId, PathSet>,
     containers: PathSet,
@@ -94,6 +98,7 @@ pub struct DataTree {
     /// Set while the tree was loaded from a fuzzy image (written by an upstream server under writes) that the log has
     /// not proven yet.
     awaited_digest: Option<AwaitedDigest>,
+    contradiction: Option<Mismatch>,
     /// Nodes whose ACL the image did not contain; closed to all until a replayed transaction names it again.
     repaired_acls: u64,
 }
@@ -313,6 +318,7 @@ impl DataTree {
             nodes: Nodes::default(),
             acls: Arc::default(),
             sessions: OrdMap::default(),
+            session_sum: 0,
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),
@@ -320,6 +326,7 @@ impl DataTree {
             digest_log: Arc::default(),
             last_processed: Zxid::ZERO,
             awaited_digest: None,
+            contradiction: None,
             repaired_acls: 0,
         }
     }

@@ -15,7 +15,7 @@ use super::{DataTree, QUOTA_NODE};
 use crate::znode::path;
 
 const LIMIT_NODE: &str = "zookeeper_limits";
-const STAT_NODE: &str = "zookeeper_stats";
+pub(super) const STAT_NODE: &str = "zookeeper_stats";
 
 /// Text in a limit or statistics node that is not of the form `key=number,...`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -6,19 +6,8 @@
 
 use zk_jute::quorum::QuorumPacket;
 
-use super::packets::{figure, with_figures};
+use super::additions::{CLOCK, CONFIRMED, ROUND, SILENCE, SLOW};
 use crate::time::Instant;
-
-/// In both directions. A Java learner returns all figures of a PING.
-const ROUND: &str = "round";
-/// From a learner: its clock, in milliseconds.
-const CLOCK: &str = "clock";
-/// From a follower: 1 while its disk is slow.
-const SLOW: &str = "slow";
-/// To a learner: the start of its leases, in milliseconds of its clock.
-const CONFIRMED: &str = "confirmed";
-/// To a follower: after so many milliseconds of silence, it may look for another leader.
-const SILENCE: &str = "silence";
 
 /// What a learner reads in a PING.
 #[derive(Clone, Copy, Debug)]
@@ -32,26 +21,21 @@ impl Heartbeat {
     /// `None` for a PING of a Java server or of an earlier release.
     pub(super) fn read(ping: &QuorumPacket) -> Option<Self> {
         Some(Self {
-            round: figure(ping, ROUND)?,
-            confirmed: figure(ping, CONFIRMED).map(|ms| Instant(0).plus_ms(ms as u64)),
-            silence_ms: figure(ping, SILENCE).map(|ms| ms as u64),
+            round: ROUND.read(ping)?,
+            confirmed: CONFIRMED.read(ping),
+            silence_ms: SILENCE.read(ping),
         })
     }
 
     /// Adds the figures to the answer of a learner.
     pub(super) fn answer(self, ping: QuorumPacket, real_now: Instant, slow: bool) -> QuorumPacket {
-        let clock = real_now.ms_since(Instant(0)) as usize;
-        with_figures(ping, &[(ROUND, self.round), (CLOCK, clock), (SLOW, usize::from(slow))])
+        SLOW.add_if(CLOCK.add(ROUND.add(ping, self.round), real_now), slow)
     }
 }
 
 /// Adds the round to a PING. With `silence_ms`, followers replace a silent leader before syncLimit.
 pub(super) fn of_round(ping: QuorumPacket, round: usize, silence_ms: Option<u64>) -> QuorumPacket {
-    let ping = with_figures(ping, &[(ROUND, round)]);
-    match silence_ms {
-        Some(ms) => with_figures(ping, &[(SILENCE, ms as usize)]),
-        None => ping,
-    }
+    SILENCE.add_some(ROUND.add(ping, round), silence_ms)
 }
 
 /// The PINGs of one learner.
@@ -62,9 +46,9 @@ pub(super) struct Answers {
     /// The last round that it has answered.
     round: usize,
     /// Its clock in the last answer, and this member's clock when that answer came.
-    clock: Option<(usize, Instant)>,
+    clock: Option<(Instant, Instant)>,
     /// The last start of its leases that it was sent.
-    granted: usize,
+    granted: Instant,
     /// It has said that its disk is slow.
     pub slow: bool,
 }
@@ -81,30 +65,30 @@ impl Answers {
 
     /// Completes a PING for this learner. `confirmed`: the start of this member's leases, if the learner may have it.
     pub(super) fn sending(&mut self, ping: QuorumPacket, confirmed: Option<Instant>) -> QuorumPacket {
-        let round = figure(&ping, ROUND).unwrap_or_default();
+        let round = ROUND.read(&ping).unwrap_or_default();
         self.sent = Some((self.sent.map_or(round, |(first, _)| first), round));
         let Some(start) = confirmed.and_then(|confirmed| self.lease_start(confirmed)) else { return ping };
         self.granted = start;
-        with_figures(ping, &[(CONFIRMED, start)])
+        CONFIRMED.add(ping, start)
     }
 
     /// An earlier release names no round. It answers each PING at most once, so counting gives a lower bound.
     pub(super) fn heard(&mut self, ping: &QuorumPacket, real_now: Instant) {
         let Some((first, last)) = self.sent else { return };
-        let round = figure(ping, ROUND).unwrap_or_else(|| first.max(self.round + 1));
+        let round = ROUND.read(ping).unwrap_or_else(|| first.max(self.round + 1));
         self.round = self.round.max(round.min(last));
-        self.slow = figure(ping, SLOW) == Some(1);
-        self.clock = figure(ping, CLOCK).map(|clock| (clock, real_now));
+        self.slow = SLOW.is_set(ping);
+        self.clock = CLOCK.read(ping).map(|clock| (clock, real_now));
     }
 
     /// True if a PING would now move the start of its leases by more than `ms`.
     pub(super) fn would_gain(&self, confirmed: Instant, ms: u64) -> bool {
-        self.lease_start(confirmed).is_some_and(|start| start.saturating_sub(self.granted) as u64 > ms)
+        self.lease_start(confirmed).is_some_and(|start| start.ms_since(self.granted) > ms)
     }
 
-    fn lease_start(&self, confirmed: Instant) -> Option<usize> {
+    fn lease_start(&self, confirmed: Instant) -> Option<Instant> {
         let (clock, heard) = self.clock?;
-        Some(clock.saturating_sub(heard.ms_since(confirmed) as usize))
+        Some(Instant(0).plus_ms(clock.ms_since(Instant(0)).saturating_sub(heard.ms_since(confirmed))))
     }
 }
 

@@ -10,9 +10,10 @@ use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, Zxid};
 
+use super::additions::{COMPARES, DIVERGED, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::Answers;
-use super::packets::{admitting, bare, with_data};
+use super::packets::{bare, with_data};
 use super::sync_plan::{SyncPlan, plan};
 use crate::effect::{Effect, Observation, Sink, SyncMode};
 use crate::input::LinkId;
@@ -36,6 +37,9 @@ pub(crate) enum HandlerState {
     Syncing,
     /// NEWLEADER acknowledged; UPTODATE waits for the leader to be established.
     Synced,
+    /// NEWLEADER acknowledged with another tree than that of the established leader. UPTODATE waits until a quorum has
+    /// confirmed the leader's.
+    Dissenting,
     /// UPTODATE sent.
     Serving,
 }
@@ -61,6 +65,12 @@ pub(crate) struct LearnerHandler {
     /// Last time anything came from it.
     pub last_heard: Instant,
     pub(super) answers: Answers,
+    /// The tree of its leader in NEWLEADER.
+    pub(super) leaders_tree: Option<TreeReport>,
+    /// Its own tree in the ACK. `None` if it is no witness.
+    pub(super) own_tree: Option<TreeReport>,
+    /// Its tree has fit the leader's digests up to here. `None` if it does not say.
+    pub(super) fits_until: Option<Zxid>,
     /// It gets a snapshot, or transactions from the logs.
     large_sync: bool,
     /// When the transfer of a large snapshot to it began.
@@ -85,6 +95,9 @@ impl LearnerHandler {
             acked: Zxid::ZERO,
             last_heard: now,
             answers: Answers::default(),
+            leaders_tree: None,
+            own_tree: None,
+            fits_until: None,
             large_sync: false,
             transfer: None,
             unacked: None,
@@ -120,6 +133,13 @@ impl LearnerHandler {
     /// True if it has acknowledged NEWLEADER.
     pub(crate) const fn is_synced(&self) -> bool {
         matches!(self.state, HandlerState::Synced | HandlerState::Serving)
+    }
+
+    /// True if it has acknowledged NEWLEADER with another tree than its leader's.
+    pub(super) fn dissents(&self) -> bool {
+        self.own_tree
+            .zip(self.leaders_tree)
+            .is_some_and(|(own, leaders)| own.fingerprint != leaders.fingerprint)
     }
 
     pub(crate) fn send(&self, packet: QuorumPacket, out: &mut dyn Sink) {
@@ -192,7 +212,11 @@ impl LearnerHandler {
         new_leader: QuorumPacket,
         logged: Vec<LoggedTxn>,
     ) {
-        let (journal, diverged) = (&ctx.base.journal, ctx.base.has_diverged());
+        let journal = &ctx.base.journal;
+        self.leaders_tree = TreeReport::read(&new_leader);
+        let compares = self.leaders_tree.is_some();
+        let diverged = ctx.base.has_diverged() && !mutant!("divergence_not_admitted");
+        let first = |kind, zxid| DIVERGED.add_if(COMPARES.add_if(bare(kind, zxid), compares), diverged);
         let plan = self.plan(ctx, committed);
         self.large_sync = plan.is_large();
         // Where the transactions from the logs meet the history in memory; `None` if they do not.
@@ -202,15 +226,15 @@ impl LearnerHandler {
             .filter(|last| plan == SyncPlan::Log && *last >= journal.history_base());
         let (mode, from) = match plan {
             SyncPlan::Log if joined.is_some() => {
-                self.send(admitting(PacketType::Diff, committed, diverged), ctx.out);
+                self.send(first(PacketType::Diff, committed), ctx.out);
                 (SyncMode::DiffFromLogs, self.last_logged)
             }
             SyncPlan::Diff { from } => {
-                self.send(admitting(PacketType::Diff, committed, diverged), ctx.out);
+                self.send(first(PacketType::Diff, committed), ctx.out);
                 (SyncMode::Diff, from)
             }
             SyncPlan::Trunc { to } => {
-                self.send(admitting(PacketType::Trunc, to, diverged), ctx.out);
+                self.send(first(PacketType::Trunc, to), ctx.out);
                 (SyncMode::Trunc, to)
             }
             SyncPlan::Log | SyncPlan::Snap => {
@@ -220,7 +244,7 @@ impl LearnerHandler {
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
                 let lacks_after = journal.last_before_missing(self.last_logged);
                 let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
-                self.send(QuorumPacket { data, ..bare(PacketType::Snap, zxid) }, ctx.out);
+                self.send(QuorumPacket { data, ..first(PacketType::Snap, zxid) }, ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }
@@ -261,6 +285,15 @@ impl LearnerHandler {
     /// True if the transactions that it lacks are not in memory, but may be in the logs.
     pub(crate) fn needs_logs(&self, ctx: &Ctx<'_>, committed: Zxid) -> bool {
         self.plan(ctx, committed) == SyncPlan::Log
+    }
+
+    /// True if only a snapshot helps it. `logged` is what the logs had for it.
+    pub(crate) fn needs_image(&self, ctx: &Ctx<'_>, committed: Zxid, logged: &[LoggedTxn]) -> bool {
+        match self.plan(ctx, committed) {
+            SyncPlan::Snap => true,
+            SyncPlan::Log => logged.last().is_none_or(|last| last.zxid() < ctx.base.journal.history_base()),
+            SyncPlan::Diff { .. } | SyncPlan::Trunc { .. } => false,
+        }
     }
 
     /// True if it is an observer, and too many of `all` are being synchronized in the way that it needs.

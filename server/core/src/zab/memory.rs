@@ -1,24 +1,20 @@
 //! What the tree and the watches take of the budget, and what that leaves to the buffers and to new data.
 //!
 //! A learner tells its leader how much data it has room for, because each voter must hold the whole tree. A leader tells
-//! how many bytes of requests it takes from a learner. The figures travel in FOLLOWERINFO and PING.
-//! A Java learner sends the leader's back, so the schemes differ.
+//! how many bytes of requests it takes from a learner.
 
 use std::collections::BTreeMap;
 
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
 
-use super::packets::{figure, with_figures};
+use super::additions::{REQUESTS, ROOM, ROOM_WITHOUT_WATCHES};
 use crate::backlog::Backlog;
 use crate::config::{MemoryBudget, QuorumVerifier, TreeAge};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
 
-const ROOM: &str = "memory";
-const ROOM_WITHOUT_WATCHES: &str = "memory-idle";
-const REQUESTS: &str = "memory-requests";
 /// More does not help a learner or a client that is this far behind.
 const LAG_MAX: usize = 256 << 20;
 const BACKLOG_MAX: usize = 512 << 20;
@@ -95,16 +91,16 @@ impl Memory {
 
     /// Adds the room of this member to a packet for its leader.
     pub(crate) fn reporting(&self, packet: QuorumPacket) -> QuorumPacket {
-        with_figures(packet, &[(ROOM, self.room), (ROOM_WITHOUT_WATCHES, self.budget.data)])
+        ROOM_WITHOUT_WATCHES.add(ROOM.add(packet, self.room), self.budget.data)
     }
 
     /// Adds the leader's memory for requests to its PING.
     pub(crate) fn offering(&self, ping: QuorumPacket) -> QuorumPacket {
-        with_figures(ping, &[(REQUESTS, self.budget.requests)])
+        REQUESTS.add(ping, self.budget.requests)
     }
 
     pub(crate) fn heard_offer(&mut self, ping: &QuorumPacket) {
-        self.forwarded_max = figure(ping, REQUESTS).unwrap_or(usize::MAX);
+        self.forwarded_max = REQUESTS.read(ping).unwrap_or(usize::MAX);
     }
 
     pub(crate) const fn forwarded_max(&self) -> usize {
@@ -113,7 +109,7 @@ impl Memory {
 
     /// Reads the room of a learner from its FOLLOWERINFO or PING.
     pub(crate) fn heard(&mut self, from: ServerId, packet: &QuorumPacket, quorum: &QuorumVerifier) {
-        let told = figure(packet, ROOM).zip(figure(packet, ROOM_WITHOUT_WATCHES));
+        let told = ROOM.read(packet).zip(ROOM_WITHOUT_WATCHES.read(packet));
         match told.filter(|_| !mutant!("guard_of_leader_only")) {
             Some(rooms) => self.reported.insert(from, rooms),
             None => self.reported.remove(&from),

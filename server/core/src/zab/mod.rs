@@ -7,6 +7,7 @@
 //! reached from a completed disk operation (`io_stream`); a learner's packets leave through one function
 //! (`learner_handler`); the tree changes only in `base::Ctx::apply_committed`.
 
+mod additions;
 pub(crate) mod base;
 pub(crate) mod clients;
 mod heartbeat;

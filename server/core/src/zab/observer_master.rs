@@ -9,6 +9,7 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
+use super::additions::TreeReport;
 use super::base::Ctx;
 use super::heartbeat::of_round;
 use super::learner_handler::{HandlerState, LearnerHandler};
@@ -148,13 +149,13 @@ impl ObserverMaster {
             (HandlerState::Syncing, PacketType::Ack) => {
                 handler.state = HandlerState::Serving;
                 handler.send(bare(PacketType::UpToDate, Zxid(-1)), ctx.out);
-                ping(ctx, handler);
+                ping(ctx, handler, None);
             }
             (HandlerState::Serving, PacketType::Ping) => {
                 let touched = decode_ping(packet.data.as_ref()).map_err(|error| format!("PING: {error}"))?;
                 handler.answers.heard(packet, ctx.base.clock.real_now());
                 if handler.awaits_lease(ctx) {
-                    ping(ctx, handler);
+                    ping(ctx, handler, None);
                 }
                 return Ok(Some(Forward::Touches(touched)));
             }
@@ -227,7 +228,12 @@ impl ObserverMaster {
             if let Some(handler) = self.handlers.get_mut(&link).filter(|_| !waits) {
                 let config = ctx.base.applied_text();
                 let new_leader = with_data(PacketType::NewLeader, Zxid::new(self.epoch, 0), config);
-                handler.synchronize(ctx, applied, new_leader, Vec::new());
+                handler.synchronize(
+                    ctx,
+                    applied,
+                    TreeReport::add_some(new_leader, ctx.base.confirmed_report()),
+                    Vec::new(),
+                );
             }
         }
     }
@@ -242,12 +248,13 @@ impl ObserverMaster {
         let syncing_ms = ctx.base.ticks_ms(ctx.base.config.init_limit + ctx.base.config.sync_limit);
         let now = ctx.now.mono;
         let mut overdue = Vec::new();
+        let report = if self.handlers.is_empty() { None } else { ctx.base.confirmed_report() };
         for handler in self.handlers.values_mut() {
             let limit = if handler.state == HandlerState::Serving { serving_ms } else { syncing_ms };
             if handler.is_overdue(now, limit) {
                 overdue.push(handler.link);
             } else if handler.state == HandlerState::Serving {
-                ping(ctx, handler);
+                ping(ctx, handler, report);
             }
         }
         for link in overdue {
@@ -274,8 +281,9 @@ impl ObserverMaster {
 }
 
 /// An observer master counts no answers, so all its PINGs are of one round.
-fn ping(ctx: &mut Ctx<'_>, observer: &mut LearnerHandler) {
-    observer.ping(ctx, of_round(bare(PacketType::Ping, ctx.base.journal.applied()), 1, None));
+fn ping(ctx: &mut Ctx<'_>, observer: &mut LearnerHandler, report: Option<TreeReport>) {
+    let ping = of_round(bare(PacketType::Ping, ctx.base.journal.applied()), 1, None);
+    observer.ping(ctx, TreeReport::add_some(ping, report));
 }
 
 #[cfg(test)]

@@ -13,9 +13,9 @@ use std::sync::Arc;
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, Zxid};
 
-use super::base::Base;
+use super::base::{Base, Refutation};
 use crate::effect::Keep;
-use crate::tree::{DIGEST_VERSION, DataTree, Outline};
+use crate::tree::{DataTree, Outline};
 use crate::watch::WatchManager;
 
 /// The history of this member before a leader changes it.
@@ -27,12 +27,7 @@ pub(crate) struct OwnHistory {
     /// Everything up to here is proven to be committed, or in a tentative tree.
     committed: Zxid,
     tentative: bool,
-    /// The digest that the log names for its end, if it is in memory. A failed write has none, and changes nothing.
-    logged_digest: Option<i64>,
-    /// The tree has disagreed with a digest in the log.
-    diverged: bool,
-    /// An earlier TRUNC or digest has proven that a leader has another history.
-    refuted: bool,
+    refuted: Option<Refutation>,
 }
 
 impl OwnHistory {
@@ -40,15 +35,10 @@ impl OwnHistory {
         let journal = &base.journal;
         let tail: Vec<_> = journal.history(journal.applied(), journal.appended()).cloned().collect();
         let logged = committed_in(&tail, base.config.rules.local_sessions);
-        let history = journal.history(journal.history_base(), journal.appended());
-        let last = history.filter(|txn| txn.header.op != OpCode::Error as i32).last();
-        let digest = last.and_then(|txn| txn.digest).filter(|digest| digest.version == DIGEST_VERSION);
         Self {
             tree: base.applied_tree(),
             committed: base.known_committed().max(logged).max(journal.applied()),
             tentative: base.is_tentative(),
-            logged_digest: digest.map(|digest| digest.tree_digest),
-            diverged: base.has_diverged(),
             tail,
             refuted: base.refuted,
         }
@@ -78,14 +68,6 @@ impl OwnHistory {
             }
         }
         Ok(self.tail_after(zxid))
-    }
-
-    /// True if the digest of `next`, the first transaction from a leader, shows that the leader has another history.
-    /// A tree that disagrees with its own log is damaged instead, and an operator decides about it (invariant 13).
-    pub(crate) fn is_refuted_by(&self, next: &LoggedTxn) -> bool {
-        let mut tree = self.tree_at(self.end());
-        let damaged = self.logged_digest.map_or(self.diverged, |logged| logged != tree.digest());
-        !damaged && tree.apply(next, &mut WatchManager::default()).digest_mismatch.is_some()
     }
 
     /// Reduces this history to what the comparison with a leader's snapshot needs, and frees its tree. The caller gives up
@@ -126,7 +108,7 @@ pub(crate) struct OutlinedHistory {
     committed_zxid: Zxid,
     uncommitted: Option<Keep>,
     tentative: bool,
-    refuted: bool,
+    refuted: Option<Refutation>,
 }
 
 impl OutlinedHistory {
@@ -153,7 +135,8 @@ impl OutlinedHistory {
         if lacks_after.is_some_and(|zxid| is_before(zxid, committed_zxid)) {
             return Some(all_of(state, proof(Some(committed_zxid.to_string().into()))));
         }
-        if refuted && state != (leaders.last_processed(), leaders.digest()) {
+        let is_equal = state == (leaders.last_processed(), leaders.digest());
+        if refuted == Some(Refutation::Fingerprint) || refuted.is_some() && !is_equal {
             return Some(all_of(state, None));
         }
         uncommitted.filter(|_| lacks_after.is_some() || whole.contradiction(&leaders).is_some())

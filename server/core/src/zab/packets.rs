@@ -8,8 +8,6 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 use zk_jute::{Reader, SessionId, Zxid};
 
-use crate::mutants::mutant;
-
 /// A packet without data.
 pub(crate) const fn bare(kind: PacketType, zxid: Zxid) -> QuorumPacket {
     QuorumPacket { kind, zxid, data: None, auth_info: None }
@@ -63,50 +61,4 @@ pub(super) fn epoch_acknowledgement(packet: &QuorumPacket) -> Result<(i32, Zxid)
     let data = packet.data.clone().ok_or("ACKEPOCH without the current epoch")?;
     let epoch = Reader::new(data).i32().map_err(|error| format!("ACKEPOCH: {error}"))?;
     Ok((epoch, packet.zxid))
-}
-
-/// Adds named figures to a packet as its identities. Java servers and earlier releases do not read them.
-pub(super) fn with_figures(mut packet: QuorumPacket, figures: &[(&str, usize)]) -> QuorumPacket {
-    let ids = figures.iter().map(|(name, value)| Id { scheme: (*name).into(), id: value.to_string().into() });
-    packet.auth_info.get_or_insert_default().extend(ids);
-    packet
-}
-
-pub(super) fn figure(packet: &QuorumPacket, name: &str) -> Option<usize> {
-    packet.auth_info.iter().flatten().find(|id| &*id.scheme == name)?.id.parse().ok()
-}
-
-/// The figure with which a leader says that its own tree has diverged.
-const DIVERGED: &str = "diverged";
-
-/// A bare packet that says whether the tree of its sender has `diverged`.
-pub(crate) fn admitting(kind: PacketType, zxid: Zxid, diverged: bool) -> QuorumPacket {
-    let admits = diverged && !mutant!("divergence_not_admitted");
-    if admits { with_figures(bare(kind, zxid), &[(DIVERGED, 1)]) } else { bare(kind, zxid) }
-}
-
-pub(crate) fn admits_divergence(packet: &QuorumPacket) -> bool {
-    figure(packet, DIVERGED).is_some()
-}
-
-/// The figure with which a leader says in LEADERINFO that it logs resumed sessions.
-const LOGS_RESUMPTIONS: &str = "resumptions";
-
-pub(crate) fn announcing_resumptions(leader_info: QuorumPacket, logs: bool) -> QuorumPacket {
-    if logs { with_figures(leader_info, &[(LOGS_RESUMPTIONS, 1)]) } else { leader_info }
-}
-
-pub(crate) fn announces_resumptions(leader_info: &QuorumPacket) -> bool {
-    figure(leader_info, LOGS_RESUMPTIONS).is_some()
-}
-
-/// The figure with which a follower asks in a PING for a handover to itself.
-const WANTS_TO_LEAD: &str = "lead";
-
-pub(super) fn asking_to_lead(ping: QuorumPacket) -> QuorumPacket {
-    with_figures(ping, &[(WANTS_TO_LEAD, 1)])
-}
-
-pub(super) fn wants_to_lead(ping: &QuorumPacket) -> bool {
-    figure(ping, WANTS_TO_LEAD).is_some()
 }

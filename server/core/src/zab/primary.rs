@@ -21,6 +21,8 @@ use crate::tree::DataTree;
 
 /// Least time between two warnings that memory is full.
 const WARNING_PAUSE_MS: u64 = 60_000;
+/// Owners without a session that one step closes.
+const ORPHANS_AT_ONCE: usize = 64;
 
 /// The transactions of one request.
 pub(crate) type Proposed = SmallVec<[Arc<LoggedTxn>; 1]>;
@@ -31,6 +33,8 @@ pub(crate) struct Primary {
     prep: Prep,
     sessions: SessionTracker,
     containers: ContainerManager,
+    /// Owners of ephemeral nodes that are no open session, and when they were found. Faults of Java servers leave them.
+    orphans: (Vec<SessionId>, Instant),
     last_zxid: Zxid,
     span: EpochSpan,
     /// The log says that memory is full; and when it may say so again.
@@ -56,7 +60,22 @@ impl Primary {
         prep.reset(&tree);
         let containers = ContainerManager::new(&config.rules, ctx.now);
         let span = ctx.base.config.epoch_span;
-        Self { prep, sessions, containers, last_zxid, span, warned: false, next_warning: ctx.now.mono }
+        // A negative owner may be the time to live of a node that was created with other settings.
+        let owners = tree.ephemerals().map(|(owner, _)| owner);
+        let orphans = (
+            owners.filter(|owner| owner.0 > 0 && tree.session_timeout(*owner).is_none()).collect(),
+            ctx.now.mono,
+        );
+        Self {
+            prep,
+            sessions,
+            containers,
+            orphans,
+            last_zxid,
+            span,
+            warned: false,
+            next_warning: ctx.now.mono,
+        }
     }
 
     /// Turns one request into transactions and appends them. Failed writes become error transactions: they take a
@@ -196,18 +215,27 @@ impl Primary {
     pub(crate) fn due(&mut self, ctx: &mut Ctx<'_>, heard_until: Instant) -> Vec<ProposedRequest> {
         let owner = ctx.base.my_id();
         let op = OpCode::CloseSession as i32;
+        let close = |session| ProposedRequest {
+            session,
+            cxid: 0,
+            op,
+            body: Bytes::new(),
+            auth: Arc::default(),
+            owner,
+        };
         let mut requests = Vec::new();
         for session in self.sessions.expired(Now { mono: heard_until, ..ctx.now }) {
             let ephemerals = ctx.base.shared.tree.read().ephemerals_of(session).count();
             ctx.observe(Observation::SessionExpired { session, ephemerals });
-            requests.push(ProposedRequest {
-                session,
-                cxid: 0,
-                op,
-                body: Bytes::new(),
-                auth: Arc::default(),
-                owner,
-            });
+            requests.push(close(session));
+        }
+        let (orphans, _) = &mut self.orphans;
+        for session in orphans.drain(orphans.len().saturating_sub(ORPHANS_AT_ONCE)..) {
+            let path = ctx.base.shared.tree.read().ephemerals_of(session).next().cloned().unwrap_or_default();
+            let text =
+                format!("session {session} is not open, so its ephemeral nodes are deleted, first {path:?}");
+            ctx.observe(Observation::Note(text.into()));
+            requests.push(close(session));
         }
         if ctx.base.needs_transaction_for_space() {
             // The root cannot be deleted, so this takes a zxid and changes nothing.
@@ -224,9 +252,10 @@ impl Primary {
         self.sessions.next_deadline()
     }
 
-    /// When [`Self::due`] looks for containers and TTL nodes next.
+    /// When [`Self::due`] looks for nodes to delete next.
     pub(crate) fn next_cleanup(&self) -> Instant {
-        self.containers.next_deadline()
+        let (orphans, found) = &self.orphans;
+        if orphans.is_empty() { self.containers.next_deadline() } else { *found }
     }
 
     /// A session was heard from through a learner.

@@ -68,8 +68,8 @@ pub struct Oracles {
     pub sessions: Sessions,
     pub watches: Watches,
     pub members: Members,
-    /// The member whose tree a scenario has damaged.
-    pub damaged: Option<i64>,
+    /// The members whose tree a scenario has changed in memory. They serve it until they notice.
+    pub damaged: std::collections::BTreeSet<i64>,
     violation: Option<Violation>,
 }
 
@@ -110,12 +110,13 @@ impl Oracles {
         self.check(result);
     }
 
-    /// `node`'s tree is at `to` with `digest`, after it was at `from`.
-    pub fn applied(&mut self, node: i64, from: Zxid, to: Zxid, digest: i64) {
+    /// `node`'s tree is at `to` with `digest`, after it was at `from`. `None`: the tree may be wrong, and no client sees it.
+    pub fn applied(&mut self, node: i64, from: Zxid, to: Zxid, digest: Option<i64>) {
+        let digest = digest.filter(|_| !self.damaged.contains(&node));
         let result = self
             .committed
             .applied(node, from, to, &self.ledgers)
-            .and_then(|()| if self.damaged == Some(node) { Ok(()) } else { self.trees.at(node, to, digest) })
+            .and_then(|()| digest.map_or(Ok(()), |digest| self.trees.at(node, to, digest)))
             .and_then(|()| self.model.catch_up(self.committed.history()));
         self.check(result);
     }

@@ -2,14 +2,12 @@
 
 use zk_core::acts::Act;
 use zk_core::input::Input;
-use zk_core::watch::WatchManager;
-use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{OpCode, ServerId, Zxid};
+use zk_core::tree::DataTree;
+use zk_jute::ServerId;
 
 use super::player::{AFTER, Player, Step};
 use crate::clock::MS;
 use crate::disk::{Planned, Tear};
-use crate::wire;
 
 /// Things let through by one `deliver` at most: far more than one synchronization.
 const DELIVERIES_MAX: usize = 200;
@@ -52,6 +50,7 @@ impl Player {
         let act = match act {
             ["fence", reason @ ..] => Act::Fence { reason: reason.join(" ").into() },
             ["unfence"] => Act::Unfence,
+            ["trust"] => Act::Trust,
             ["initialize"] => Act::Initialize { beside: None },
             ["initialize", "beside", survivor] => {
                 let survivor = survivor.parse().map_err(|_| "beside whom?".to_owned())?;
@@ -202,20 +201,17 @@ impl Player {
         Ok(())
     }
 
-    /// `lose N PATH`: the node leaves the tree of N without a transaction, as if N had not applied its creation.
-    pub(super) fn lose(&mut self, id: i64, path: &str) -> Step {
-        let process = self.world.node(id).proc.as_ref().ok_or_else(|| format!("{id} is down"))?;
+    /// `lose N PATH` and `change-acl N PATH`: the tree of N changes without a transaction. If N is down, its newest snapshot does.
+    pub(super) fn falsify(
+        &mut self,
+        id: i64,
+        change: impl Fn(&DataTree) -> Result<DataTree, String>,
+    ) -> Step {
+        let Some(process) = &self.world.node(id).proc else { return self.world.falsify_snapshot(id, change) };
         let mut tree = process.shared.tree.write();
-        let (at, op) = (tree.last_processed(), OpCode::Delete as i32);
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid: Zxid(at.0 + 1), time: 0, op };
-        let deletion = LoggedTxn::new(header, Txn::Delete { path: path.into() }, None);
-        if tree.apply(&deletion, &mut WatchManager::default()).err != 0 {
-            return Err(format!("{id} lacks {path}"));
-        }
-        // An image has no zxid of its own, so the tree gets its earlier one back.
-        *tree = wire::decode_image(&wire::encode_image(&tree), at)?;
+        *tree = change(&tree)?;
         drop(tree);
-        self.world.oracles.damaged = Some(id);
+        self.world.oracles.damaged.insert(id);
         Ok(())
     }
 

@@ -1,7 +1,8 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write),
+//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
+//!   `accept-loss` (from now on, trees may differ from the history),
 //!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
 //!   `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
@@ -29,6 +30,7 @@ use super::start::number;
 use crate::clock::MS;
 use crate::node::server_line;
 use crate::world::reconfig;
+use crate::wrong_tree::{with_other_acl, without_node};
 
 const EPHEMERAL: i32 = 1;
 
@@ -43,7 +45,7 @@ impl Player {
         }
         match *verb {
             "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "plain" | "lose"
-            | "ask" => self.member_verb(verb, rest, later),
+            | "change-acl" | "accept-loss" | "ask" => self.member_verb(verb, rest, later),
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
             | "cut-power" | "damage" | "shorten" => self.disk_verb(verb, rest),
@@ -80,7 +82,12 @@ impl Player {
                 Ok(())
             }
             ("plain", [member]) => id(member).map(|id| self.world.options.plain_member = Some(id)),
-            ("lose", [member, path]) => self.lose(id(member)?, path),
+            ("lose", [member, path]) => self.falsify(id(member)?, |tree| without_node(tree, path)),
+            ("change-acl", [member, path]) => self.falsify(id(member)?, |tree| with_other_acl(tree, path)),
+            ("accept-loss", []) => {
+                self.world.oracles.damaged.extend(self.world.options.machines());
+                Ok(())
+            }
             ("ask", [member, act @ ..]) => self.ask(id(member)?, act, later),
             _ => Err("one member is expected".to_owned()),
         }

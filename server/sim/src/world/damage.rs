@@ -3,12 +3,16 @@
 //! The promise of the server is the oracle. If each acknowledged write has one intact copy, none is lost, and the ensemble
 //! serves again without an operator. So damage strikes only where such a copy remains, and no other oracle is relaxed.
 
+use std::path::Path;
+
+use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
 
 use super::World;
 use crate::clock::MS;
 use crate::event::Event;
 use crate::storage::{CURRENT_EPOCH, DATA_DIR};
+use crate::wrong_tree::{with_node, without_node};
 
 /// Bytes that a zeroed block takes. Files are small here.
 const BLOCK: usize = 64;
@@ -87,10 +91,70 @@ impl World {
         is_loaded && !is_changing && !node.damage.struck && !node.disk.is_dark()
     }
 
+    /// Writes the newest snapshot again with another tree, and with that tree's digest.
+    pub(crate) fn falsify_snapshot(
+        &mut self,
+        id: i64,
+        change: impl Fn(&DataTree) -> Result<DataTree, String>,
+    ) -> Result<(), String> {
+        let (path, zxid) = self.newest_snapshot(id).ok_or("there is no snapshot")?;
+        let (disk, mut builder, mut bytes) = (self.node(id).disk.clone(), TreeBuilder::new(), Vec::new());
+        let intact = disk.durable_bytes(&path).unwrap_or_default();
+        let tail = zk_store::read_snapshot(&intact[..], Path::new(&path), &mut builder)
+            .map_err(|error| error.to_string())?;
+        let tree = change(&builder.finish(tail, zxid)?)?;
+        zk_store::stream_snapshot(&tree, zxid, &mut |piece| std::io::Write::write_all(&mut bytes, piece))
+            .map_err(|error| error.to_string())?;
+        disk.overwrite(&path, &bytes);
+        self.note(&format!("damage WrongTree {id} {path}"));
+        let damage = &mut self.node_mut(id).damage;
+        (damage.struck, damage.is_open, damage.has_wrong_snapshot) = (true, true, true);
+        self.counters.wrong_trees += 1;
+        Ok(())
+    }
+
+    fn newest_snapshot(&self, id: i64) -> Option<(String, Zxid)> {
+        let named = |path: String| {
+            let zxid =
+                i64::from_str_radix(path.strip_prefix(DATA_DIR)?.strip_prefix("/version-2/snapshot.")?, 16)
+                    .ok()?;
+            Some((path, Zxid(zxid)))
+        };
+        self.node(id).disk.paths().into_iter().filter_map(named).max_by_key(|(_, zxid)| *zxid)
+    }
+
+    /// A wrong tree comes of applying a log, so the snapshot is one that the member wrote itself. No two members get the same
+    /// wrong tree: a quorum of equal trees is right by definition.
+    fn make_tree_wrong(&mut self, id: i64) {
+        let received = self.oracles.ledgers.get(&id).map_or(Zxid::ZERO, |ledger| ledger.received);
+        if self.newest_snapshot(id).is_none_or(|(_, zxid)| zxid <= received) {
+            return;
+        }
+        let choice = self.damage_prng.below(1 << 16) as usize;
+        let is_first = !self.nodes.iter().any(|node| node.damage.has_wrong_snapshot);
+        let lose = |tree: &DataTree| {
+            if !is_first {
+                return with_node(tree, &format!("/only-at-{id}"));
+            }
+            let mut paths = Vec::new();
+            tree.walk("/", |path, _| {
+                paths.extend((path != "/" && !path.starts_with("/zookeeper")).then(|| path.to_owned()));
+                true
+            });
+            without_node(tree, paths.get(choice % paths.len().max(1)).ok_or("the tree is empty")?)
+        };
+        if let Err(why) = self.falsify_snapshot(id, lose) {
+            self.note(&format!("no wrong tree at {id}: {why}"));
+        }
+    }
+
     fn damage(&mut self, id: i64) {
         let disk = self.node(id).disk.clone();
         // The damage comes more than a second after the last write, so the record of promises is durable.
         disk.write_back();
+        if self.options.wrong_trees && self.damage_prng.chance(800) {
+            return self.make_tree_wrong(id);
+        }
         let mut files = disk.paths();
         files.retain(|path| path.starts_with(&format!("{DATA_DIR}/version-2/")) && !path.contains("/."));
         // Most files are old, and a start needs the last logs and the epochs.

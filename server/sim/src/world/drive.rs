@@ -5,6 +5,7 @@ use zk_core::effect::Port;
 use zk_core::facts::Facts;
 use zk_core::input::{Input, LinkEvent, LinkId};
 use zk_core::intake::Lane;
+use zk_core::shared::Service;
 use zk_jute::ServerId;
 use zk_jute::quorum::PacketType;
 
@@ -135,17 +136,19 @@ impl World {
 
     /// The tree may have moved: every transaction it took in must be the one history's.
     pub(super) fn check_applied(&mut self, id: i64) {
+        let may_be_wrong = self.node(id).damage.has_wrong_snapshot;
         let Some(process) = &mut self.node_mut(id).proc else { return };
+        let serves = process.shared.is_serving() || process.shared.service() == Service::ReadOnly;
         let (zxid, digest) = {
             let tree = process.shared.tree.read();
             (tree.last_processed(), tree.digest())
         };
         let before = process.applied.replace(zxid);
-        if before == Some(zxid) {
+        if before == Some(zxid) && !may_be_wrong {
             return;
         }
         let from = before.unwrap_or(zxid).min(zxid);
-        self.oracles.applied(id, from, zxid, digest);
+        self.oracles.applied(id, from, zxid, (serves || !may_be_wrong).then_some(digest));
     }
 
     fn schedule_tick(&mut self, id: i64) {

@@ -141,7 +141,8 @@ impl World {
                 self.step_taken(Step::Serving, id, None);
             }
             // If the damaged member leads, its digests fit no sound member.
-            Observation::DigestMismatch { .. } if self.oracles.damaged.is_some() => {}
+            Observation::DigestMismatch { .. } if !self.oracles.damaged.is_empty() => {}
+            Observation::DigestMismatch { .. } if self.node(id).damage.has_wrong_snapshot => {}
             Observation::DigestMismatch { zxid, expected, actual } => {
                 let text = format!("{id} at {zxid}: its leader predicted {expected:x}, it has {actual:x}");
                 self.oracles.check(Err(Violation::new("DigestPredicted", text)));
@@ -205,6 +206,7 @@ impl World {
         self.check_applied(id);
         let node = self.node_mut(id);
         node.wiped = false;
+        node.damage.is_open &= !node.damage.is_loaded;
         node.has_served = true;
         let process = Process { node: id, boot: node.boot };
         let leads = matches!(role, Some(Role::Leading | Role::Standalone));

@@ -76,7 +76,10 @@ impl World {
 
     fn operation_done(&mut self, id: i64, io: IoId, op: &PersistOp) {
         // A run has one history, so such a copy would only fill the disk.
-        if let PersistOp::Keep(Keep::History { differs_at: Some(path), .. }) = op {
+        let is_wrong = self.node(id).damage.has_wrong_snapshot || self.oracles.damaged.contains(&id);
+        if let PersistOp::Keep(Keep::History { differs_at: Some(path), .. }) = op
+            && !is_wrong
+        {
             let text = format!("{id} takes its history for another than the leader's, because of {path}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
@@ -103,7 +106,7 @@ impl World {
         }
         if let Err(DiskError::Damaged(text, _)) = &result {
             self.counters.refusals += 1;
-            if !self.node(id).damage.struck {
+            if !self.node(id).damage.struck && !self.oracles.damaged.contains(&id) {
                 self.oracles.check(Err(Violation::new("OwnDataIsReadable", format!("{id}: {text}"))));
             }
         }
@@ -125,7 +128,8 @@ impl World {
             PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. } => path == CURRENT_EPOCH,
             other => matches!(other, PersistOp::Load { .. }),
         });
-        damage.is_open &= !matches!(op, PersistOp::Load { .. });
+        damage.is_loaded |= damage.struck && matches!(op, PersistOp::Load { .. });
+        damage.is_open &= !damage.is_loaded || damage.has_wrong_snapshot;
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match (op, done) {
             (PersistOp::Truncate { zxid }, _) => ledger.truncate(*zxid),

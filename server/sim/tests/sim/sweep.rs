@@ -49,6 +49,8 @@ fn the_core_passes_the_sweep() {
         ("snapshots", counters.snapshots),
         ("moved sessions", counters.moves),
         ("damaged files", counters.damages),
+        ("wrong trees", counters.wrong_trees),
+        ("outages with several damaged disks", counters.outages),
         ("refused loads", counters.refusals),
         ("expired sessions", counters.expired),
     ] {

@@ -51,17 +51,18 @@ impl Ctx<'_> {
             | IoKind::Truncate
             | IoKind::RollLog
             | IoKind::SeenMembers
-            | IoKind::Mark(Mark::Initialize)
+            | IoKind::Mark(Mark::Initialize | Mark::Diverged)
             | IoKind::CleanMarker(_) => {}
         }
         if matches!(done.kind, IoKind::Install { .. }) {
             base.committed_before = Zxid::ZERO;
-            base.refuted = false;
+            base.refuted = None;
         }
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current
         {
             base.load = LoadState::default();
+            base.forget_tree();
             base.adopt_tree((**image).clone(), self.now);
             base.journal.installed(image.last_processed(), *end);
             base.snapshots.lacks(false);
@@ -91,5 +92,6 @@ impl Ctx<'_> {
         base.journal.reset(&mut recovery);
         self.take_loaded(recovery.tree, recovery.replayed);
         self.base.recall_members(recovery.last_logged, self.out);
+        self.examine_tree();
     }
 }

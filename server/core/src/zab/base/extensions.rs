@@ -9,16 +9,15 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use super::Base;
 use crate::mutants::mutant;
 use crate::shared::Extensions;
-use crate::zab::packets::{figure, with_figures};
+use crate::zab::additions::{EXTENSIONS, HAS_EXTENSIONS};
 
-const KEEPER: &str = "keeper";
 /// Beyond so many, servers that are no members are forgotten.
 const REMEMBERED_MAX: usize = 1024;
 
 impl Base {
     /// Completes FOLLOWERINFO.
     pub(crate) fn offering_extensions(&self, info: QuorumPacket) -> QuorumPacket {
-        if self.config.rules.keeper_extensions { with_figures(info, &[(KEEPER, 1)]) } else { info }
+        HAS_EXTENSIONS.add_if(info, self.config.rules.keeper_extensions)
     }
 
     /// Reads the FOLLOWERINFO of `learner`.
@@ -27,7 +26,7 @@ impl Base {
         if self.extended.len() >= REMEMBERED_MAX {
             self.extended.retain(|id| self.members.line(*id).is_some());
         }
-        if figure(info, KEEPER).is_some() {
+        if HAS_EXTENSIONS.is_set(info) {
             self.extended.insert(learner);
         } else {
             self.extended.remove(&learner);
@@ -36,12 +35,12 @@ impl Base {
 
     /// Completes LEADERINFO or a PING for a learner.
     pub(crate) fn telling_extensions(&self, packet: QuorumPacket) -> QuorumPacket {
-        with_figures(packet, &[(KEEPER, self.shared.extensions() as usize)])
+        EXTENSIONS.add(packet, self.shared.extensions())
     }
 
     /// Reads LEADERINFO or a PING of the leader.
     pub(crate) fn follow_extensions(&mut self, packet: &QuorumPacket) {
-        match Extensions::from_number(figure(packet, KEEPER).unwrap_or(0)) {
+        match EXTENSIONS.read(packet).unwrap_or(Extensions::Absent) {
             Extensions::Absent => {
                 self.extended.clear();
                 return self.shared.set_extensions(Extensions::Absent);

@@ -29,7 +29,7 @@ impl Ctx<'_> {
         self.forget_clients();
     }
 
-    fn forget_clients(&mut self) {
+    pub(super) fn forget_clients(&mut self) {
         self.base.clients.clear();
         self.base.local = None;
         self.out.emit(Effect::CloseAllClients);

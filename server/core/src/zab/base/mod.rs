@@ -5,6 +5,7 @@ mod admission;
 mod audit;
 mod configuration;
 mod disk_lag;
+mod doubt;
 mod durable;
 mod extensions;
 mod hold;
@@ -20,6 +21,7 @@ use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use self::disk_lag::DiskLag;
+pub use self::doubt::Doubt;
 use self::load_state::{LoadState, TreePlace};
 use super::clients::Clients;
 use super::io_stream::IoStream;
@@ -36,7 +38,7 @@ use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::time::{AwakeClock, Instant, Now};
-use crate::tree::DataTree;
+use crate::tree::{DataTree, Mismatch};
 
 /// Bytes of a node in a snapshot, beside its path and data.
 const STORED_NODE: usize = 80;
@@ -79,6 +81,15 @@ pub(crate) struct Epochs {
     pub current: Epoch,
 }
 
+/// What has proven that a leader has another history than this member.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Refutation {
+    /// A TRUNC or the digest of a transaction.
+    Log,
+    /// The comparison of the trees, which sees more than their digests.
+    Fingerprint,
+}
+
 /// State common to all roles.
 #[derive(Debug)]
 pub(crate) struct Base {
@@ -103,6 +114,11 @@ pub(crate) struct Base {
     digest_mismatches: u64,
     /// `digest_mismatches` when the present tree was adopted.
     mismatches_before_tree: u64,
+    doubt: Option<Doubt>,
+    /// See [`crate::acts::Act::Trust`].
+    trusted: bool,
+    /// See [`Self::end_doubt`].
+    compared: Option<Zxid>,
     no_history: bool,
     /// Counts only with `no_history`.
     owed: Option<Promised>,
@@ -116,7 +132,7 @@ pub(crate) struct Base {
     pub resync: Option<Resync>,
     needs_image: bool,
     /// A leader had another history than this member. That holds until the member has a snapshot, or serves.
-    pub refuted: bool,
+    pub refuted: Option<Refutation>,
     /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
     committed_before: Zxid,
     load: LoadState,
@@ -157,6 +173,9 @@ impl Base {
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
             digest_mismatches: 0,
             mismatches_before_tree: 0,
+            doubt: None,
+            trusted: false,
+            compared: None,
             no_history: false,
             owed: None,
             fence: None,
@@ -165,7 +184,7 @@ impl Base {
             memory: Memory::new(config.memory),
             resync: None,
             needs_image: false,
-            refuted: false,
+            refuted: None,
             committed_before: Zxid::ZERO,
             load: LoadState::default(),
             last_link: 0,
@@ -375,6 +394,17 @@ impl Ctx<'_> {
                     self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
                 }
                 let mut applied = tree.apply(&expiry_or_mutant(txn, self.base.config.my_id), &mut watches);
+                let zxid = txn.header.zxid;
+                if let Some((expected, actual)) = applied.digest_mismatch {
+                    self.base.digest_mismatches += 1;
+                    self.observe(Observation::DigestMismatch { zxid, expected, actual });
+                    if self.base.doubts_mismatch_at(zxid) && !mutant!("mismatch_only_counted") {
+                        let first = tree.contradiction().unwrap_or(Mismatch { zxid, expected, actual });
+                        self.begin_doubt(Doubt::ContradictsLog(first));
+                    }
+                } else if txn.digest.is_some() && self.base.compared.is_some_and(|compared| compared < zxid) {
+                    self.base.trusted = false;
+                }
                 if mutant!("reads_see_later_write") {
                     self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
                 }
@@ -382,17 +412,10 @@ impl Ctx<'_> {
                     // The memory of the deleted nodes goes to their events.
                     self.base.memory.count(&tree, &mut watches, &shared.backlog);
                 }
-                let zxid = txn.header.zxid;
-                std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
-                    Clients::tell(conn, ClientMessage::of_events(zxid, delivery), self.out);
-                });
-                if let Some((expected, actual)) = applied.digest_mismatch {
-                    self.base.digest_mismatches += 1;
-                    self.out.emit(Effect::Observe(Observation::DigestMismatch {
-                        zxid: txn.header.zxid,
-                        expected,
-                        actual,
-                    }));
+                if self.base.doubt.is_none() {
+                    std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
+                        Clients::tell(conn, ClientMessage::of_events(zxid, delivery), self.out);
+                    });
                 }
                 if let Some(resync) = &mut self.base.resync {
                     resync.applied(txn, applied.digest_mismatch);
@@ -419,9 +442,10 @@ impl Ctx<'_> {
     }
 
     /// Starts a snapshot whether it is due or not, and returns its zxid. Returns `None` if another one is being
-    /// written, if the disk is so full that the log needs the rest, or if the tree is released or tentative.
+    /// written, if the disk is so full that the log needs the rest, or if the tree is released, tentative or in doubt.
     pub(crate) fn snapshot_now(&mut self) -> Option<Zxid> {
         if self.base.snapshots.is_in_flight()
+            || self.base.doubt.is_some()
             || self.base.room == Room::Critical && !self.base.snapshots.fits()
         {
             return None;
@@ -440,11 +464,11 @@ impl Ctx<'_> {
     /// The role begins to serve: it accepts clients if `clients` is true.
     pub(crate) fn start_serving(&mut self, epoch: Epoch, clients: bool) {
         // This member serves, so its data counts as proven.
-        if self.base.resync.as_ref().is_some_and(Resync::unproven) {
+        if self.base.is_proving_resync() {
             self.base.io.submit(PersistOp::Mark(Mark::Resynced), self.out);
         }
-        // A quorum has the history of this member now, so each doubt ends.
-        (self.base.needs_image, self.base.refuted) = (false, false);
+        // A quorum has the history of this member now, so it needs no snapshot.
+        (self.base.needs_image, self.base.refuted) = (false, None);
         self.base.load.hold = None;
         self.end_hold(epoch, clients);
         self.begin_local_sessions();

@@ -4,6 +4,7 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
+use crate::zab::additions::TreeReport;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
@@ -19,7 +20,11 @@ impl Leader {
     fn send_round(&mut self, ctx: &mut Ctx<'_>) {
         self.rounds.open.push_back((ctx.now.mono, ctx.base.clock.real_now()));
         ctx.base.publish_extensions();
-        let ping = self.last_ping(ctx);
+        let mut ping = self.last_ping(ctx);
+        if self.rounds.next_report <= ctx.now.mono {
+            self.rounds.next_report = ctx.now.mono.plus_ms(ctx.base.config.tick_ms);
+            ping = TreeReport::add_some(ping, ctx.base.confirmed_report());
+        }
         for handler in self.handlers.values_mut().filter(|handler| handler.state == HandlerState::Serving) {
             handler.ping(ctx, ping.clone());
         }
@@ -108,7 +113,7 @@ impl Leader {
     }
 
     /// This member, and the synced followers that pass `test`.
-    fn followers_with(
+    pub(super) fn followers_with(
         &self,
         ctx: &Ctx<'_>,
         test: impl Fn(&LearnerHandler) -> bool,

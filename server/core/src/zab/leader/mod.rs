@@ -8,6 +8,7 @@
 
 mod barriers;
 mod clients;
+mod comparison;
 mod contact;
 mod handover;
 mod reconfig;
@@ -26,12 +27,14 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, Zxid};
 
+use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Barrier, Rounds};
+use super::additions::{LOGS_RESUMPTIONS, TreeReport};
 use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
-use super::packets::{admitting, announcing_resumptions, bare, with_data};
+use super::packets::{bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::Vote;
@@ -88,6 +91,7 @@ pub(crate) struct Leader {
     handover: Option<Handover>,
     /// Voters that wait for a snapshot of a tentative tree, and where their logs end.
     withheld: BTreeMap<ServerId, Zxid>,
+    comparison: Comparison,
 }
 
 /// A handover under way. The leader takes no new requests meanwhile.
@@ -125,6 +129,7 @@ impl Leader {
             reconfig: ReconfigState::begin(ctx),
             handover: None,
             withheld: BTreeMap::new(),
+            comparison: Comparison::of(ctx),
         };
         leader.choose_epoch(ctx)?;
         Ok(leader)
@@ -201,7 +206,7 @@ impl Leader {
             let version = bytes::Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
             ctx.base.publish_extensions();
             let info = ctx.base.telling_extensions(with_data(PacketType::LeaderInfo, zxid, version));
-            handler.send(announcing_resumptions(info, ctx.base.config.hold_connections), ctx.out);
+            handler.send(LOGS_RESUMPTIONS.add_if(info, ctx.base.config.hold_connections), ctx.out);
         }
     }
 
@@ -227,6 +232,7 @@ impl Leader {
 
     fn epoch_entered(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         self.phase = Phase::Synchronization;
+        self.comparison.begin(ctx);
         for link in self.links_in(HandlerState::Agreed) {
             self.synchronize(ctx, link);
         }
@@ -238,7 +244,10 @@ impl Leader {
     /// first.
     pub(crate) fn synchronize(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let committed = self.history_end(ctx);
-        let waits = |handler: &LearnerHandler| handler.must_wait(ctx, committed, self.handlers.values());
+        let waits = |handler: &LearnerHandler| {
+            self.doubted_since().is_some_and(|since| handler.last_logged < since)
+                || handler.must_wait(ctx, committed, self.handlers.values())
+        };
         if self.reconfig.holds_synchronization() || self.handlers.get(&link).is_some_and(waits) {
             return;
         }
@@ -262,6 +271,7 @@ impl Leader {
     pub(crate) fn synchronize_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, logged: Vec<LoggedTxn>) {
         let committed = self.history_end(ctx);
         let new_leader = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
+        let new_leader = TreeReport::add_some(new_leader, self.report(ctx, committed));
         let waits = self.reconfig.holds_synchronization() || self.withholds_image(ctx, link, &logged);
         if let Some(handler) = self.handlers.get_mut(&link) {
             if waits {
@@ -292,8 +302,11 @@ impl Leader {
         if self.phase != Phase::Synchronization {
             return Ok(());
         }
+        let is_confirmed = self.is_confirmed(ctx)?;
         let synced = self.handlers.values().filter(|handler| handler.is_synced());
-        if !ctx.base.quorum().is_quorum(synced.map(|handler| handler.sid).chain([ctx.base.my_id()])) {
+        if !is_confirmed
+            || !ctx.base.quorum().is_quorum(synced.map(|handler| handler.sid).chain([ctx.base.my_id()]))
+        {
             self.offer_image_again(ctx);
             return Ok(());
         }
@@ -305,14 +318,9 @@ impl Leader {
     fn begin_broadcast(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         self.phase = Phase::Broadcast;
         self.vote.peer_epoch = i64::from(self.epoch.get());
+        ctx.base.end_doubt(ctx.base.compares_trees().then_some(self.initial_end));
         ctx.base.journal.commit_to(self.initial_end);
         ctx.apply_committed();
-        if ctx.base.has_diverged() {
-            // The learners must know that before they get the first digest of this tree.
-            for handler in self.handlers.values().filter(|handler| handler.is_forwarding()) {
-                handler.send(admitting(PacketType::Ping, self.initial_end, true), ctx.out);
-            }
-        }
         ctx.base.publish_configuration(ctx.now);
         self.primary = Some(Primary::new(ctx, self.new_leader_zxid()));
         ctx.start_serving(self.epoch, ctx.base.config.leader_serves);
@@ -324,7 +332,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Sends UPTODATE.
+    /// Sends UPTODATE. A learner with another tree then leaves, to replace its data.
     pub(crate) fn admit(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.state = HandlerState::Serving;
@@ -334,6 +342,9 @@ impl Leader {
                 handler.expect_ack(handler.last_queued, ctx.now.mono);
             }
             handler.send(bare(PacketType::UpToDate, Zxid(-1)), ctx.out);
+            if handler.dissents() && !mutant!("outvoted_member_serves") {
+                self.drop_learner(ctx, link, "its tree differs from ours");
+            }
         }
     }
 
@@ -406,7 +417,8 @@ impl Leader {
                 )));
             }
             self.ping_waiting_learners(ctx);
-            return Ok(());
+            let is_due = self.comparison.wakes_at.take_if(|at| *at <= ctx.now.mono).is_some();
+            return if is_due { self.establish(ctx) } else { Ok(()) };
         }
         if self.next_ping <= ctx.now.mono {
             self.next_ping = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
@@ -419,6 +431,7 @@ impl Leader {
                 self.synchronize(ctx, link);
             }
             self.require_contact(ctx)?;
+            self.answer_dissenters(ctx);
             self.ping(ctx);
         }
         // A session expires only when a quorum has reported its sessions after the deadline.
@@ -490,7 +503,10 @@ impl Leader {
         let phase = if self.phase == Phase::Broadcast {
             self.next_ping
         } else {
-            self.next_early_ping.map_or(self.deadline, |ping| ping.min(self.deadline))
+            [self.next_early_ping, self.comparison.wakes_at]
+                .into_iter()
+                .flatten()
+                .fold(self.deadline, Instant::min)
         };
         // Nothing is submitted during a handover, so requests that are due need no tick.
         let primary = self.primary.as_ref().filter(|_| !self.is_resigning());

@@ -9,12 +9,14 @@ use super::rounds::Answer;
 use super::{Leader, Phase};
 use crate::effect::{Effect, Observation};
 use crate::input::{LinkEvent, LinkId};
+use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
+use crate::zab::additions::{FITS_UNTIL, TreeReport, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
-use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement, wants_to_lead};
+use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
 
 /// Learners at once: members of one ensemble, with room for reconnects that overlap. 256 handlers of about 100 bytes.
 const HANDLERS_MAX: usize = 256;
@@ -58,6 +60,7 @@ impl Leader {
         handler.last_heard = ctx.now.mono;
         if packet.kind == PacketType::Ping && handler.is_synced() {
             ctx.base.heard_of_memory(handler.sid, packet);
+            handler.fits_until = FITS_UNTIL.read(packet);
             handler.answers.heard(packet, ctx.base.clock.real_now());
         }
         let result = match (handler.state, packet.kind) {
@@ -189,10 +192,13 @@ impl Leader {
         if packet.zxid != self.new_leader_zxid() {
             return Ok(Err(format!("ACK {} where {} was due", packet.zxid, self.new_leader_zxid())));
         }
-        if let Some(handler) = self.handlers.get_mut(&link) {
-            handler.state = HandlerState::Synced;
-        }
-        if self.phase == Phase::Broadcast {
+        let Some(handler) = self.handlers.get_mut(&link) else { return Ok(Ok(())) };
+        (handler.state, handler.own_tree) = (HandlerState::Synced, TreeReport::read(packet));
+        handler.fits_until = handler.own_tree.map(|tree| tree.zxid);
+        if self.phase == Phase::Broadcast && handler.dissents() && !mutant!("outvoted_member_serves") {
+            handler.state = HandlerState::Dissenting;
+            self.answer_dissenters(ctx);
+        } else if self.phase == Phase::Broadcast {
             self.admit(ctx, link);
             self.ping(ctx);
             // Its earlier acknowledgements count now, and may complete a quorum.
@@ -214,7 +220,7 @@ impl Leader {
             PacketType::Ack => self.acknowledged(ctx, link, packet.zxid),
             PacketType::Ping => {
                 let touched = self.touches(ctx, packet);
-                if wants_to_lead(packet) {
+                if WANTS_TO_LEAD.is_set(packet) {
                     self.yield_to(ctx, link)?;
                 }
                 Ok(touched)

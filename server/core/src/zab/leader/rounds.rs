@@ -21,6 +21,8 @@ pub(super) struct Rounds {
     pub listening_since: Instant,
     /// When the leader next checks that a quorum is connected.
     pub next_check: Instant,
+    /// When a PING next names the tree, so that members without writes compare theirs too.
+    pub(super) next_report: Instant,
 }
 
 impl Rounds {

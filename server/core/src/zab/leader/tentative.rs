@@ -11,20 +11,19 @@ use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::zab::base::Ctx;
 use crate::zab::learner_handler::HandlerState;
-use crate::zab::sync_plan::{SyncPlan, plan};
 
 impl Leader {
     /// True if the learner at `link` needs a snapshot and may not get one yet. `logged` is what the logs had for it.
     pub(super) fn withholds_image(&mut self, ctx: &Ctx<'_>, link: LinkId, logged: &[LoggedTxn]) -> bool {
-        let Some(handler) = self.handlers.get(&link).filter(|_| ctx.base.is_tentative()) else {
+        let is_doubted = self.doubted_since().is_some();
+        let Some(handler) = self.handlers.get(&link).filter(|_| ctx.base.is_tentative() || is_doubted) else {
             return false;
         };
-        let (sid, last_logged, journal) = (handler.sid, handler.last_logged, &ctx.base.journal);
-        let needs_image = match plan(journal, last_logged, self.initial_end) {
-            SyncPlan::Snap => true,
-            SyncPlan::Log => logged.last().is_none_or(|last| last.zxid() < journal.history_base()),
-            SyncPlan::Diff { .. } | SyncPlan::Trunc { .. } => false,
-        };
+        let (sid, last_logged) = (handler.sid, handler.last_logged);
+        let needs_image = handler.needs_image(ctx, self.initial_end, logged);
+        if needs_image && is_doubted {
+            return true;
+        }
         let withholds = needs_image && !self.is_quorum_with(ctx, [sid]) && !mutant!("tentative_image_to_all");
         if withholds && ctx.base.quorum().is_voter(sid) {
             self.withheld.insert(sid, last_logged);

@@ -6,14 +6,16 @@ use super::{Learner, Stage};
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
+use crate::zab::additions::{FITS_UNTIL, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
-use crate::zab::packets::{asking_to_lead, with_data};
+use crate::zab::packets::with_data;
 
 impl Learner {
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
         ctx.base.memory.heard_offer(ping);
         ctx.base.follow_extensions(ping);
+        self.comparison.pinged(ctx, ping);
         self.contact.heartbeat = Heartbeat::read(ping);
         let now = ctx.base.clock.real_now();
         let confirmed = match self.contact.heartbeat {
@@ -31,7 +33,7 @@ impl Learner {
         let asks = may_lead && ctx.base.shared.extensions() != Extensions::Absent;
         if asks {
             let ping = self.next_report(ctx);
-            self.send(ctx, asking_to_lead(ping));
+            self.send(ctx, WANTS_TO_LEAD.add_if(ping, true));
         }
         asks
     }
@@ -46,7 +48,7 @@ impl Learner {
         let touched = self.sessions.drain();
         let ping = with_data(PacketType::Ping, ctx.base.journal.appended(), encode_ping(&touched));
         ctx.base.count_memory();
-        let mut ping = ctx.base.memory.reporting(ping);
+        let mut ping = FITS_UNTIL.add_some(ctx.base.memory.reporting(ping), self.comparison.fits_until(ctx));
         if let Some(heartbeat) = self.contact.heartbeat {
             ping = heartbeat.answer(ping, ctx.base.clock.real_now(), self.stands_aside);
         }

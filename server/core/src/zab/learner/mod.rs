@@ -5,6 +5,7 @@
 //!
 //! The files of this folder hold parts of [`Learner`]. Only [`crate::peer`] imports it.
 
+mod comparison;
 mod contact;
 mod reconfig;
 mod requests;
@@ -19,13 +20,15 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumP
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
+use self::comparison::Comparison;
+use super::additions::{LOGS_RESUMPTIONS, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
 use super::observer_master::ObserverMaster;
 use super::own_history::OutlinedHistory;
-use super::packets::{admits_divergence, announces_resumptions, bare, with_data};
+use super::packets::{bare, with_data};
 use crate::config::Membership;
 use crate::effect::{Effect, Observation, PersistOp, Port};
 use crate::election::Vote;
@@ -131,8 +134,7 @@ pub(crate) struct Learner {
     replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
-    /// After DIFF or TRUNC, the next digest must prove that the leader continues the history of this member.
-    awaits_proof: bool,
+    comparison: Comparison,
     /// Mutant `observer_master_skips` only.
     skip_until: Zxid,
 }
@@ -167,7 +169,7 @@ impl Learner {
             image: None,
             replaced: None,
             lacks_after: None,
-            awaits_proof: false,
+            comparison: Comparison::default(),
             skip_until: Zxid::ZERO,
         };
         let (to, port) = learner.target;
@@ -249,10 +251,7 @@ impl Learner {
     }
 
     fn packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
-        // If the digests of a leader that has diverged do not fit, the fault is the leader's. This member keeps its data.
-        if admits_divergence(&packet) {
-            self.awaits_proof = false;
-        }
+        self.comparison.heard(&packet);
         match self.stage {
             Stage::AwaitingLeaderInfo => self.leader_info(ctx, &packet),
             Stage::AwaitingSync => self.begin_sync(ctx, &packet),
@@ -271,7 +270,7 @@ impl Learner {
         if packet.kind != PacketType::LeaderInfo {
             return Err(RoleEnd::because(format!("{:?} where LEADERINFO was due", packet.kind)));
         }
-        self.leader_logs_resumptions = announces_resumptions(packet);
+        self.leader_logs_resumptions = LOGS_RESUMPTIONS.is_set(packet);
         ctx.base.follow_extensions(packet);
         let accepted = ctx.base.epochs().accepted;
         self.epoch = plausible::epoch(packet.zxid, accepted)
@@ -355,7 +354,8 @@ impl Learner {
         if !mutant!("own_disk_counts_as_silence") {
             self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
         }
-        self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
+        let ack = bare(PacketType::Ack, Zxid::new(self.epoch, 0));
+        self.send(ctx, TreeReport::add_some(ack, self.comparison.report()));
     }
 
     /// Acknowledges one proposal. Observers acknowledge none, and the ACK of NEWLEADER covers the history.
@@ -367,6 +367,7 @@ impl Learner {
 
     /// UPTODATE: the history is committed by a quorum, and so are the members that NEWLEADER named.
     fn up_to_date(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
+        self.comparison.accept_verdict(ctx)?;
         if self.agreed.take().is_some_and(|agreed| ctx.commit_members(agreed)) {
             self.stage = Stage::Activating;
             return Ok(());
@@ -384,6 +385,7 @@ impl Learner {
         self.vote.peer_epoch = i64::from(self.epoch.get());
         self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
         ctx.base.synchronized();
+        self.comparison.end(ctx);
         ctx.base.journal.commit_to(self.sync_committed);
         if ctx.base.config.observer_master && !self.observer {
             self.master = Some(ObserverMaster::new(self.epoch, ctx.now.mono));
@@ -401,7 +403,10 @@ impl Learner {
         for zxid in owed {
             self.acknowledge(ctx, zxid);
         }
-        self.serve_if_proven(ctx);
+        self.comparison.require_fit(ctx);
+        if ctx.base.doubt().is_none() {
+            self.serve_if_proven(ctx);
+        }
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use zk_jute::{OpCode, SessionId};
 use super::Learner;
 use crate::zab::base::Ctx;
 use crate::zab::packets::ForwardedRequest;
-use crate::zab::resync_state::{Resync, ResyncPhase, Verdict};
+use crate::zab::resync_state::{ResyncPhase, Verdict};
 
 /// Ticks after which the leader closes the session that was opened for the comparison, should this member be gone.
 const PROBE_TICKS: u64 = 10;
@@ -22,7 +22,7 @@ const PROBE_TICKS: u64 = 10;
 impl Learner {
     /// Serves, unless the data must be proven first.
     pub(super) fn serve_if_proven(&mut self, ctx: &mut Ctx<'_>) {
-        if !ctx.base.resync.as_ref().is_some_and(Resync::unproven) {
+        if !ctx.base.is_proving_resync() {
             return self.start_serving(ctx);
         }
         let session = {

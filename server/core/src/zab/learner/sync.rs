@@ -14,14 +14,14 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Reader, Zxid};
 
+use super::comparison::Comparison;
 use super::{Learner, Stage};
 use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
-use crate::zab::packets::admits_divergence;
 
 /// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
 const OUTLINED_PER_MS: u64 = 200;
@@ -37,6 +37,7 @@ impl Learner {
                 self.lacks_after =
                     packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.stage = Stage::AwaitingImage(packet.zxid);
+                self.comparison = Comparison::begin(ctx, packet, false);
                 // A snapshot brings no watch events and no answers.
                 if !mutant!("holds_across_snap") {
                     ctx.abandon_hold();
@@ -56,7 +57,7 @@ impl Learner {
             PacketType::Trunc => self.truncate(ctx, packet.zxid)?,
             other => return Err(RoleEnd::because(format!("{other:?} where DIFF, TRUNC or SNAP was due"))),
         }
-        self.awaits_proof = ctx.base.config.rules.digest_enabled && !admits_divergence(packet);
+        self.comparison = Comparison::begin(ctx, packet, true);
         self.stage = Stage::Syncing;
         Ok(())
     }
@@ -79,7 +80,7 @@ impl Learner {
         }
         require_in_memory(ctx, zxid)?;
         let own = OwnHistory::of(ctx.base);
-        let refuted = own.is_committed_after(zxid);
+        let refuted = own.is_committed_after(zxid).then_some(Refutation::Log);
         if let Some(keep) = own.cut_at(zxid).map_err(|why| ask_for_image(ctx, refuted, &why))? {
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
@@ -134,6 +135,8 @@ impl Learner {
     /// Packets between the start of the synchronization and UPTODATE.
     pub(super) fn sync_packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
         match packet.kind {
+            // The log must stay the evidence for this member's own tree.
+            kind if self.comparison.differs() && kind != PacketType::UpToDate => Ok(()),
             PacketType::Proposal => self.take_txn(ctx, &packet),
             PacketType::Inform => {
                 self.take_txn(ctx, &packet)?;
@@ -172,16 +175,7 @@ impl Learner {
         if !ctx.base.journal.accepts(zxid) {
             return Err(self.stream_fault(ctx, format!("gap: proposal {zxid} after {after}")));
         }
-        if txn.digest.is_some()
-            && std::mem::take(&mut self.awaits_proof)
-            && OwnHistory::of(ctx.base).is_refuted_by(&txn)
-        {
-            return Err(ask_for_image(
-                ctx,
-                true,
-                &format!("the digest of {zxid} does not fit the data of this member"),
-            ));
-        }
+        self.comparison.check(ctx, &txn)?;
         match self.stage {
             Stage::Broadcast => ctx.append_received(txn),
             // The snapshot is not on disk yet. The transactions after it are written together with it.
@@ -210,6 +204,7 @@ impl Learner {
             return Err(self.stream_fault(ctx, format!("NEWLEADER {} where {expected} was due", packet.zxid)));
         }
         self.members_named(ctx, packet)?;
+        self.comparison.new_leader(ctx, packet);
         self.acked_history = self.sync_committed;
         self.stage = Stage::EnteringEpoch;
         if mutant!("newleader_ack_early") {
@@ -285,11 +280,11 @@ fn require_in_memory(ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
     Ok(())
 }
 
-/// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: it is proven that this
+/// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: what proves that this
 /// leader has another history.
-fn ask_for_image(ctx: &mut Ctx<'_>, refuted: bool, why: &str) -> RoleEnd {
+pub(super) fn ask_for_image(ctx: &mut Ctx<'_>, refuted: Option<Refutation>, why: &str) -> RoleEnd {
     ctx.base.require_image();
-    ctx.base.refuted |= refuted;
+    ctx.base.refuted = ctx.base.refuted.max(refuted);
     RoleEnd::because(format!(
         "{why}: the leader may have another history, so this member asks for its snapshot"
     ))

@@ -1,0 +1,28 @@
+//! What a doubt about its tree means for the role of a member and for its elections. `zab/base/doubt.rs` has the doubt.
+
+use super::{CtxParts, Peer};
+use crate::role::EndCause;
+use crate::zab::base::{Doubt, RoleEnd};
+
+/// How long a member that gave way as leader leaves the election to others.
+const GIVE_WAY_TICKS: u64 = 2;
+
+impl Peer {
+    /// Members compare their trees when they synchronize, so a role that serves ends with the doubt.
+    pub(super) fn leave_if_in_doubt(&mut self, parts: &mut CtxParts<'_>) {
+        if let Some(doubt) = self.base.doubt().filter(|_| self.serves() == Some(true)) {
+            self.conclude(parts, Err(RoleEnd::of(EndCause::WrongData, doubt.to_string())));
+        }
+    }
+
+    /// For how long after it has heard a quorum this member does not offer itself. It must do so in the end, because others
+    /// may need its log, and members that are all in doubt need a leader to compare their trees.
+    pub(super) fn candidacy_delay_ms(&self) -> u64 {
+        if self.base.is_trusted() {
+            return 0;
+        }
+        let contradicts = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_)));
+        let behind_sound_members = if contradicts { 2 * self.base.config.election_finalize_ms } else { 0 };
+        behind_sound_members + if self.gave_way { self.base.ticks_ms(GIVE_WAY_TICKS) } else { 0 }
+    }
+}

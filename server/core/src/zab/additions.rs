@@ -1,0 +1,236 @@
+//! What this server adds to the packets of ZAB. `ARCHITECTURE.md` has the table.
+//!
+//! Each addition is an identity in the `auth_info` of a packet: the scheme is its name, and the id a decimal number. Java
+//! servers and earlier releases ignore names that they do not know. A Java learner returns all identities of a PING, so no
+//! name that a leader reads in a PING may be one that it sends, except `round`.
+
+use std::marker::PhantomData;
+
+use zk_jute::Zxid;
+use zk_jute::quorum::QuorumPacket;
+use zk_jute::records::Id;
+
+use crate::shared::Extensions;
+use crate::time::Instant;
+use crate::tree::Fingerprint;
+
+/// FOLLOWERINFO and PING of a learner: the bytes of data that it has room for, now and without watches.
+pub(super) const ROOM: Figure<usize> = Figure::named("memory");
+pub(super) const ROOM_WITHOUT_WATCHES: Figure<usize> = Figure::named("memory-idle");
+/// FOLLOWERINFO: the learner has the extensions of ClickHouse Keeper.
+pub(super) const HAS_EXTENSIONS: Flag = Flag("keeper");
+/// LEADERINFO and PING of a leader: how far the ensemble has them.
+pub(super) const EXTENSIONS: Figure<Extensions> = Figure::named("keeper");
+/// LEADERINFO: the leader logs each resumed session.
+pub(super) const LOGS_RESUMPTIONS: Flag = Flag("resumptions");
+/// DIFF, TRUNC and SNAP: the leader's tree did not fit a digest in its log. Release 0.2.0 also says so in a PING.
+pub(super) const DIVERGED: Flag = Flag("diverged");
+/// DIFF, TRUNC and SNAP: the leader compares trees, so its NEWLEADER has a [`TreeReport`].
+pub(super) const COMPARES: Flag = Flag("compares");
+/// PING, in both directions: the number of the heartbeat.
+pub(super) const ROUND: Figure<usize> = Figure::named("round");
+/// PING of a leader: the start of the learner's leases, in the learner's clock.
+pub(super) const CONFIRMED: Figure<Instant> = Figure::named("confirmed");
+/// PING of a leader: after so many milliseconds of silence, a follower may look for another leader.
+pub(super) const SILENCE: Figure<u64> = Figure::named("silence");
+/// PING of a leader: the bytes of unanswered requests that it takes from a learner.
+pub(super) const REQUESTS: Figure<usize> = Figure::named("memory-requests");
+/// PING of a learner: its clock.
+pub(super) const CLOCK: Figure<Instant> = Figure::named("clock");
+/// PING of a follower: its disk is slow.
+pub(super) const SLOW: Flag = Flag("slow");
+/// PING of a follower: it asks for a handover to itself.
+pub(super) const WANTS_TO_LEAD: Flag = Flag("lead");
+/// PING of a learner: its tree has fit the leader's digests up to here.
+pub(super) const FITS_UNTIL: Figure<Zxid> = Figure::named("fits");
+
+const TREE_ZXID: Figure<Zxid> = Figure::named("tree-zxid");
+const TREE_DIGEST: Figure<u64> = Figure::named("tree-digest");
+const TREE_REST: Figure<u64> = Figure::named("tree-rest");
+const TREE_CONTRADICTS_LOG: Flag = Flag("tree-doubt");
+const TREE_TRUSTED: Flag = Flag("tree-trusted");
+
+/// A value that travels as a number.
+pub(super) trait Number {
+    fn to_wire(self) -> u64;
+    fn from_wire(number: u64) -> Self;
+}
+
+/// An addition with a value.
+#[derive(Debug)]
+pub(super) struct Figure<T>(&'static str, PhantomData<T>);
+
+impl<T: Number> Figure<T> {
+    const fn named(name: &'static str) -> Self {
+        Self(name, PhantomData)
+    }
+
+    pub(super) fn add(&self, mut packet: QuorumPacket, value: T) -> QuorumPacket {
+        let id = Id { scheme: self.0.into(), id: value.to_wire().to_string().into() };
+        packet.auth_info.get_or_insert_default().push(id);
+        packet
+    }
+
+    pub(super) fn add_some(&self, packet: QuorumPacket, value: Option<T>) -> QuorumPacket {
+        value.into_iter().fold(packet, |packet, value| self.add(packet, value))
+    }
+
+    /// `None` if the packet lacks it, or it is no number.
+    pub(super) fn read(&self, packet: &QuorumPacket) -> Option<T> {
+        let id = packet.auth_info.iter().flatten().find(|id| &*id.scheme == self.0)?;
+        id.id.parse().ok().map(T::from_wire)
+    }
+}
+
+/// An addition that is 1 or absent. Earlier releases read some of them by their presence.
+#[derive(Debug)]
+pub(super) struct Flag(&'static str);
+
+impl Flag {
+    pub(super) fn add_if(&self, packet: QuorumPacket, is_set: bool) -> QuorumPacket {
+        Figure::<u64>::named(self.0).add_some(packet, is_set.then_some(1))
+    }
+
+    pub(super) fn is_set(&self, packet: &QuorumPacket) -> bool {
+        Figure::<u64>::named(self.0).read(packet) == Some(1)
+    }
+}
+
+/// NEWLEADER, its ACK, and one PING of a leader in each tick: the tree of the sender at a zxid.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct TreeReport {
+    pub zxid: Zxid,
+    pub fingerprint: Fingerprint,
+    /// The tree has the last digest in the sender's log.
+    pub fits_log: bool,
+    /// See [`crate::acts::Act::Trust`].
+    pub trusted: bool,
+}
+
+impl TreeReport {
+    pub(super) fn add_some(packet: QuorumPacket, report: Option<Self>) -> QuorumPacket {
+        let Some(Self { zxid, fingerprint, fits_log, trusted }) = report else { return packet };
+        let packet = TREE_DIGEST.add(TREE_ZXID.add(packet, zxid), fingerprint.digest.cast_unsigned());
+        let packet = TREE_CONTRADICTS_LOG.add_if(TREE_REST.add(packet, fingerprint.rest), !fits_log);
+        TREE_TRUSTED.add_if(packet, trusted)
+    }
+
+    pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
+        let zxid = TREE_ZXID.read(packet)?;
+        let (digest, rest) = (TREE_DIGEST.read(packet)?.cast_signed(), TREE_REST.read(packet)?);
+        let (fits_log, trusted) = (!TREE_CONTRADICTS_LOG.is_set(packet), TREE_TRUSTED.is_set(packet));
+        Some(Self { zxid, fingerprint: Fingerprint { digest, rest }, fits_log, trusted })
+    }
+}
+
+impl Number for u64 {
+    fn to_wire(self) -> u64 {
+        self
+    }
+
+    fn from_wire(number: u64) -> Self {
+        number
+    }
+}
+
+impl Number for usize {
+    fn to_wire(self) -> u64 {
+        self as u64
+    }
+
+    fn from_wire(number: u64) -> Self {
+        number.try_into().unwrap_or(Self::MAX)
+    }
+}
+
+impl Number for Zxid {
+    fn to_wire(self) -> u64 {
+        self.0.cast_unsigned()
+    }
+
+    fn from_wire(number: u64) -> Self {
+        Self(number.cast_signed())
+    }
+}
+
+/// In milliseconds.
+impl Number for Instant {
+    fn to_wire(self) -> u64 {
+        self.ms_since(Self(0))
+    }
+
+    fn from_wire(number: u64) -> Self {
+        Self(0).plus_ms(number)
+    }
+}
+
+impl Number for Extensions {
+    fn to_wire(self) -> u64 {
+        self as u64
+    }
+
+    fn from_wire(number: u64) -> Self {
+        Self::from_number(usize::from_wire(number))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_jute::Writer;
+    use zk_jute::quorum::PacketType;
+
+    use super::*;
+    use crate::zab::packets::bare;
+
+    const PING: QuorumPacket = bare(PacketType::Ping, Zxid(9));
+    const REPORT: TreeReport = TreeReport {
+        zxid: Zxid(7),
+        fingerprint: Fingerprint { digest: -1, rest: 3 },
+        fits_log: false,
+        trusted: true,
+    };
+
+    fn text(packet: &QuorumPacket) -> String {
+        let ids = packet.auth_info.iter().flatten().map(|id| format!("{}={}", id.scheme, id.id));
+        ids.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn an_addition_is_an_identity_of_upstreams_packet() {
+        let bytes = Writer::build(|writer| ROUND.add(PING, 12).encode(writer));
+        assert_eq!(
+            &bytes[..],
+            b"\0\0\0\x05\0\0\0\0\0\0\0\x09\xff\xff\xff\xff\0\0\0\x01\0\0\0\x05round\0\0\0\x0212"
+        );
+    }
+
+    /// Members of other releases depend on these names and units.
+    #[test]
+    fn each_addition_keeps_its_name_and_its_unit() {
+        let at = Instant(0).plus_ms(1_500);
+        let flags = [HAS_EXTENSIONS, LOGS_RESUMPTIONS, DIVERGED, COMPARES, SLOW, WANTS_TO_LEAD];
+        let packets = [
+            (ROOM_WITHOUT_WATCHES.add(ROOM.add(PING, 1), 2), "memory=1 memory-idle=2"),
+            (EXTENSIONS.add(REQUESTS.add(PING, 3), Extensions::Announced), "memory-requests=3 keeper=2"),
+            (SILENCE.add(CONFIRMED.add(PING, at), 4), "confirmed=1500 silence=4"),
+            (FITS_UNTIL.add(CLOCK.add(PING, at), Zxid(1 << 32)), "clock=1500 fits=4294967296"),
+            (
+                flags.iter().fold(PING, |packet, flag| flag.add_if(packet, true)),
+                "keeper=1 resumptions=1 diverged=1 compares=1 slow=1 lead=1",
+            ),
+            (flags.iter().fold(PING, |packet, flag| flag.add_if(packet, false)), ""),
+            (
+                TreeReport::add_some(PING, Some(REPORT)),
+                "tree-zxid=7 tree-digest=18446744073709551615 tree-rest=3 tree-doubt=1 tree-trusted=1",
+            ),
+        ];
+        for (packet, expected) in &packets {
+            assert_eq!(text(packet), *expected);
+        }
+        assert_eq!(
+            (CONFIRMED.read(&packets[2].0), TreeReport::read(&packets[6].0)),
+            (Some(at), Some(REPORT))
+        );
+        assert!(!SLOW.is_set(&Figure::<u64>::named("slow").add(PING, 0)), "release 0.2.0 sends 0");
+    }
+}

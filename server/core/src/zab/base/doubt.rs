@@ -1,0 +1,132 @@
+//! A member whose tree may be wrong (invariant 13). It serves no client, writes no snapshot and hands out nothing that is in
+//! doubt, until a comparison with other members has ended the doubt.
+
+use std::fmt;
+
+use zk_jute::Zxid;
+
+use super::{Base, Ctx};
+use crate::effect::Observation;
+use crate::tree::{DataTree, Mismatch};
+use crate::watch::WatchManager;
+use crate::zab::additions::TreeReport;
+
+/// Why the tree of this member may be wrong.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Doubt {
+    /// It does not have the digests in its own log. Either the tree is wrong, or the leader that logged them was.
+    ContradictsLog(Mismatch),
+    /// It fits its log, and another member has another tree at this zxid.
+    Disputed(Zxid),
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ContradictsLog(first) => {
+                write!(f, "its tree contradicts the digests in its log since {}", first.zxid)
+            }
+            Self::Disputed(zxid) => write!(f, "another member has another tree at {zxid}"),
+        }
+    }
+}
+
+impl Base {
+    pub(crate) const fn doubt(&self) -> Option<Doubt> {
+        self.doubt
+    }
+
+    /// A person says that this member's tree counts. False if it is in no doubt.
+    pub(crate) const fn trust(&mut self) -> bool {
+        self.trusted |= self.doubt.is_some();
+        self.doubt.is_some()
+    }
+
+    pub(crate) const fn is_trusted(&self) -> bool {
+        self.trusted
+    }
+
+    /// False with `digest.enabled=false`, and for a standalone server.
+    pub(crate) const fn compares_trees(&self) -> bool {
+        self.config.rules.digest_enabled && self.config.membership.is_some()
+    }
+
+    /// A copy of the tree with the log up to `zxid` applied. `None` if the tree is beyond it, or trees are not compared.
+    pub(crate) fn tree_at(&self, zxid: Zxid) -> Option<DataTree> {
+        if !self.compares_trees() || self.journal.applied() > zxid {
+            return None;
+        }
+        let (mut tree, mut watches) = (self.applied_tree(), WatchManager::default());
+        for txn in self.journal.history(self.journal.applied(), zxid) {
+            tree.apply(txn, &mut watches);
+        }
+        Some(tree)
+    }
+
+    /// What this member tells others of its tree at `zxid`.
+    pub(crate) fn report_at(&self, zxid: Zxid) -> Option<TreeReport> {
+        self.report_of(&self.tree_at(zxid)?, zxid)
+    }
+
+    /// `tree` is this member's at `zxid`.
+    pub(crate) fn report_of(&self, tree: &DataTree, zxid: Zxid) -> Option<TreeReport> {
+        let (fits_log, trusted) = (tree.contradiction().is_none(), self.trusted);
+        Some(TreeReport { zxid, fingerprint: tree.fingerprint()?, fits_log, trusted })
+    }
+
+    /// The applied tree, if this member serves in a role that has compared it with others.
+    pub(crate) fn confirmed_report(&self) -> Option<TreeReport> {
+        self.compared.and_then(|_| self.report_at(self.journal.applied()))
+    }
+
+    /// The member has given up the tree that it had.
+    pub(crate) const fn forget_tree(&mut self) {
+        self.trusted = false;
+        self.end_doubt(None);
+    }
+
+    /// The comparison is over, and this member may serve. If its role compares trees, a mismatch after the zxid in
+    /// `compared` begins a new doubt. Otherwise the member only reports a mismatch.
+    pub(crate) const fn end_doubt(&mut self, compared: Option<Zxid>) {
+        (self.doubt, self.compared) = (None, compared);
+    }
+
+    /// True if a mismatch at `zxid` begins a doubt. A resync has a comparison of its own, and a lone voter has no witness.
+    pub(super) fn doubts_mismatch_at(&self, zxid: Zxid) -> bool {
+        self.compared.is_some_and(|compared| compared < zxid)
+            && !self.is_proving_resync()
+            && !self.quorum.is_quorum([self.my_id()])
+    }
+
+    /// True from the snapshot of a resync until a digest of the leader has fit it.
+    pub(crate) fn is_proving_resync(&self) -> bool {
+        self.resync.as_ref().is_some_and(super::Resync::unproven)
+    }
+}
+
+impl Ctx<'_> {
+    /// Looks for a doubt after the disk was read. The tree has none of the last transactions yet.
+    pub(super) fn examine_tree(&mut self) {
+        let contradiction =
+            self.base.tree_at(self.base.journal.appended()).and_then(|tree| tree.contradiction());
+        // Only a comparison ends a dispute.
+        self.base.doubt.take_if(|doubt| self.base.no_history || matches!(doubt, Doubt::ContradictsLog(_)));
+        self.base.compared = None;
+        if let Some(first @ Mismatch { zxid, expected, actual }) = contradiction {
+            self.base.digest_mismatches += 1;
+            self.observe(Observation::DigestMismatch { zxid, expected, actual });
+            self.begin_doubt(Doubt::ContradictsLog(first));
+        }
+    }
+
+    /// Closes all connections without a farewell, because the watches in it may have missed events.
+    pub(crate) fn begin_doubt(&mut self, doubt: Doubt) {
+        if self.base.doubt.replace(doubt).is_none() {
+            self.base.shared.set_serving(false);
+            self.forget_clients();
+            let text =
+                format!("this member takes no clients until it has compared its data with others: {doubt}");
+            self.observe(Observation::Note(text.into()));
+        }
+    }
+}

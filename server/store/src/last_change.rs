@@ -1,0 +1,45 @@
+//! Finds the transaction whose digest a snapshot must have, if no later one tests it.
+
+use zk_jute::Zxid;
+use zk_jute::txn::{LoggedTxn, Txn};
+
+use crate::disk::Disk;
+use crate::log_chain::{self, Seen};
+use crate::names::Named;
+
+/// Each restart of an idle ensemble may add a log without a change.
+const LOGS_MAX: usize = 16;
+
+/// A failed write, a resumed session and a handover change nothing, and have no digest.
+pub(crate) const fn changes_nothing(txn: &LoggedTxn) -> bool {
+    matches!(txn.txn, Txn::Error { .. })
+}
+
+/// The last transaction up to `snapshot` that changed the tree. `None` if no intact logs lead from one to the snapshot.
+pub(crate) fn last_change<D: Disk>(
+    disk: &D,
+    logs: &[Named],
+    limit: usize,
+    snapshot: Zxid,
+) -> Option<LoggedTxn> {
+    let mut next: Option<Zxid> = None;
+    for log in logs.iter().rev().filter(|log| log.zxid <= snapshot).take(LOGS_MAX) {
+        let (mut found, mut last) = (None, Zxid::NONE);
+        let mut visit = |_: &_, _, seen| {
+            if let Seen::New(txn) = seen
+                && txn.zxid() <= snapshot
+            {
+                last = txn.zxid();
+                found = if changes_nothing(&txn) { found.take() } else { Some(txn) };
+            }
+            Ok(())
+        };
+        let walked = log_chain::walk(disk, std::slice::from_ref(log), limit, None, &mut visit).ok()?;
+        let is_whole = next.map_or(last == snapshot, |next| walked.torn.is_none() && next.follows(last));
+        if !is_whole || found.is_some() {
+            return found.filter(|_| is_whole);
+        }
+        next = walked.first;
+    }
+    None
+}

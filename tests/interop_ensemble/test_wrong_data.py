@@ -1,0 +1,122 @@
+"""Logs are wrong and have valid checksums, as after `zk-server recover` or a fault of a server. No operator runs."""
+
+import struct
+import subprocess
+import time
+import zlib
+
+import pytest
+from zkharness import servers
+from zkharness.clients import assert_equal_trees, client
+from zkharness.servers import JAVA, OURS, wait_until
+from zkharness.variants import slow
+
+pytestmark = pytest.mark.skipif(servers.implementation() == JAVA, reason="the Java server serves wrong data")
+HEADER, FRAME = 16, 12
+VALUES = {"/a": b"value-a", "/b": b"value-b", "/c": b"value-c"}
+
+
+def rewrite(member, change):
+    """Gives each record of the member's logs to `change`, which must keep its length, and writes the checksum of the result."""
+    for log in (member.data / "version-2").glob("log.*"):
+        content, at = bytearray(log.read_bytes()), HEADER
+        while at + FRAME <= len(content) and (length := struct.unpack_from(">i", content, at + 8)[0]):
+            body = change(bytes(content[at + FRAME : at + FRAME + length]))
+            content[at : at + FRAME + length] = struct.pack(">qi", zlib.adler32(body), length) + body
+            at += FRAME + length + 1
+        log.write_bytes(content)
+
+
+def spoil(member, path):
+    rewrite(member, lambda record: record.replace(VALUES[path], VALUES[path].upper()))
+
+
+def written(make_ensemble, impls=(OURS, OURS, OURS), lagging=()):
+    """An ensemble that was killed after it had written VALUES."""
+    ensemble = make_ensemble(list(impls))
+    ensemble.start()
+    for sid in lagging:
+        ensemble[sid].kill()
+    ensemble.leader()
+    with client(ensemble[2].address) as zk:
+        for path, value in VALUES.items():
+            zk.create(path, value)
+    running = [member for member in ensemble.members if member.alive()]
+    assert_equal_trees(running)
+    for member in running:
+        member.kill()
+    return ensemble
+
+
+def served(member):
+    member.wait_ready()
+    with client(member.address) as zk:
+        return {path: zk.get(path)[0] for path in VALUES}
+
+
+def set_aside(ensemble):
+    return [len([*member.data.glob("quarantine-*"), *member.data.glob("kept-*")]) for member in ensemble.members]
+
+
+def assert_none_serves(members):
+    """Their doubt is in their logs, and an election takes far less than this pause."""
+    wait_until(lambda: any("takes no clients" in member.log_tail() for member in members), 30, "a doubt")
+    time.sleep(2)
+    assert [member.mode() for member in members] == [None] * len(members)
+
+
+def test_a_wrong_member_and_one_that_lags_wait_for_the_intact_one(make_ensemble):
+    """Fault: the wrong member led, and its log made the second member wrong too."""
+    ensemble = written(make_ensemble, lagging=[1])
+    spoil(ensemble[3], "/b")
+    for sid in (3, 1):
+        ensemble[sid].launch()
+    assert_none_serves([ensemble[1], ensemble[3]])
+    ensemble[2].launch()
+    assert [served(member) for member in ensemble.members] == [VALUES] * 3
+    assert set_aside(ensemble) == [0, 0, 1]
+
+
+@pytest.mark.parametrize("impls", ([OURS] * 3, slow([JAVA, OURS, OURS]), slow([JAVA, JAVA, OURS])), ids=("ours", "one-java", "two-java"))
+def test_wrong_digests_in_all_logs_stop_no_quorum(make_ensemble, impls):
+    """A Java leader can log digests that fit no member. The second member stays down."""
+    ensemble = written(make_ensemble, impls)
+    for member in ensemble.members:
+        rewrite(member, lambda record: record[:-1] + bytes([record[-1] ^ 1]))
+    for sid in (1, 3):
+        ensemble[sid].launch()
+    assert [served(ensemble[sid]) for sid in (1, 3)] == [VALUES] * 2
+    assert int(ensemble[3].metrics()["zk_digest_mismatches_count"]) > 0 and set_aside(ensemble) == [0, 0, 0]
+
+
+def test_three_wrong_members_wait_until_a_person_trusts_one(make_ensemble):
+    ensemble = written(make_ensemble)
+    for member, path in zip(ensemble.members, VALUES, strict=True):
+        spoil(member, path)
+        member.launch()
+    assert_none_serves(ensemble.members)
+    trust = [servers.server_binary(), "trust", "--config", ensemble[1].config]
+    subprocess.run(trust, check=True)
+    assert [served(member) for member in ensemble.members] == [VALUES | {"/a": b"VALUE-A"}] * 3
+    assert set_aside(ensemble) == [0, 1, 1]
+    assert "in no doubt" in subprocess.run(trust, capture_output=True, text=True).stderr
+
+
+def test_an_ephemeral_node_without_a_session_is_deleted_at_each_member(make_ensemble):
+    """Fault: it stayed for ever, so its application could not register again."""
+    ensemble = make_ensemble([OURS] * 3)
+    ensemble.start()
+    with client(ensemble.hosts) as zk:
+        zk.create("/registered", ephemeral=True)
+        owner = struct.pack(">q", zk.client_id[0])
+        assert_equal_trees(ensemble.members)
+        for member in ensemble.members:
+            member.kill()
+    for member in ensemble.members:
+        # Only the creation of the session names another one.
+        rewrite(member, lambda record: b"\x7f" + record[1:] if record.startswith(owner) and b"/registered" not in record else record)
+    ensemble.start()
+    with client(ensemble.hosts) as zk:
+        wait_until(lambda: not zk.exists("/registered"), 10, "the node's end")
+    assert_equal_trees(ensemble.members)
+    assert '"/registered"' in ensemble.leader().log_tail()
