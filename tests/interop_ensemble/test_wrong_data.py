@@ -77,6 +77,16 @@ def test_a_wrong_member_and_one_that_lags_wait_for_the_intact_one(make_ensemble)
     assert set_aside(ensemble) == [0, 0, 1]
 
 
+def test_two_wrong_logs_repair_a_member_that_lags(make_ensemble):
+    """Each write has one intact copy. Fault: no member served, and a person could choose only wrong data."""
+    ensemble = written(make_ensemble, lagging=[1])
+    spoil(ensemble[2], "/a")
+    spoil(ensemble[3], "/c")
+    ensemble.start()
+    assert [served(member) for member in ensemble.members] == [VALUES] * 3
+    assert set_aside(ensemble) == [0, 1, 1]
+
+
 @pytest.mark.parametrize("impls", ([OURS] * 3, slow([JAVA, OURS, OURS]), slow([JAVA, JAVA, OURS])), ids=("ours", "one-java", "two-java"))
 def test_wrong_digests_in_all_logs_stop_no_quorum(make_ensemble, impls):
     """A Java leader can log digests that fit no member. The second member stays down."""

@@ -136,7 +136,7 @@ impl Damaged {
             let expected = if member == id { [1, 0] } else { [0, 0] };
             let (found, resyncs) = (Self::set_aside(&self.data(member)), format!("resync member {member}"));
             assert_eq!(found, expected, "member {member}: {}", self.local.report());
-            assert_eq!(self.local.output().matches(&resyncs).count(), expected[0], "{}", self.local.report());
+            assert_eq!(self.local.lines_with(&resyncs).len(), expected[0], "{}", self.local.report());
             check_history(port, &written);
         }
         self.local.stop();
@@ -150,14 +150,16 @@ fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
     damaged.check_mended(writer);
 }
 
-/// Fault: the member with the highest number won the election, and the sound members took its snapshot.
+/// Fault: the member with the highest number won the election, and the sound members took its snapshot. No quorum outvotes it
+/// here, so it keeps its history.
 #[test]
 fn a_member_that_lacks_a_write_heals_from_the_only_other_one_that_takes_part() {
     let mut damaged = Damaged::start(3);
-    damaged.local.wait_for("resync member 3", LONG);
-    let writer = Writer::start(damaged.ports[1..].to_vec());
-    assert_eq!(Client::serving(damaged.ports[2]).get("/lost").0, "by all");
-    damaged.local.edit(FENCE_OF_1, ANNOTATIONS);
-    damaged.local.wait_until("member 1 to be back", LONG, |local| local.member_joined(1));
-    damaged.check_mended(writer);
+    let data = damaged.data(3);
+    damaged.local.wait_until("the member to keep its history", LONG, |_| Damaged::set_aside(&data) == [0, 1]);
+    for port in &damaged.ports[1..] {
+        assert_eq!(Client::serving(*port).get("/lost").0, "by all");
+    }
+    damaged.local.wait_until("the alarm", LONG, |local| local.status().contains("HistoryKept"));
+    damaged.local.stop();
 }

@@ -387,7 +387,7 @@ fn members_in_doubt_wait_until_a_user_names_the_one_that_leads() {
     }
     let planned = fake.run(20);
     let (_, reason, message) = told(&planned, ConditionType::MembersConsistent);
-    assert!(reason == "DataInDoubt" && message.contains("kubectl zk lead"), "{reason}: {message}");
+    assert!(reason == "DataInDoubt" && message.contains("choose the right data"), "{reason}: {message}");
     assert_eq!(fake.acts(), [""; 0], "a request from before the outage chooses no data");
     fake.annotate(LEAD, &format!("2@{}", fake.now));
     fake.run(5);

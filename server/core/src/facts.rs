@@ -5,10 +5,10 @@ use std::sync::Arc;
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::config::Membership;
+pub use crate::doubt::Doubt;
 use crate::input::Promised;
 pub use crate::role::Role;
 use crate::session::Expiries;
-pub use crate::zab::base::Doubt;
 pub use crate::zab::resync_state::{Resync, ResyncPhase};
 
 /// A learner as its leader or observer master sees it.

@@ -11,6 +11,7 @@ pub mod audit;
 pub mod backlog;
 pub mod client;
 pub mod config;
+mod doubt;
 pub mod effect;
 pub mod election;
 pub mod facts;

@@ -24,7 +24,7 @@ pub fn with_node(tree: &DataTree, path: &str) -> Result<DataTree, String> {
 pub fn with_other_acl(tree: &DataTree, path: &str) -> Result<DataTree, String> {
     let version = tree.client_stat(path).map_or(0, |stat| stat.aversion);
     let acl = [31, 1].map(|perms| Acl { perms, id: Id { scheme: "world".into(), id: "anyone".into() } });
-    changed(tree, OpCode::SetAcl, Txn::SetAcl { path: path.into(), acl: acl.to_vec().into(), version })
+    changed(tree, OpCode::SetAcl, Txn::SetAcl { path: path.into(), acl: acl.to_vec(), version })
 }
 
 fn changed(tree: &DataTree, op: OpCode, txn: Txn) -> Result<DataTree, String> {

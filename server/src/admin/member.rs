@@ -82,11 +82,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         disk_full: admin.storage.is_full(&usage),
         disk_stale: disk.stale,
         disk_slow: Some(facts.disk_slow),
-        disk_state: match admin.storage.room() {
-            Room::Enough => DiskState::Ok,
-            Room::Low => DiskState::Low,
-            Room::Critical => DiskState::Critical,
-        },
+        disk_state: disk_state(admin.storage.room()),
         disk_reserve: disk.reserve,
         memory: Some(memory(admin, facts)),
         self_check: Some(admin.storage.self_check().map(self_check).unwrap_or_default()),
@@ -113,6 +109,14 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         absences: Some(admin.record.absences(ABSENCES_SHOWN)),
     };
     serde_json::to_value(member).unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
+}
+
+const fn disk_state(room: Room) -> DiskState {
+    match room {
+        Room::Enough => DiskState::Ok,
+        Room::Low => DiskState::Low,
+        Room::Critical => DiskState::Critical,
+    }
 }
 
 pub(super) fn memory(admin: &Admin, facts: &Facts) -> api::MemoryFacts {

@@ -202,8 +202,7 @@ impl<D: Disk> Store<D> {
         let fence = self.read_fence()?;
         self.ensure_reserve();
         log_volume::mark(&self.disk, &self.layout)?;
-        self.last_appended = last_logged;
-        self.last_durable = last_logged;
+        (self.last_appended, self.last_durable) = (last_logged, last_logged);
         self.tail = history.walked.tail;
         self.appended_tail.clone_from(&self.tail);
         Ok(Recovered {

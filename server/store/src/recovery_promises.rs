@@ -7,7 +7,7 @@
 use zk_jute::{Epoch, Zxid};
 
 use crate::disk::Disk;
-use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
+use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files::{self, Marker};
 use crate::log_reader::{LogReader, Opened};
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
@@ -121,8 +121,8 @@ impl Binding {
 pub(crate) fn refusal_of_diverged(layout: &Layout) -> StoreError {
     let [first, second] = promise_files::paths(layout);
     let what = format!(
-        "this member has diverged: its tree contradicts its log and differs from the leader's. To replace the data: \
-         {REPLACE}. If no other copy is left, remove {} and {}",
+        "this member has diverged: a quorum of the members has other data, so it needs a resync. If no other copy is \
+         left, remove {} and {}",
         first.display(),
         second.display()
     );

@@ -151,7 +151,7 @@ impl Consistency {
         }
         if !self.in_doubt.is_empty() {
             parts.push(format!(
-                "members {:?} take no clients until other members confirm their data: start the voters that are down, or run `kubectl zk lead` for the member whose data is right",
+                "members {:?} take no clients until other members confirm their data: start the voters that are down, or choose the right data as the runbook says under DigestMismatch",
                 ids(&self.in_doubt)
             ));
         }

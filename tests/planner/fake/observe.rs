@@ -175,12 +175,7 @@ impl Fake {
             decided_ms_ago: elapsed(since),
             ..ResyncFacts::default()
         });
-        let unchecked_ms =
-            facts.resync.as_ref().map(|resync| resync.decided_ms_ago + 1_000).filter(|ms| *ms < 60_000);
-        facts.self_check = Some(match unchecked_ms.filter(|_| !member.old_faults.is_empty()) {
-            Some(ms) => SelfCheck { checked_ms_ago: Some(ms), faults: member.old_faults.clone() },
-            None => SelfCheck { checked_ms_ago: Some(0), faults: member.faults.clone() },
-        });
+        facts.self_check = Some(self_check(member, facts.resync.as_ref()));
         if self.ensemble.spec.old_ensemble().is_some() {
             self.migrating(member, &mut facts);
         }
@@ -188,5 +183,14 @@ impl Fake {
             lie(&mut facts);
         }
         facts
+    }
+}
+
+/// For a minute after a resync, the last check may be one of the old files.
+fn self_check(member: &FakeMember, resync: Option<&ResyncFacts>) -> SelfCheck {
+    let unchecked_ms = resync.map(|resync| resync.decided_ms_ago + 1_000).filter(|ms| *ms < 60_000);
+    match unchecked_ms.filter(|_| !member.old_faults.is_empty()) {
+        Some(ms) => SelfCheck { checked_ms_ago: Some(ms), faults: member.old_faults.clone() },
+        None => SelfCheck { checked_ms_ago: Some(0), faults: member.faults.clone() },
     }
 }

@@ -105,8 +105,7 @@ impl Peer {
             Some(zxid) if waits => self.step_to(Step::Snapshotting(zxid)),
             Some(zxid) => self.finish_act(parts, Ok(Done::SnapshotBegun(zxid))),
             None => {
-                let why =
-                    "a snapshot is being written, the disk is nearly full, or the log is not committed yet";
+                let why = "a snapshot is being written, the disk is nearly full, the log is not committed yet, or the data is in doubt";
                 self.finish_act(parts, refused(why));
             }
         }

@@ -1,8 +1,9 @@
 //! What a doubt about its tree means for the role of a member and for its elections. `zab/base/doubt.rs` has the doubt.
 
 use super::{CtxParts, Peer};
+use crate::doubt::Doubt;
 use crate::role::EndCause;
-use crate::zab::base::{Doubt, RoleEnd};
+use crate::zab::base::RoleEnd;
 
 /// How long a member that gave way as leader leaves the election to others.
 const GIVE_WAY_TICKS: u64 = 2;

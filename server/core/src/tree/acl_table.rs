@@ -10,7 +10,6 @@ use imbl::GenericHashMap;
 use imbl::shared_ptr::DefaultSharedPtr;
 use zk_jute::records::{Acl, Id};
 
-use super::fingerprint::acl_checksum;
 use super::footprint::acl_footprint;
 use crate::znode::OPEN_ACL;
 
@@ -155,4 +154,15 @@ impl AclTable {
             }
         }
     }
+}
+
+fn acl_checksum(acl: &[Acl]) -> u64 {
+    let mut crc = crc32fast::Hasher::new();
+    for Acl { perms, id } in acl {
+        for part in [&perms.to_be_bytes(), id.scheme.as_bytes(), b":", id.id.as_bytes()] {
+            crc.update(part);
+        }
+    }
+    // An empty list differs from the open one, which counts 0.
+    u64::from(crc.finalize()) + 1
 }

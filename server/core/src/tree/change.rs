@@ -46,6 +46,7 @@ impl DataTree {
         };
         let data_len = data.map_or(0, <[u8]>::len);
         self.note_owner(|| path.clone(), EphemeralType::of(owner));
+        self.add_record(path);
         self.quota_after_create(path, data_len);
         self.report(EventKind::Created, path, (acl, Some(parent_acl)), outcome);
         Ok(client_stat(&stat, data_len, 0))
@@ -72,6 +73,7 @@ impl DataTree {
 
     fn delete_childless(&mut self, path: &Arc<str>, outcome: &mut Outcome<'_>) -> Result<(), ErrorCode> {
         let count = |parent: &mut Meta| parent.stat.pzxid = parent.stat.pzxid.max(outcome.zxid);
+        self.remove_record(path);
         let (node, parent_acl) = self.nodes.remove(path, count).ok_or(ErrorCode::NoNode)?;
         self.forget_owner(path, EphemeralType::of(node.meta.stat.ephemeral_owner));
         self.quota_after_delete(path, node.data_len_before);
@@ -89,7 +91,9 @@ impl DataTree {
         outcome: &mut Outcome<'_>,
     ) -> Result<Stat, ErrorCode> {
         let count = |meta: &mut Meta| meta.was_set(version, outcome.zxid, outcome.time);
+        self.remove_record(path);
         let node = self.nodes.set(key(path), data, count).ok_or(ErrorCode::NoNode)?;
+        self.add_record(path);
         let data_len = data.map_or(0, <[u8]>::len);
         self.quota_after_set(path, data_len as i64 - node.data_len_before as i64);
         self.report(EventKind::DataChanged, path, (node.meta.acl, None), outcome);

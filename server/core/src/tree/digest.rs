@@ -15,6 +15,14 @@ pub const DIGEST_LOG_INTERVAL: i64 = 128;
 /// How many digests are remembered (upstream `DIGEST_LOG_LIMIT`).
 pub const DIGEST_LOG_LIMIT: usize = 1024;
 
+/// A transaction whose digest the tree did not have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Mismatch {
+    pub zxid: Zxid,
+    pub expected: i64,
+    pub actual: i64,
+}
+
 /// Everything under here counts as 0: quota statistics are local to each member.
 const EXCLUDED: &str = "/zookeeper/";
 

@@ -1,12 +1,13 @@
 //! What members compare of their trees, and whether a tree has the digests in its own log (invariant 13).
 
-use zk_jute::records::Acl;
+use zk_jute::SessionId;
 use zk_jute::txn::LoggedTxn;
-use zk_jute::{SessionId, Zxid};
 
-use super::digest::{DIGEST_VERSION, content_checksum};
+use super::digest::{DIGEST_VERSION, Mismatch, content_checksum};
 use super::quota::STAT_NODE;
 use super::{CHROOTS_NODE, CONFIG_NODE, DataTree, QUOTA_NODE};
+
+const RECORDS: [&str; 2] = [QUOTA_NODE, CHROOTS_NODE];
 
 /// Equal trees have equal fingerprints on each member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,14 +19,6 @@ pub struct Fingerprint {
     pub rest: u64,
 }
 
-/// A transaction whose digest the tree did not have.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Mismatch {
-    pub zxid: Zxid,
-    pub expected: i64,
-    pub actual: i64,
-}
-
 impl DataTree {
     /// `None` while the tree is that of a fuzzy image, which no other member has.
     pub fn fingerprint(&self) -> Option<Fingerprint> {
@@ -34,16 +27,7 @@ impl DataTree {
         }
         // A member adds the node of the configuration by itself if its snapshot lacks one.
         let own = self.node(CONFIG_NODE).map_or(0, |node| self.acls.checksum(node.meta().acl));
-        let mut rest = self.acls.sum().wrapping_sub(own).wrapping_add(self.session_sum);
-        for records in [QUOTA_NODE, CHROOTS_NODE] {
-            self.walk(records, |path, node| {
-                // Each member counts the use of a quota by itself.
-                if path != records && path.rsplit('/').next() != Some(STAT_NODE) {
-                    rest = rest.wrapping_add(content_checksum(path, node.data()).into());
-                }
-                true
-            });
-        }
+        let rest = self.acls.sum().wrapping_sub(own).wrapping_add(self.other_sum);
         Some(Fingerprint { digest: self.digest(), rest })
     }
 
@@ -70,30 +54,50 @@ impl DataTree {
         mismatch
     }
 
+    /// Call it after `path` was created or changed.
+    pub(super) fn add_record(&mut self, path: &str) {
+        self.other_sum = self.other_sum.wrapping_add(self.record_checksum(path));
+    }
+
+    /// Call it before `path` is changed or deleted.
+    pub(super) fn remove_record(&mut self, path: &str) {
+        self.other_sum = self.other_sum.wrapping_sub(self.record_checksum(path));
+    }
+
+    /// Call it once after an image was read.
+    pub(super) fn load_records(&mut self) {
+        let mut sum = self.other_sum;
+        for records in RECORDS {
+            self.walk(records, |path, _| {
+                sum = sum.wrapping_add(self.record_checksum(path));
+                true
+            });
+        }
+        self.other_sum = sum;
+    }
+
+    /// 0 unless `path` is a record. Each member counts the use of a quota by itself.
+    fn record_checksum(&self, path: &str) -> u64 {
+        let is_below = |records| path.strip_prefix(records).is_some_and(|rest: &str| rest.starts_with('/'));
+        if !RECORDS.into_iter().any(is_below) || path.rsplit('/').next() == Some(STAT_NODE) {
+            return 0;
+        }
+        self.node(path).map_or(0, |node| content_checksum(path, node.data()).into())
+    }
+
     pub(super) fn add_session(&mut self, session: SessionId, timeout_ms: i32) {
         if self.sessions.insert(session, timeout_ms).is_none() {
-            self.session_sum = self.session_sum.wrapping_add(session_checksum(session));
+            self.other_sum = self.other_sum.wrapping_add(session_checksum(session));
         }
     }
 
     pub(super) fn remove_session(&mut self, session: SessionId) {
         if self.sessions.remove(&session).is_some() {
-            self.session_sum = self.session_sum.wrapping_sub(session_checksum(session));
+            self.other_sum = self.other_sum.wrapping_sub(session_checksum(session));
         }
     }
 }
 
 fn session_checksum(session: SessionId) -> u64 {
     crc32fast::hash(&session.0.to_be_bytes()).into()
-}
-
-pub(super) fn acl_checksum(acl: &[Acl]) -> u64 {
-    let mut crc = crc32fast::Hasher::new();
-    for Acl { perms, id } in acl {
-        for part in [&perms.to_be_bytes(), id.scheme.as_bytes(), b":", id.id.as_bytes()] {
-            crc.update(part);
-        }
-    }
-    // An empty list differs from the open one, which counts 0.
-    u64::from(crc.finalize()) + 1
 }

@@ -49,13 +49,13 @@ use crate::znode::path::ROOT;
 pub use answer::{Answer, Pieces};
 pub use apply::{Applied, SessionChange};
 pub use batch::NodeBatch;
-pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, node_digest};
+pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, Mismatch, node_digest};
 pub(crate) use digest::{content_checksum, digest_with};
 pub use ephemeral::{
     CONTAINER_OWNER, EphemeralType, MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID, MAX_TTL_MS,
     understand_old_ttls,
 };
-pub use fingerprint::{Fingerprint, Mismatch};
+pub use fingerprint::Fingerprint;
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
 pub use keeper_read::process_keeper_read;
@@ -86,8 +86,8 @@ pub struct DataTree {
     acls: Arc<AclTable>,
     /// Open sessions and their timeouts, milliseconds.
     sessions: OrdMap<SessionId, i32>,
-    /// Their part of [`Fingerprint::rest`].
-    session_sum: u64,
+    /// The part of the sessions, quotas and chroots in [`Fingerprint::rest`].
+    other_sum: u64,
     /// Ephemeral nodes by owner; no empty sets.
     ephemerals: OrdMap<SessionId, PathSet>,
     containers: PathSet,
@@ -318,7 +318,7 @@ impl DataTree {
             nodes: Nodes::default(),
             acls: Arc::default(),
             sessions: OrdMap::default(),
-            session_sum: 0,
+            other_sum: 0,
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),

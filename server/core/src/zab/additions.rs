@@ -25,8 +25,12 @@ pub(super) const EXTENSIONS: Figure<Extensions> = Figure::named("keeper");
 pub(super) const LOGS_RESUMPTIONS: Flag = Flag("resumptions");
 /// DIFF, TRUNC and SNAP: the leader's tree did not fit a digest in its log. Release 0.2.0 also says so in a PING.
 pub(super) const DIVERGED: Flag = Flag("diverged");
-/// DIFF, TRUNC and SNAP: the leader compares trees, so its NEWLEADER has a [`TreeReport`].
+/// FOLLOWERINFO, DIFF, TRUNC and SNAP: the sender compares trees. The NEWLEADER of such a leader has a [`TreeReport`].
 pub(super) const COMPARES: Flag = Flag("compares");
+/// DIFF and TRUNC: the leader's tree contradicts its log, so a transaction of that log may be wrong.
+pub(super) const IN_DOUBT: Flag = Flag("tree-doubt");
+/// UPTODATE: a quorum of witnesses has the leader's tree, and the learner has another.
+pub(super) const OUTVOTED: Flag = Flag("outvoted");
 /// PING, in both directions: the number of the heartbeat.
 pub(super) const ROUND: Figure<usize> = Figure::named("round");
 /// PING of a leader: the start of the learner's leases, in the learner's clock.
@@ -47,7 +51,6 @@ pub(super) const FITS_UNTIL: Figure<Zxid> = Figure::named("fits");
 const TREE_ZXID: Figure<Zxid> = Figure::named("tree-zxid");
 const TREE_DIGEST: Figure<u64> = Figure::named("tree-digest");
 const TREE_REST: Figure<u64> = Figure::named("tree-rest");
-const TREE_CONTRADICTS_LOG: Flag = Flag("tree-doubt");
 const TREE_TRUSTED: Flag = Flag("tree-trusted");
 
 /// A value that travels as a number.
@@ -111,14 +114,14 @@ impl TreeReport {
     pub(super) fn add_some(packet: QuorumPacket, report: Option<Self>) -> QuorumPacket {
         let Some(Self { zxid, fingerprint, fits_log, trusted }) = report else { return packet };
         let packet = TREE_DIGEST.add(TREE_ZXID.add(packet, zxid), fingerprint.digest.cast_unsigned());
-        let packet = TREE_CONTRADICTS_LOG.add_if(TREE_REST.add(packet, fingerprint.rest), !fits_log);
+        let packet = IN_DOUBT.add_if(TREE_REST.add(packet, fingerprint.rest), !fits_log);
         TREE_TRUSTED.add_if(packet, trusted)
     }
 
     pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
         let zxid = TREE_ZXID.read(packet)?;
         let (digest, rest) = (TREE_DIGEST.read(packet)?.cast_signed(), TREE_REST.read(packet)?);
-        let (fits_log, trusted) = (!TREE_CONTRADICTS_LOG.is_set(packet), TREE_TRUSTED.is_set(packet));
+        let (fits_log, trusted) = (!IN_DOUBT.is_set(packet), TREE_TRUSTED.is_set(packet));
         Some(Self { zxid, fingerprint: Fingerprint { digest, rest }, fits_log, trusted })
     }
 }
@@ -208,7 +211,7 @@ mod tests {
     #[test]
     fn each_addition_keeps_its_name_and_its_unit() {
         let at = Instant(0).plus_ms(1_500);
-        let flags = [HAS_EXTENSIONS, LOGS_RESUMPTIONS, DIVERGED, COMPARES, SLOW, WANTS_TO_LEAD];
+        let flags = [HAS_EXTENSIONS, LOGS_RESUMPTIONS, DIVERGED, COMPARES, OUTVOTED, SLOW, WANTS_TO_LEAD];
         let packets = [
             (ROOM_WITHOUT_WATCHES.add(ROOM.add(PING, 1), 2), "memory=1 memory-idle=2"),
             (EXTENSIONS.add(REQUESTS.add(PING, 3), Extensions::Announced), "memory-requests=3 keeper=2"),
@@ -216,7 +219,7 @@ mod tests {
             (FITS_UNTIL.add(CLOCK.add(PING, at), Zxid(1 << 32)), "clock=1500 fits=4294967296"),
             (
                 flags.iter().fold(PING, |packet, flag| flag.add_if(packet, true)),
-                "keeper=1 resumptions=1 diverged=1 compares=1 slow=1 lead=1",
+                "keeper=1 resumptions=1 diverged=1 compares=1 outvoted=1 slow=1 lead=1",
             ),
             (flags.iter().fold(PING, |packet, flag| flag.add_if(packet, false)), ""),
             (

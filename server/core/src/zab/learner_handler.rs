@@ -10,7 +10,7 @@ use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, Zxid};
 
-use super::additions::{COMPARES, DIVERGED, TreeReport};
+use super::additions::{COMPARES, DIVERGED, IN_DOUBT, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::Answers;
 use super::packets::{bare, with_data};
@@ -65,6 +65,8 @@ pub(crate) struct LearnerHandler {
     /// Last time anything came from it.
     pub last_heard: Instant,
     pub(super) answers: Answers,
+    /// It checks each digest of a DIFF before it logs the transaction.
+    pub(super) compares: bool,
     /// The tree of its leader in NEWLEADER.
     pub(super) leaders_tree: Option<TreeReport>,
     /// Its own tree in the ACK. `None` if it is no witness.
@@ -95,6 +97,7 @@ impl LearnerHandler {
             acked: Zxid::ZERO,
             last_heard: now,
             answers: Answers::default(),
+            compares: false,
             leaders_tree: None,
             own_tree: None,
             fits_until: None,
@@ -214,9 +217,8 @@ impl LearnerHandler {
     ) {
         let journal = &ctx.base.journal;
         self.leaders_tree = TreeReport::read(&new_leader);
-        let compares = self.leaders_tree.is_some();
-        let diverged = ctx.base.has_diverged() && !mutant!("divergence_not_admitted");
-        let first = |kind, zxid| DIVERGED.add_if(COMPARES.add_if(bare(kind, zxid), compares), diverged);
+        let marks = first_packet(ctx, self.leaders_tree);
+        let first = |kind, zxid| QuorumPacket { kind, zxid, ..marks.clone() };
         let plan = self.plan(ctx, committed);
         self.large_sync = plan.is_large();
         // Where the transactions from the logs meet the history in memory; `None` if they do not.
@@ -360,4 +362,12 @@ impl LearnerHandler {
         }
         Ok(())
     }
+}
+
+/// A DIFF that says what a learner must know of this leader's data. TRUNC and SNAP say the same.
+fn first_packet(ctx: &Ctx<'_>, tree: Option<TreeReport>) -> QuorumPacket {
+    let diverged = ctx.base.has_diverged() && !mutant!("divergence_not_admitted");
+    let is_open = ctx.base.doubt().is_some() && !ctx.base.is_trusted() && !mutant!("doubted_history_sent");
+    let packet = COMPARES.add_if(bare(PacketType::Diff, Zxid::ZERO), tree.is_some());
+    IN_DOUBT.add_if(DIVERGED.add_if(packet, diverged), is_open && tree.is_some_and(|tree| !tree.fits_log))
 }

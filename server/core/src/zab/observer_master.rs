@@ -9,7 +9,7 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
-use super::additions::TreeReport;
+use super::additions::{OUTVOTED, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::of_round;
 use super::learner_handler::{HandlerState, LearnerHandler};
@@ -148,7 +148,9 @@ impl ObserverMaster {
             }
             (HandlerState::Syncing, PacketType::Ack) => {
                 handler.state = HandlerState::Serving;
-                handler.send(bare(PacketType::UpToDate, Zxid(-1)), ctx.out);
+                handler.own_tree = TreeReport::read(packet);
+                handler
+                    .send(OUTVOTED.add_if(bare(PacketType::UpToDate, Zxid(-1)), handler.dissents()), ctx.out);
                 ping(ctx, handler, None);
             }
             (HandlerState::Serving, PacketType::Ping) => {

@@ -60,10 +60,11 @@ impl Primary {
         prep.reset(&tree);
         let containers = ContainerManager::new(&config.rules, ctx.now);
         let span = ctx.base.config.epoch_span;
-        // A negative owner may be the time to live of a node that was created with other settings.
+        // These first bytes may stand for the time to live of a node that was created with other settings.
+        let is_session = |owner: &SessionId| !matches!(owner.0.to_be_bytes()[0], 0x80 | 0xff);
         let owners = tree.ephemerals().map(|(owner, _)| owner);
         let orphans = (
-            owners.filter(|owner| owner.0 > 0 && tree.session_timeout(*owner).is_none()).collect(),
+            owners.filter(|owner| is_session(owner) && tree.session_timeout(*owner).is_none()).collect(),
             ctx.now.mono,
         );
         Self {

@@ -231,6 +231,7 @@ fn whatever_was_applied_while_an_image_was_written_the_log_makes_the_same_tree_o
         }
         assert_eq!(tree.unproven(), None, "seed {seed}");
         assert_eq!(tree.first_difference(&leader.tree), None, "seed {seed}");
+        assert_eq!(tree.fingerprint(), leader.tree.fingerprint(), "seed {seed}");
         assert_eq!(tree.approximate_data_size(), leader.tree.approximate_data_size(), "seed {seed}");
         assert!(
             tree.ephemerals()

@@ -151,6 +151,46 @@ fn the_running_digest_is_the_digest_of_what_is_there() {
 }
 
 #[test]
+fn the_fingerprint_covers_what_the_digest_leaves_out_and_outlives_an_image() {
+    let mut tree = grown();
+    let paths = [
+        "/zookeeper/quota/p",
+        "/zookeeper/quota/p/zookeeper_limits",
+        "/zookeeper/chroots",
+        "/zookeeper/chroots/a",
+    ];
+    for (zxid, path) in (402..).zip(paths) {
+        assert_eq!(apply(&mut tree, &create(zxid, path, acl(1), false)), 0, "{path}");
+    }
+    let set_acl =
+        |user| logged(406, OpCode::SetAcl, Txn::SetAcl { path: "/p".into(), acl: acl(user), version: 1 });
+    let failed = logged(406, OpCode::Error, Txn::Error { err: -101 });
+    let mut session = logged(406, OpCode::CreateSession, Txn::CreateSession { timeout_ms: 4000 });
+    session.header.client_id = 8;
+    for (one, other) in [
+        (set_acl(1), set_acl(2)),
+        (set(406, paths[1], "count=1,bytes=-1"), set(406, paths[1], "count=2,bytes=-1")),
+        (set(406, paths[3], "one"), set(406, paths[3], "other")),
+        (delete(406, paths[3]), failed.clone()),
+        (session, failed),
+    ] {
+        let [first, second] = [&one, &other].map(|txn| {
+            let mut tree = tree.clone();
+            apply(&mut tree, txn);
+            assert_eq!(
+                read_in(&read_out(&tree), 406).unwrap().fingerprint(),
+                tree.fingerprint(),
+                "{:?}",
+                txn.txn
+            );
+            tree.fingerprint().unwrap()
+        });
+        assert_eq!(first.digest, second.digest, "{:?}", one.txn);
+        assert_ne!(first.rest, second.rest, "{:?}", one.txn);
+    }
+}
+
+#[test]
 fn an_image_with_another_digest_than_its_nodes_is_refused() {
     let mut image = read_out(&grown());
     image.nodes[9].data = Some(b"rotten".into());

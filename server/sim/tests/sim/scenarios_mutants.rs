@@ -54,7 +54,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("doubted_history_sent", "wrong_snapshot_never_leads", "TreeEquality"),
     ("outvoted_member_serves", "diverged_follower_stays_out", "expect-role 1"),
     ("mismatch_only_counted", "diverged_follower_stays_out", "expect-connections 1"),
-    ("first_witness_decides", "two_equal_trees_beat_the_leader", "OwnDataIsReadable"),
+    ("first_witness_decides", "two_equal_trees_beat_the_leader", "NoNeedlessCopy"),
     ("first_witness_decides", "one_acl_against_another_waits", "expect-no-leader"),
     ("fence_forgotten", "fence_keeps_a_member_out", "StandsAside"),
     ("reconfig_by_old_quorum", "reconfig_one_three_one", "CommittedOnQuorum"),

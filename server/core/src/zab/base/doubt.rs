@@ -1,35 +1,14 @@
 //! A member whose tree may be wrong (invariant 13). It serves no client, writes no snapshot and hands out nothing that is in
 //! doubt, until a comparison with other members has ended the doubt.
 
-use std::fmt;
-
 use zk_jute::Zxid;
 
 use super::{Base, Ctx};
+use crate::doubt::Doubt;
 use crate::effect::Observation;
 use crate::tree::{DataTree, Mismatch};
 use crate::watch::WatchManager;
 use crate::zab::additions::TreeReport;
-
-/// Why the tree of this member may be wrong.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Doubt {
-    /// It does not have the digests in its own log. Either the tree is wrong, or the leader that logged them was.
-    ContradictsLog(Mismatch),
-    /// It fits its log, and another member has another tree at this zxid.
-    Disputed(Zxid),
-}
-
-impl fmt::Display for Doubt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ContradictsLog(first) => {
-                write!(f, "its tree contradicts the digests in its log since {}", first.zxid)
-            }
-            Self::Disputed(zxid) => write!(f, "another member has another tree at {zxid}"),
-        }
-    }
-}
 
 impl Base {
     pub(crate) const fn doubt(&self) -> Option<Doubt> {

@@ -21,7 +21,6 @@ use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use self::disk_lag::DiskLag;
-pub use self::doubt::Doubt;
 use self::load_state::{LoadState, TreePlace};
 use super::clients::Clients;
 use super::io_stream::IoStream;
@@ -33,6 +32,7 @@ use super::trail::Trail;
 use crate::Shared;
 use crate::acts::Mark;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
+use crate::doubt::Doubt;
 use crate::effect::{ClientMessage, Effect, EndCause, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;

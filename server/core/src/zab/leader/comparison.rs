@@ -1,48 +1,48 @@
-//! A leader's side of the comparison of trees (invariant 13). "Divergence" in `ARCHITECTURE.md` has the argument.
-//!
-//! NEWLEADER names the leader's tree, and its ACK that of the learner. UPTODATE says that the leader's tree counts.
+//! The rules by which a leader compares its tree with those of its learners. "Divergence" in `ARCHITECTURE.md` has the argument.
 
 use std::cmp::Ordering;
 
 use zk_jute::{ServerId, Zxid};
 
-use super::{Leader, Phase};
 use crate::config::QuorumVerifier;
-use crate::input::LinkId;
 use crate::mutants::mutant;
-use crate::role::EndCause;
 use crate::time::Instant;
 use crate::zab::additions::TreeReport;
-use crate::zab::base::{Ctx, Doubt, RoleEnd};
-use crate::zab::learner_handler::{HandlerState, LearnerHandler};
+use crate::zab::base::Ctx;
 
-/// How long a new leader waits for further witnesses if the trees differ, at most half of `initLimit`.
+/// How long a leader whose tree contradicts its log waits for witnesses. Any other waits half of `initLimit` if trees differ.
 const PATIENCE_TICKS: u64 = 2;
 
-/// The comparison before a leader is established.
+/// What a leader knows of its own tree.
 #[derive(Debug)]
 pub(super) struct Comparison {
     /// The leader's tree at the end of its log.
-    own: Option<TreeReport>,
-    /// The first transaction that contradicts that tree. A learner that lacks it would only repeat the leader's log.
-    contradicted_at: Option<Zxid>,
+    pub(super) own: Option<TreeReport>,
+    /// The first transaction that contradicts that tree.
+    pub(super) contradicted_at: Option<Zxid>,
     /// Set while the leader waits for further witnesses.
     pub(super) wakes_at: Option<Instant>,
-    patient_until: Instant,
+    pub(super) patient_until: Instant,
+    /// A quorum of witnesses has had this leader's tree.
+    pub(super) has_quorum: bool,
+    /// The last verdict before the leader was established.
+    pub(super) verdict: Verdict,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Verdict {
+pub(super) enum Verdict {
     Lead,
+    /// The quorum consists of members that are no witnesses, so the learners that differ are not proven wrong.
+    LeadUnproven,
     Wait,
     GiveWay,
 }
 
 /// The voters that have acknowledged NEWLEADER, each with its tree if it is a witness.
-struct Witnesses<'a> {
-    leader: (ServerId, TreeReport),
-    learners: Vec<(ServerId, Option<TreeReport>)>,
-    quorum: &'a QuorumVerifier,
+pub(super) struct Witnesses<'a> {
+    pub(super) leader: (ServerId, TreeReport),
+    pub(super) learners: Vec<(ServerId, Option<TreeReport>)>,
+    pub(super) quorum: &'a QuorumVerifier,
 }
 
 impl Witnesses<'_> {
@@ -64,7 +64,7 @@ impl Witnesses<'_> {
     }
 
     /// `has_waited`: no further witness is to be expected soon.
-    fn verdict(&self, has_waited: bool) -> Verdict {
+    pub(super) fn verdict(&self, has_waited: bool) -> Verdict {
         let (_, own) = self.leader;
         let rivals =
             || self.reports().map(|(_, tree)| tree).filter(|tree| tree.fingerprint != own.fingerprint);
@@ -83,13 +83,18 @@ impl Witnesses<'_> {
         if !own.fits_log {
             return if has_waited { Verdict::GiveWay } else { Verdict::Wait };
         }
-        let Some(strongest) = rivals().map(|rival| self.weight(rival)).max() else { return Verdict::Lead };
+        let Some(strongest) = rivals().map(|rival| self.weight(rival)).max() else {
+            return Verdict::LeadUnproven;
+        };
         let is_complete = self.learners.len() + 1 >= self.quorum.voters().len();
+        let abstainers = self.learners.iter().filter(|(_, tree)| tree.is_none()).map(|(sid, _)| *sid);
+        let without_rivals: Vec<ServerId> = self.like(own).map(|(sid, _)| sid).chain(abstainers).collect();
         match self.weight(own).cmp(&strongest) {
             _ if mutant!("first_witness_decides") => Verdict::Lead,
             _ if !is_complete && !has_waited => Verdict::Wait,
             Ordering::Greater => Verdict::Lead,
-            Ordering::Equal if is_complete => Verdict::Lead,
+            Ordering::Equal if is_complete && self.reports().count() > self.learners.len() => Verdict::Lead,
+            Ordering::Equal if self.quorum.is_quorum(without_rivals.iter().copied()) => Verdict::LeadUnproven,
             Ordering::Equal => Verdict::Wait,
             Ordering::Less => Verdict::GiveWay,
         }
@@ -103,72 +108,21 @@ impl Comparison {
         let own = tree.as_ref().and_then(|tree| ctx.base.report_of(tree, end));
         let contradicted_at =
             own.filter(|own| !own.trusted).and(tree).and_then(|tree| Some(tree.contradiction()?.zxid));
-        Self { own, contradicted_at, wakes_at: None, patient_until: ctx.now.mono }
+        Self {
+            own,
+            contradicted_at,
+            wakes_at: None,
+            patient_until: ctx.now.mono,
+            has_quorum: false,
+            verdict: Verdict::Wait,
+        }
     }
 
     /// The leader has entered its epoch, and begins to synchronize.
     pub(super) fn begin(&mut self, ctx: &Ctx<'_>) {
-        let patience_ms =
-            ctx.base.ticks_ms(PATIENCE_TICKS).min(ctx.base.ticks_ms(ctx.base.config.init_limit) / 2);
-        self.patient_until = ctx.now.mono.plus_ms(patience_ms);
-    }
-}
-
-impl Leader {
-    /// The tree that NEWLEADER names, for a history that ends at `end`.
-    pub(super) fn report(&self, ctx: &Ctx<'_>, end: Zxid) -> Option<TreeReport> {
-        if self.phase == Phase::Broadcast { ctx.base.report_at(end) } else { self.comparison.own }
-    }
-
-    /// Set while this leader's tree contradicts its log and no quorum has confirmed it: the first such transaction. The leader
-    /// sends no snapshot meanwhile, and no transaction up to that one.
-    pub(super) fn doubted_since(&self) -> Option<Zxid> {
-        let is_open = self.phase != Phase::Broadcast && !mutant!("doubted_history_sent");
-        if is_open { self.comparison.contradicted_at } else { None }
-    }
-
-    /// True if the tree of this leader counts, false if it has to wait. Ends the role if another member should lead.
-    pub(super) fn is_confirmed(&mut self, ctx: &mut Ctx<'_>) -> Result<bool, RoleEnd> {
-        let Some(own) = self.comparison.own.filter(|_| !mutant!("wrong_tree_leads")) else { return Ok(true) };
-        let (quorum, now) = (ctx.base.quorum(), ctx.now.mono);
-        let voters = || self.handlers.values().filter(|handler| quorum.is_voter(handler.sid));
-        let learners =
-            voters().filter(|handler| handler.is_synced()).map(|handler| (handler.sid, handler.own_tree));
-        let witnesses = Witnesses { leader: (ctx.base.my_id(), own), learners: learners.collect(), quorum };
-        // A leader in doubt synchronizes only witnesses.
-        let is_coming =
-            |handler: &LearnerHandler| matches!(handler.state, HandlerState::Reading | HandlerState::Syncing);
-        let has_waited = self.comparison.patient_until <= now && (own.fits_log || !voters().any(is_coming));
-        let verdict = witnesses.verdict(has_waited);
-        let next_look = self.comparison.patient_until.max(now.plus_ms(ctx.base.config.timing.heartbeat_ms));
-        self.comparison.wakes_at = (verdict == Verdict::Wait && !has_waited).then_some(next_look);
-        if verdict != Verdict::Lead && own.fits_log {
-            ctx.begin_doubt(Doubt::Disputed(own.zxid));
-        }
-        match verdict {
-            Verdict::GiveWay => {
-                Err(RoleEnd::of(EndCause::WrongData, "the other voters do not confirm our tree"))
-            }
-            _ => Ok(verdict == Verdict::Lead),
-        }
-    }
-
-    /// Tells each late learner with another tree that this leader's counts, once a quorum has come as far without a mismatch.
-    /// If this leader is the wrong one, its followers leave instead.
-    pub(super) fn answer_dissenters(&mut self, ctx: &mut Ctx<'_>) {
-        let is_outvoted = |dissenter: &&LearnerHandler| {
-            let zxid = dissenter.own_tree.map(|tree| tree.zxid);
-            // A Java follower only logs its mismatches, so its log has to do.
-            let backs = |handler: &LearnerHandler| Some(handler.fits_until.unwrap_or(handler.acked)) >= zxid;
-            dissenter.state == HandlerState::Dissenting
-                && (ctx.base.quorum().is_quorum(self.followers_with(ctx, backs))
-                    || mutant!("first_witness_decides"))
-        };
-        let outvoted: Vec<LinkId> =
-            self.handlers.values().filter(is_outvoted).map(|handler| handler.link).collect();
-        for link in outvoted {
-            self.admit(ctx, link);
-        }
+        let most_ms = ctx.base.ticks_ms(ctx.base.config.init_limit) / 2;
+        let own_ms = self.contradicted_at.map_or(most_ms, |_| ctx.base.ticks_ms(PATIENCE_TICKS));
+        self.patient_until = ctx.now.mono.plus_ms(own_ms.min(most_ms));
     }
 }
 
@@ -198,10 +152,10 @@ mod tests {
 
     #[test]
     fn each_rule_at_once_and_after_the_wait() {
-        use Verdict::{GiveWay, Lead, Wait};
+        use Verdict::{GiveWay, Lead, LeadUnproven, Wait};
         for (voters, expected) in [
             ("AA-", [Lead, Lead]),
-            ("A?-", [Lead, Lead]),
+            ("A?-", [LeadUnproven, LeadUnproven]),
             ("a", [Lead, Lead]),
             ("aa-", [Lead, Lead]),
             ("ABB", [GiveWay, GiveWay]),
@@ -216,10 +170,12 @@ mod tests {
             ("tB-", [Lead, Lead]),
             ("At-", [GiveWay, GiveWay]),
             ("tBB", [GiveWay, GiveWay]),
-            ("AB?", [Lead, Lead]),
+            ("AB?", [LeadUnproven, LeadUnproven]),
+            ("ABC", [Lead, Lead]),
             ("AAB--", [Wait, Lead]),
             ("ABB--", [Wait, GiveWay]),
-            ("AB??-", [Wait, Wait]),
+            ("AB??-", [Wait, LeadUnproven]),
+            ("AB?--", [Wait, Wait]),
         ] {
             assert_eq!(verdicts(voters), expected, "{voters}");
         }

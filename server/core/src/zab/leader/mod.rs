@@ -9,6 +9,7 @@
 mod barriers;
 mod clients;
 mod comparison;
+mod confirmation;
 mod contact;
 mod handover;
 mod reconfig;
@@ -245,7 +246,7 @@ impl Leader {
     pub(crate) fn synchronize(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let committed = self.history_end(ctx);
         let waits = |handler: &LearnerHandler| {
-            self.doubted_since().is_some_and(|since| handler.last_logged < since)
+            self.doubted_since().is_some_and(|since| handler.last_logged < since && !handler.compares)
                 || handler.must_wait(ctx, committed, self.handlers.values())
         };
         if self.reconfig.holds_synchronization() || self.handlers.get(&link).is_some_and(waits) {
@@ -325,15 +326,16 @@ impl Leader {
         self.primary = Some(Primary::new(ctx, self.new_leader_zxid()));
         ctx.start_serving(self.epoch, ctx.base.config.leader_serves);
         self.next_ping = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
-        for link in self.links_in(HandlerState::Synced) {
-            self.admit(ctx, link);
-        }
+        self.admit_first_learners(ctx);
         self.ping(ctx);
         Ok(())
     }
 
     /// Sends UPTODATE. A learner with another tree then leaves, to replace its data.
     pub(crate) fn admit(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(up_to_date) = self.handlers.get(&link).map(|handler| self.up_to_date(handler)) else {
+            return;
+        };
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.state = HandlerState::Serving;
             // It sends nothing while it waits for the others, so its silence until now does not count.
@@ -341,7 +343,7 @@ impl Leader {
             if handler.follower && handler.acked < handler.last_queued {
                 handler.expect_ack(handler.last_queued, ctx.now.mono);
             }
-            handler.send(bare(PacketType::UpToDate, Zxid(-1)), ctx.out);
+            handler.send(up_to_date, ctx.out);
             if handler.dissents() && !mutant!("outvoted_member_serves") {
                 self.drop_learner(ctx, link, "its tree differs from ours");
             }

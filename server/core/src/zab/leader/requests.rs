@@ -13,7 +13,7 @@ use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
-use crate::zab::additions::{FITS_UNTIL, TreeReport, WANTS_TO_LEAD};
+use crate::zab::additions::{COMPARES, FITS_UNTIL, TreeReport, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
@@ -106,6 +106,7 @@ impl Leader {
         }
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.follower = packet.kind == PacketType::FollowerInfo;
+            handler.compares = COMPARES.is_set(packet);
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }
@@ -199,6 +200,7 @@ impl Leader {
             handler.state = HandlerState::Dissenting;
             self.answer_dissenters(ctx);
         } else if self.phase == Phase::Broadcast {
+            self.count_witnesses(ctx);
             self.admit(ctx, link);
             self.ping(ctx);
             // Its earlier acknowledgements count now, and may complete a quorum.

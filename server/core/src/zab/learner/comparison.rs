@@ -7,15 +7,15 @@ use zk_jute::Zxid;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::txn::LoggedTxn;
 
-use super::sync::ask_for_image;
 use crate::acts::Mark;
+use crate::doubt::Doubt;
 use crate::effect::PersistOp;
 use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
-use crate::zab::additions::{COMPARES, DIVERGED, TreeReport};
-use crate::zab::base::{Ctx, Doubt, Refutation, RoleEnd, RoleResult};
+use crate::zab::additions::{COMPARES, DIVERGED, IN_DOUBT, OUTVOTED, TreeReport};
+use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
@@ -31,10 +31,19 @@ struct Trial {
     tree: Box<DataTree>,
     /// [`DataTree::outdated_bytes`] at the start.
     outdated: usize,
-    /// False if the leader has said that the digests in its log do not fit its own tree.
-    checks_digests: bool,
+    digests: LeadersDigests,
     /// A digest of the leader has fit, so it continues the history of this member.
     is_continued: bool,
+}
+
+/// What the leader says of the digests in its log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum LeadersDigests {
+    Fit,
+    /// They contradict its tree, and either may be wrong.
+    InDoubt,
+    /// Some did not fit its tree, and its tree counts.
+    Wrong,
 }
 
 /// The result at NEWLEADER.
@@ -44,20 +53,27 @@ enum Outcome {
     #[default]
     Abstains,
     Agrees(TreeReport),
-    Differs(TreeReport),
+    Differs {
+        own: TreeReport,
+        leaders: TreeReport,
+    },
 }
 
 impl Comparison {
     /// `first` is DIFF, TRUNC or SNAP. With `continues`, the log of this member is a beginning of the leader's now.
     pub(super) fn begin(ctx: &Ctx<'_>, first: &QuorumPacket, continues: bool) -> Self {
         let leader_compares = COMPARES.is_set(first) && ctx.base.compares_trees();
-        let checks_digests = !DIVERGED.is_set(first);
-        let needs_trial = continues && (leader_compares || checks_digests);
+        let digests = match (IN_DOUBT.is_set(first), DIVERGED.is_set(first)) {
+            (true, _) => LeadersDigests::InDoubt,
+            (false, true) => LeadersDigests::Wrong,
+            (false, false) => LeadersDigests::Fit,
+        };
+        let needs_trial = continues && (leader_compares || digests == LeadersDigests::Fit);
         let tree = if needs_trial { ctx.base.tree_at(ctx.base.journal.appended()) } else { None };
         let trial = tree.map(|tree| Trial {
             outdated: tree.outdated_bytes(),
             tree: Box::new(tree),
-            checks_digests,
+            digests,
             is_continued: false,
         });
         Self { leader_compares, trial, outcome: Outcome::Abstains }
@@ -73,14 +89,27 @@ impl Comparison {
     /// Ends the role if `txn` must not be logged, because its digest does not fit a tree that fits its own log.
     pub(super) fn check(&mut self, ctx: &mut Ctx<'_>, txn: &LoggedTxn) -> RoleResult {
         let Some(trial) = &mut self.trial else { return Ok(()) };
-        let checks = trial.checks_digests && trial.tree.contradiction().is_none();
-        if trial.tree.apply(txn, &mut WatchManager::default()).digest_mismatch.is_some() && checks {
+        let checks = trial.digests != LeadersDigests::Wrong && trial.tree.contradiction().is_none();
+        let is_wrong =
+            trial.tree.apply(txn, &mut WatchManager::default()).digest_mismatch.is_some() && checks;
+        let is_large = trial.tree.outdated_bytes().wrapping_sub(trial.outdated) > ctx.base.memory.lag_max();
+        // What it has logged until here is checked, so the next attempt goes on from there.
+        if trial.digests == LeadersDigests::InDoubt && (is_wrong || is_large && trial.is_continued) {
+            let why = format!(
+                "the leader's data is in doubt, and this member cannot confirm its transaction {}",
+                txn.zxid()
+            );
+            return Err(RoleEnd::because(why));
+        }
+        if is_wrong {
             let why = format!("the digest of {} does not fit the data of this member", txn.zxid());
             return Err(ask_for_image(ctx, (!trial.is_continued).then_some(Refutation::Log), &why));
         }
         trial.is_continued |= txn.digest.is_some();
-        let is_large = trial.tree.outdated_bytes().wrapping_sub(trial.outdated) > ctx.base.memory.lag_max();
-        if trial.is_continued && (is_large || !self.leader_compares) {
+        if trial.is_continued
+            && trial.digests != LeadersDigests::InDoubt
+            && (is_large || !self.leader_compares)
+        {
             self.trial = None;
         }
         Ok(())
@@ -94,34 +123,35 @@ impl Comparison {
         if own.fingerprint == leaders.fingerprint {
             self.outcome = Outcome::Agrees(own);
         } else {
-            self.outcome = Outcome::Differs(own);
+            self.outcome = Outcome::Differs { own, leaders };
             ctx.begin_doubt(tree.contradiction().map_or(Doubt::Disputed(end), Doubt::ContradictsLog));
         }
     }
 
     /// True from NEWLEADER on if the leader has another tree.
     pub(super) fn differs(&self) -> bool {
-        matches!(self.outcome, Outcome::Differs(_)) && !mutant!("outvoted_member_serves")
+        matches!(self.outcome, Outcome::Differs { .. }) && !mutant!("outvoted_member_serves")
     }
 
     /// What the ACK of NEWLEADER says.
     pub(super) const fn report(&self) -> Option<TreeReport> {
         match self.outcome {
             Outcome::Abstains => None,
-            Outcome::Agrees(own) | Outcome::Differs(own) => Some(own),
+            Outcome::Agrees(own) | Outcome::Differs { own, .. } => Some(own),
         }
     }
 
-    /// UPTODATE came, so the leader's tree counts. A member with another tree ends its role. If its own log contradicts its
-    /// tree, it has diverged. Otherwise it may have writes that the leader lacks, so it keeps a copy of its files.
-    pub(super) fn accept_verdict(&self, ctx: &mut Ctx<'_>) -> RoleResult {
-        let Outcome::Differs(own) = self.outcome else { return Ok(()) };
-        let why = format!("the leader has another tree at {}", own.zxid);
-        if own.fits_log {
-            return Err(ask_for_image(ctx, Some(Refutation::Fingerprint), &why));
-        }
+    /// UPTODATE came, so the leader's tree counts. A member with another tree ends its role. It has diverged if a quorum has
+    /// outvoted it, unless it may have writes that the leader lacks. Otherwise it keeps a copy of its files for a person.
+    pub(super) fn accept_verdict(&self, ctx: &mut Ctx<'_>, up_to_date: &QuorumPacket) -> RoleResult {
+        let Outcome::Differs { own, leaders } = self.outcome else { return Ok(()) };
         if mutant!("outvoted_member_serves") {
             return Ok(());
+        }
+        let why = format!("the leader has another tree at {}", own.zxid);
+        let has_own_history = own.fits_log && own.fingerprint.digest != leaders.fingerprint.digest;
+        if has_own_history || !OUTVOTED.is_set(up_to_date) {
+            return Err(ask_for_image(ctx, Some(Refutation::Fingerprint), &why));
         }
         ctx.base.io.submit(PersistOp::Mark(Mark::Diverged), ctx.out);
         Err(RoleEnd::of(EndCause::WrongData, why))
@@ -157,4 +187,14 @@ impl Comparison {
         let fits = ctx.base.doubt().is_none() && !ctx.base.is_proving_resync();
         self.leader_compares.then_some(if fits { ctx.base.journal.applied() } else { Zxid::ZERO })
     }
+}
+
+/// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: what proves that this
+/// leader has another history.
+pub(super) fn ask_for_image(ctx: &mut Ctx<'_>, refuted: Option<Refutation>, why: &str) -> RoleEnd {
+    ctx.base.require_image();
+    ctx.base.refuted = ctx.base.refuted.max(refuted);
+    RoleEnd::because(format!(
+        "{why}: the leader may have another history, so this member asks for its snapshot"
+    ))
 }

@@ -21,7 +21,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::comparison::Comparison;
-use super::additions::{LOGS_RESUMPTIONS, TreeReport};
+use super::additions::{COMPARES, LOGS_RESUMPTIONS, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
@@ -246,7 +246,7 @@ impl Learner {
         let kind = if self.observer { PacketType::ObserverInfo } else { PacketType::FollowerInfo };
         let packet =
             ctx.base.memory.reporting(with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
-        self.send(ctx, ctx.base.offering_extensions(packet));
+        self.send(ctx, COMPARES.add_if(ctx.base.offering_extensions(packet), ctx.base.compares_trees()));
         self.stage = Stage::AwaitingLeaderInfo;
     }
 
@@ -367,7 +367,6 @@ impl Learner {
 
     /// UPTODATE: the history is committed by a quorum, and so are the members that NEWLEADER named.
     fn up_to_date(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
-        self.comparison.accept_verdict(ctx)?;
         if self.agreed.take().is_some_and(|agreed| ctx.commit_members(agreed)) {
             self.stage = Stage::Activating;
             return Ok(());

@@ -14,7 +14,7 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Reader, Zxid};
 
-use super::comparison::Comparison;
+use super::comparison::{Comparison, ask_for_image};
 use super::{Learner, Stage};
 use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
@@ -147,7 +147,10 @@ impl Learner {
                 self.sync_activation(ctx, &packet)
             }
             PacketType::NewLeader if self.stage == Stage::Syncing => self.new_leader(ctx, &packet),
-            PacketType::UpToDate if self.stage == Stage::AwaitingUpToDate => self.up_to_date(ctx),
+            PacketType::UpToDate if self.stage == Stage::AwaitingUpToDate => {
+                self.comparison.accept_verdict(ctx, &packet)?;
+                self.up_to_date(ctx)
+            }
             PacketType::Ping => Ok(()),
             other => Err(self.stream_fault(ctx, format!("{other:?} while {:?}", self.stage))),
         }
@@ -278,16 +281,6 @@ fn require_in_memory(ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
         )));
     }
     Ok(())
-}
-
-/// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: what proves that this
-/// leader has another history.
-pub(super) fn ask_for_image(ctx: &mut Ctx<'_>, refuted: Option<Refutation>, why: &str) -> RoleEnd {
-    ctx.base.require_image();
-    ctx.base.refuted = ctx.base.refuted.max(refuted);
-    RoleEnd::because(format!(
-        "{why}: the leader may have another history, so this member asks for its snapshot"
-    ))
 }
 
 /// Refuses a reconfiguration whose text cannot be read: it must not be logged, because it could not be committed.

@@ -1,0 +1,27 @@
+//! Why a member serves no client although its files are intact.
+
+use std::fmt;
+
+use zk_jute::Zxid;
+
+use crate::tree::Mismatch;
+
+/// Why the tree of this member may be wrong.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Doubt {
+    /// It does not have the digests in its own log. Either the tree is wrong, or the leader that logged them was.
+    ContradictsLog(Mismatch),
+    /// It fits its log, and another member has another tree at this zxid.
+    Disputed(Zxid),
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ContradictsLog(first) => {
+                write!(f, "its tree contradicts the digests in its log since {}", first.zxid)
+            }
+            Self::Disputed(zxid) => write!(f, "another member has another tree at {zxid}"),
+        }
+    }
+}
