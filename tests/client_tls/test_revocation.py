@@ -108,6 +108,7 @@ def test_clients_are_looked_up_in_the_lists_that_their_certificates_name(secured
     assert_refused(authority, server, silent, "names no revocation list")
 
 
+@pytest.mark.full
 def test_responders_are_asked_and_lists_where_they_do_not_know(secured, authority, lists):
     server = secured(**{"ssl.ocsp": "true"})
     port, forging, delegated, closed = (free_port() for _ in range(4))

@@ -83,6 +83,7 @@ def test_keys_for_elliptic_curves_are_taken_as_keytool_writes_them(secured, auth
         assert zk.exists("/")
 
 
+@pytest.mark.full
 def test_the_java_client_does_over_tls_what_it_does_without(secured, authority, client_store, classes):
     # Its certificate would be one identity more than the cases expect.
     address = secured("jks", **{"ssl.clientAuth": "none"})

@@ -100,7 +100,8 @@ def test_a_mixed_ensemble_serves_and_survives_a_kill_of_each_member_in_turn(make
     finish(ensemble)
 
 
-@pytest.mark.parametrize("impls", ([OURS, OURS, JAVA], slow([JAVA, JAVA, OURS])), ids=("java-leads", "ours-leads"))
+@pytest.mark.full
+@pytest.mark.parametrize("impls", ([OURS, OURS, JAVA], [JAVA, JAVA, OURS]), ids=("java-leads", "ours-leads"))
 def test_a_member_that_missed_much_is_brought_up_to_date_by_a_snapshot(make_ensemble, impls):
     # Beyond the leader's committed log of 500 txns, and past its own log files: only SNAP can help.
     ensemble = make_ensemble(impls, {"snapCount": 300})

@@ -6,7 +6,6 @@ import pytest
 from zkharness import java, servers
 from zkharness.clients import client
 from zkharness.servers import JAVA, Member
-from zkharness.variants import slow
 
 SOON_MS, LATE_MS = 1, 3_600_000
 
@@ -25,7 +24,8 @@ def assert_tools_know_it(snapshot):
     assert "is not open, but owns 1 ephemerals" in untold and "owns" not in told, untold
 
 
-@pytest.mark.parametrize("impl", (slow(JAVA), servers.implementation()))
+@pytest.mark.full
+@pytest.mark.parametrize("impl", (JAVA, servers.implementation()))
 def test_they_belong_to_no_session_and_go_when_their_time_is_over(tmp_path, classes, impl):
     properties = {"zookeeper.emulate353TTLNodes": "true", "zookeeper.extendedTypesEnabled": "true", "znode.container.checkIntervalMs": 200}
     for name, ttl_ms in (("late", LATE_MS), ("soon", SOON_MS)):

@@ -10,7 +10,6 @@ from zkharness import java, servers
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client
 from zkharness.ports import free_port
 from zkharness.servers import JAVA, Member, wait_until
-from zkharness.variants import slow
 
 OURS = servers.implementation()
 CONFIG = "/zookeeper/config"
@@ -108,7 +107,8 @@ def write(zk, label):
         zk.retry(zk.create, f"/{label}{n}", b"x" * n)
 
 
-@pytest.mark.parametrize("impls", (slow([OURS, OURS, JAVA]), [JAVA, JAVA, OURS]), ids=("java-leads", "ours-leads"))
+@pytest.mark.full
+@pytest.mark.parametrize("impls", ([OURS, OURS, JAVA], [JAVA, JAVA, OURS]), ids=("java-leads", "ours-leads"))
 def test_members_of_both_implementations_join_and_leave_and_the_leader_last(changing, impls):
     ensemble = changing(impls)
     ensemble.start()

@@ -260,6 +260,7 @@ fn a_power_cut_after_any_disk_operation_loses_nothing_that_was_promised() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_cut_after_any_disk_operation_loses_nothing_with_a_log_directory_of_its_own() {
     power_cuts(Dirs::Split);
 }

@@ -145,6 +145,7 @@ fn a_power_cut_after_any_disk_operation_leaves_the_old_data_or_none_or_the_leade
 /// Fault: the old data was renamed and the directory's fsync failed; the next process took the new name for durable, and a power
 /// cut later in its recovery brought the old data back over the new epochs.
 #[test]
+#[ignore = "slow"]
 fn a_process_that_goes_on_where_another_ended_relies_on_nothing_that_a_power_cut_can_undo() {
     for split in [false, true] {
         let steps = steps_of_a_resync(split);
