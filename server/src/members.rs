@@ -2,6 +2,7 @@
 //! admin commands show them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -9,7 +10,7 @@ use tokio::sync::watch;
 use zk_core::config::{Configurations, HostPort, Membership, ServerLine};
 use zk_jute::ServerId;
 
-use crate::config::Config;
+use crate::config::{Config, Home};
 
 /// The members. One for the process.
 #[derive(Debug)]
@@ -17,6 +18,9 @@ pub struct Members {
     pub my_id: ServerId,
     /// The line of this member in `zoo.cfg`, used while no configuration contains the member.
     initial_line: Option<ServerLine>,
+    home: Option<Home>,
+    /// True while the core has the host names of another ensemble, which `known` replaces.
+    is_copy: AtomicBool,
     /// `None` for a standalone server.
     known: watch::Sender<Option<Configurations>>,
     /// The address of the client port.
@@ -28,33 +32,35 @@ pub struct Members {
 impl Members {
     /// The members at the start.
     pub fn new(config: &Config) -> Arc<Self> {
-        Self::of(
-            config.my_id,
-            config.peer.membership.clone(),
-            config.own_line.clone(),
-            config.client.address.clone(),
-        )
+        let members = Self {
+            initial_line: config.own_line.clone(),
+            home: config.home.clone(),
+            client: Mutex::new(config.client.address.clone()),
+            ..Self::bare(config.my_id)
+        };
+        config.peer.membership.clone().into_iter().for_each(|known| members.set(known));
+        Arc::new(members)
     }
 
-    /// [`Self::new`] without the rest of a configuration.
-    pub fn of(
-        my_id: ServerId,
-        known: Option<Configurations>,
-        initial_line: Option<ServerLine>,
-        client: Option<HostPort>,
-    ) -> Arc<Self> {
-        Arc::new(Self {
-            my_id,
-            initial_line,
-            known: watch::Sender::new(known),
-            client: Mutex::new(client),
-            announced: Mutex::default(),
-        })
+    /// A member without a configuration.
+    pub fn bare(my_id: ServerId) -> Self {
+        let (initial_line, home, is_copy, known, client, announced) = Default::default();
+        Self { my_id, initial_line, home, is_copy, known, client, announced }
     }
 
-    /// Replaces the known configurations.
-    pub fn set(&self, known: Configurations) {
+    /// Replaces the known configurations. No host of a copied configuration gets past this point.
+    pub fn set(&self, mut known: Configurations) {
+        let adopt = |members: &Membership| self.home.as_ref()?.adopt(members, self.my_id).map(Arc::new);
+        let committed = adopt(&known.committed);
+        self.is_copy.store(committed.is_some(), Ordering::Relaxed);
+        known.committed = committed.unwrap_or(known.committed);
+        known.seen = known.seen.map(|seen| adopt(&seen).unwrap_or(seen));
         self.known.send_replace(Some(known));
+    }
+
+    /// The configuration in force, if no reconfiguration has stored its host names yet.
+    pub fn adopted(&self) -> Option<Arc<Membership>> {
+        self.committed().filter(|_| self.is_copy.load(Ordering::Relaxed))
     }
 
     /// A receiver that is notified when the configurations change.

@@ -40,6 +40,23 @@ tests:
       - alertname: MemberDiverged
         eval_time: 65m
 
+  - name: FilesDamaged
+    interval: 1m
+    input_series:
+      - series: 'scrub_faults{namespace="prod", pod="zoo-0"}'
+        values: '0x5 1x5'
+    alert_rule_test:
+      - alertname: FilesDamaged
+        eval_time: 4m
+      - alertname: FilesDamaged
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
+            exp_annotations:
+              summary: ZooKeeper server prod/zoo-0 found a damaged file in the last hour.
+              description: The server writes its data again from memory. Its disk may be failing.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
+
   - name: HistoryKept
     interval: 1m
     input_series:

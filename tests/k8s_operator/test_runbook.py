@@ -181,12 +181,13 @@ def no_majority_agrees(site):
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
         page.run("DigestMismatch", "zk lead", POD=right)
-        for pod in (wrong, last):
-            zoo.wait_resynced(pod)
+        until(lambda: zoo.status()["synced"] == 3, "all members are synced")
+        page.expect("HistoryKept", "zk status", "kept-")
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
-        page.expect("MemberDiverged", "ls", "quarantine-", POD=wrong)
+        page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
+        page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
 
 
 def a_majority_is_damaged(site):

@@ -1,5 +1,5 @@
 # The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
-# HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
+# FilesDamaged, HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
 groups:
   - name: zkensemble
     rules:
@@ -22,6 +22,15 @@ groups:
           summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} had wrong data in the last hour.
           description: After its resync, its old files are in quarantine-TIME on its volume. Find out why they were wrong.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberdiverged
+
+      - alert: FilesDamaged
+        expr: increase(scrub_faults[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} found a damaged file in the last hour.
+          description: The server writes its data again from memory. Its disk may be failing.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
 
       - alert: HistoryKept
         expr: max by (namespace, ensemble, member) (zk_ensemble_member_kept_histories) > 0

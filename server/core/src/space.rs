@@ -19,6 +19,8 @@ const SHORTEST_SHARE: u64 = 256;
 const SHORTEST_MOST: u64 = 16 << 20;
 /// A snapshot leaves this part of the critical space to the log, or its own size if that is less.
 const LEFT_TO_LOG: u64 = 8;
+/// Snapshots after which a start needs no earlier file. The first one closes the log, and that log may end after it.
+const REPAIRS: u64 = 4;
 
 /// Room on the disk that holds the data, as the configuration judges it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
@@ -59,6 +61,8 @@ pub struct Space {
     pub critical: Option<u64>,
     /// `autopurge.snapRetainCount`.
     pub retain: u64,
+    /// A file that a start needs is damaged.
+    pub is_damaged: bool,
 }
 
 /// What the space allows a tree of a given size.
@@ -68,7 +72,7 @@ pub(crate) struct Budget {
     pub log: u64,
     /// The snapshots fit that must be written before a purge can remove one.
     pub fits: bool,
-    /// If the space is low and the retained files are larger than they must be: the snapshots that replace them all.
+    /// The snapshots that replace all retained files, if one is damaged, or if space is low and they are larger than they must be.
     pub renewals: u64,
 }
 
@@ -127,8 +131,9 @@ impl Space {
         let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
         let left = (self.critical_of(self.snapshots) / LEFT_TO_LOG).min(missing);
         let fits = missing.saturating_add(left) <= self.snapshots.free;
+        let repairs = if self.is_damaged { REPAIRS } else { 0 };
         if self.low_of(self.logs) == 0 {
-            return Budget { fits, ..Budget::UNKNOWN };
+            return Budget { fits, renewals: repairs, ..Budget::UNKNOWN };
         }
         let shared = self.logs.total == self.snapshots.total;
         let shortest =
@@ -144,7 +149,7 @@ impl Space {
         let long_logs = self.log_bytes / renewals / 2 > shortest;
         let large_snapshots = self.snapshot_bytes / kept > snapshot.saturating_add(shortest);
         let gains = is_low(self.logs) && long_logs || is_low(self.snapshots) && large_snapshots;
-        Budget { log, fits, renewals: if gains { renewals } else { 0 } }
+        Budget { log, fits, renewals: if gains { renewals } else { repairs } }
     }
 
     /// Each volume, and the free space below which a purge begins. The next snapshot must fit above the low space.
@@ -183,6 +188,7 @@ mod tests {
             low: None,
             critical: None,
             retain: 3,
+            is_damaged: false,
         }
     }
 

@@ -15,6 +15,7 @@ use super::ensemble::{
     belongs_to_another_server, check_membership, is_distributed, read_members, read_my_id, recall_members,
 };
 use super::environment::Sources;
+use super::home::Home;
 use super::memory::read_memory;
 use super::metrics::read_metrics;
 use super::pauses::read_pauses;
@@ -189,6 +190,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         my_id,
         ensemble,
         own_line: own_line.filter(|_| distributed),
+        home: written.as_ref().and_then(Home::of),
         following: None,
         peer,
         storage,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use zk_core::config::{Configurations, Membership};
 use zk_jute::ServerId;
-use zk_store::{FileDisk, MemberFiles};
+use zk_store::{FileDisk, MemberFiles, check_members_file};
 
 use super::members::{self, parse_my_id};
 use super::properties::{self, Origin, Property};
@@ -31,6 +31,9 @@ pub(super) fn read_members(settings: &mut Settings) -> Option<Membership> {
             return None;
         }
     };
+    if let Err(why) = check_members_file(&text) {
+        settings.error(Origin::whole(&pointer.value), why);
+    }
     let mut all = dynamic_properties(settings, &pointer.value, &text);
     all.extend(settings.raw("multiAddress.enabled").cloned());
     let mut dynamic = Settings::new(Origin::whole(&pointer.value), all);

@@ -9,7 +9,7 @@ use rustix::fs::Access;
 use zk_core::config::membership::{parse_id, parse_own_id};
 use zk_core::config::{Member, Membership, ServerLine};
 use zk_jute::ServerId;
-use zk_store::{FileDisk, MemberFiles};
+use zk_store::{FileDisk, MemberFiles, check_members_file};
 
 use super::properties::{Origin, Property};
 use super::source::Settings;
@@ -156,7 +156,8 @@ pub(super) fn find(
         let newest = files.newest().map_err(|error| error.to_string());
         let newest = newest.and_then(|newest| match newest {
             Some((version, text)) => {
-                let read = Membership::parse(&text).map(|members| Some(members.with_version(version)));
+                let read = check_members_file(&text).and_then(|()| Membership::parse(&text));
+                let read = read.map(|members| Some(members.with_version(version)));
                 read.map_err(|why| format!("{}: {why}", files.path_of(version).display()))
             }
             None => Ok(None),

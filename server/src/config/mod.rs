@@ -12,6 +12,7 @@ pub mod client;
 mod ensemble;
 mod environment;
 mod follow;
+mod home;
 mod jaas;
 pub mod keys;
 mod members;
@@ -36,6 +37,7 @@ mod tls_side;
 
 pub use build::{Loaded, knows_old_ttls, load, load_for_client_port, written_value};
 pub use environment::Sources;
+pub use home::Home;
 pub use pauses::PauseConfig;
 pub use reload::Reading;
 pub use reloadable::{Live, Reloadable, WordList};

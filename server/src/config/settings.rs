@@ -7,6 +7,7 @@ use zk_core::config::{HostPort, Membership, PeerConfig, ServerLine};
 use zk_jute::ServerId;
 use zk_store::{Compression, FileDisk, MemberFiles};
 
+use super::home::Home;
 use super::metrics::MetricsConfig;
 use super::pauses::PauseConfig;
 use super::reloadable::Live;
@@ -25,6 +26,8 @@ pub struct Config {
     pub ensemble: Option<Membership>,
     /// The line of this member among them, or the line of `zoo.cfg` if a reconfiguration is yet to add the member.
     pub own_line: Option<ServerLine>,
+    /// Present if `zoo.cfg` lists the pods of one ensemble on Kubernetes.
+    pub home: Option<Home>,
     /// Present while the `follow.*` settings apply.
     pub following: Option<Following>,
     /// The settings of the core.

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, SyncSender, channel};
-use std::time::Instant;
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use zk_core::effect::{IoId, PersistOp};
@@ -12,6 +12,9 @@ use zk_jute::Zxid;
 use zk_store::{Claims, PendingSnapshot, PurgePlan, StoreError};
 
 use crate::metrics::Metrics;
+
+/// How long the storage thread may take to answer which data should be on disk.
+const CLAIMS_LIMIT: Duration = Duration::from_secs(30);
 
 /// A message to the storage thread.
 pub(super) enum Message {
@@ -69,6 +72,13 @@ impl StorageHandle {
     /// Removes old logs and snapshots now.
     pub fn purge(&self, reply: PurgeReply) {
         self.send(Message::Purge(Some(reply)));
+    }
+
+    /// What should be on disk. `None` if the storage thread has not loaded the data, or does not answer.
+    pub(super) fn claims(&self) -> Option<Claims> {
+        let (sender, receiver) = sync_channel(1);
+        self.send(Message::Claims(sender));
+        receiver.recv_timeout(CLAIMS_LIMIT).ok()?
     }
 
     pub(super) fn send(&self, message: Message) {

@@ -15,6 +15,7 @@ mod loader;
 mod marks;
 mod monitor;
 mod promises;
+mod scrub;
 pub mod status;
 pub mod store_config;
 

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
@@ -12,9 +11,10 @@ use parking_lot::Mutex;
 use tracing::{error, info, warn};
 use zk_core::Input;
 use zk_core::space::{Room, Space, Volume};
-use zk_store::{Claims, Disk, FileDisk, footprint};
+use zk_store::{Disk, FileDisk, footprint};
 
 use super::handle::{Message, StorageHandle};
+use super::scrub::Scrub;
 use super::status::{SelfCheck, StorageStatus};
 use super::store_config::store_config;
 use crate::config::{Live, StorageConfig};
@@ -28,8 +28,6 @@ const PAUSE_SHORT: Duration = Duration::from_millis(200);
 const PAUSE_LEAST: Duration = Duration::from_millis(20);
 /// Pause between two purges while space is short. Each snapshot starts one too.
 const PURGE_PAUSE: Duration = Duration::from_secs(60);
-/// How long the storage thread may take to answer which data should be on disk.
-const CLAIMS_LIMIT: Duration = Duration::from_secs(30);
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const LOOKS: usize = 3;
 
@@ -46,6 +44,7 @@ pub(super) struct DiskMonitor {
     tight: AtomicBool,
     /// Files were written anew since the last self-check began.
     repaired: AtomicBool,
+    scrub: Scrub,
 }
 
 impl DiskMonitor {
@@ -56,16 +55,22 @@ impl DiskMonitor {
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
-        let (thread, reporting, tight, repaired) = Default::default();
-        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired })
+        let (thread, reporting, tight, repaired, scrub) = Default::default();
+        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired, scrub })
     }
 
-    /// Starts the thread, which ends with the process.
+    /// Starts this thread and that of the scrub. They end with the process.
     pub(super) fn start(self: &Arc<Self>) {
         let monitor = Arc::clone(self);
         match thread::Builder::new().name("disk-watch".to_owned()).spawn(move || monitor.run()) {
             Ok(started) => drop(self.thread.set(started.thread().clone())),
             Err(failure) => error!(error = %failure, "no thread to watch the disk"),
+        }
+        let (monitor, Some(interval)) = (Arc::clone(self), self.config.self_check_interval) else { return };
+        let scrub =
+            move || monitor.scrub.run(interval, &monitor.storage, &monitor.status, || monitor.check_again());
+        if let Err(failure) = thread::Builder::new().name("scrub".to_owned()).spawn(scrub) {
+            error!(error = %failure, "no thread for the scrub");
         }
     }
 
@@ -102,6 +107,7 @@ impl DiskMonitor {
             low: self.config.disk_low,
             critical: self.config.disk_critical,
             retain: self.live.get().snap_retain_count as u64,
+            is_damaged: self.scrub.is_damaged(),
         }
     }
 
@@ -177,27 +183,21 @@ impl DiskMonitor {
     /// The faults, or `None` if the storage thread loads the data or hangs, or the data changes too fast to be
     /// checked.
     fn self_check(&self) -> Option<Vec<String>> {
-        let mut claims = self.claims()??;
+        let mut claims = self.storage.claims()?;
         for _ in 0..LOOKS {
-            let faults = claims.faults(&FileDisk);
+            let mut faults = claims.faults(&FileDisk);
+            faults.extend(self.scrub.fault(&claims));
             if faults.is_empty() {
                 return Some(faults);
             }
             // The member may have replaced these files during the check.
-            let now = self.claims()??;
-            if now == claims {
+            let now = self.storage.claims()?;
+            if now == claims || self.scrub.fault(&now).is_some() {
                 return Some(faults);
             }
             claims = now;
         }
         None
-    }
-
-    /// What should be on disk, or `None` if the storage thread does not answer.
-    fn claims(&self) -> Option<Option<Claims>> {
-        let (sender, receiver) = sync_channel(1);
-        self.storage.send(Message::Claims(sender));
-        receiver.recv_timeout(CLAIMS_LIMIT).ok()
     }
 
     /// Publishes the result. Logs it only if it differs from the last one.

@@ -1,7 +1,7 @@
 //! The state of the disk for reports, which read it without waiting for the disk.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -21,6 +21,7 @@ pub struct StorageStatus {
     pub(super) last_snapshot: Mutex<Option<(Zxid, i64)>>,
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
+    scrub_faults: AtomicU64,
 }
 
 /// Space on a file system.
@@ -64,6 +65,15 @@ impl StorageStatus {
     /// The last self-check, if there was one.
     pub fn self_check(&self) -> Option<SelfCheck> {
         self.self_check.lock().clone()
+    }
+
+    /// How often the scrub has found damage.
+    pub fn scrub_faults(&self) -> u64 {
+        self.scrub_faults.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_scrub_fault(&self) {
+        self.scrub_faults.fetch_add(1, Ordering::Relaxed);
     }
 
     /// zxid and time (milliseconds since 1970) of the last snapshot this process wrote or loaded.

@@ -176,7 +176,8 @@ async fn second_with(transport: MemberTransport) -> Second {
     );
     let (driver, inputs) = Handle::new();
     let known = Configurations::only(ensemble(&[&other, &mine, &third]));
-    let members = Members::of(ServerId(2), Some(known), None, None);
+    let members = Arc::new(Members::bare(ServerId(2)));
+    members.set(known);
     let port =
         ElectionPort::new(members, &net_config(), transport, driver, tokio::runtime::Handle::current());
     let address = mine.local_addr().expect("address");
@@ -325,7 +326,7 @@ async fn next(inputs: std::sync::mpsc::Receiver<Message>) -> (Message, std::sync
 #[tokio::test]
 async fn a_closed_link_ends_though_its_peer_does_not_read() {
     let (driver, inputs) = Handle::new();
-    let members = Members::of(ServerId(1), None, None, None);
+    let members = Arc::new(Members::bare(ServerId(1)));
     let port =
         QuorumPort::new(config(), plain_transport(), members, driver, tokio::runtime::Handle::current());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
@@ -410,7 +411,7 @@ fn logs_that_are_not_read_in_time_give_way_to_a_snapshot() {
     let mut config = Arc::into_inner(config()).expect("the only owner");
     config.peer.tick_ms = 10;
     let (driver, inputs) = Handle::new();
-    let members = Members::of(ServerId(1), None, None, None);
+    let members = Arc::new(Members::bare(ServerId(1)));
     let port = QuorumPort::new(config.into(), plain_transport(), members, driver, runtime.handle().clone());
     port.read_history(LinkId(1), Zxid(1), Zxid(9), 1 << 20);
     let answer = inputs.recv_timeout(Duration::from_secs(30));

@@ -1,6 +1,7 @@
 //! Builds a server from its parts, runs it, and stops it in order. Imports every other folder except `offline`; only
 //! `main` imports this one.
 
+mod adoption;
 mod descriptors;
 mod directories;
 mod identity;
@@ -373,6 +374,7 @@ impl Server {
                 quorum.clone(),
             ));
         }
+        self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);
         for (listener, protocol) in ports.metrics {

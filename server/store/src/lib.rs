@@ -64,7 +64,7 @@ pub use footprint::{Footprint, first_log_and_last_snapshot, footprint};
 pub use history::read_history;
 pub use keep::kept_histories;
 pub use mem_disk::MemDisk;
-pub use member_files::MemberFiles;
+pub use member_files::{MemberFiles, check_members_file};
 pub use past::PastFiles;
 pub use promise_files::sync_promises;
 pub use promises::Damage;

@@ -15,6 +15,24 @@ use crate::files;
 /// Longest configuration that is read, bytes: 255 members with long names and several addresses take a tenth of it.
 const MAX_TEXT: u64 = 1 << 20;
 
+/// Comments around a committed configuration. A file that is cut after a line would describe a smaller ensemble, with a
+/// quorum of its own. A checksum would refuse the edits that people make in these files.
+const FIRST_LINE: &str = "# This file is complete only with the line \"# end\".\n";
+const LAST_LINE: &str = "# end";
+
+/// Refuses a file that [`MemberFiles::write_committed`] wrote and that has lost its end.
+///
+/// # Errors
+/// What is wrong, and the remedy.
+pub fn check_members_file(text: &str) -> Result<(), String> {
+    if text.starts_with(FIRST_LINE.trim_end()) && !text.lines().any(|line| line.trim() == LAST_LINE) {
+        return Err(format!(
+            "the line {LAST_LINE:?} is missing, so members may be missing too. Copy the file from another member"
+        ));
+    }
+    Ok(())
+}
+
 /// Where one member keeps its configurations.
 #[derive(Clone, Debug)]
 pub struct MemberFiles<D> {
@@ -85,7 +103,7 @@ impl<D: Disk> MemberFiles<D> {
         supersedes: impl FnOnce(&str) -> bool,
     ) -> Result<(), StoreError> {
         let path = self.path_of(version);
-        files::write_small(&self.disk, &path, text)?;
+        files::write_small(&self.disk, &path, &format!("{FIRST_LINE}{text}\n{LAST_LINE}\n"))?;
         if self.points {
             self.point_to(&path, edit)?;
         } else {

@@ -56,7 +56,7 @@ pub(crate) struct Named {
 }
 
 /// Where the files of one member are.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Layout {
     /// `dataDir/version-2`.
     pub(crate) snap_dir: PathBuf,

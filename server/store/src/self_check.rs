@@ -1,20 +1,22 @@
-//! Checks that the disk still holds what a running member relies on: its epochs, the end of its log, and its newest
-//! snapshot.
+//! Checks that the disk still holds what a running member relies on.
 //!
-//! The storage thread lists what should be there, which costs it nothing. Another thread checks it, and reads only a
-//! few kilobytes.
+//! The storage thread lists what should be there, which costs it nothing. Other threads check it. [`Claims::faults`]
+//! reads the epochs and a few kilobytes of the log and the newest snapshot. [`Claims::scrub`] reads all that a start would.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use zk_jute::Epoch;
+use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
+use crate::files;
+use crate::log_chain::{self, Seen};
 use crate::log_reader::{LogReader, Next, Opened};
 use crate::log_tail::LogTail;
-use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, parse_snapshot};
+use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, parse_snapshot};
 use crate::recovery_epochs::{EpochFile, read_epoch};
+use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
 
 /// What every section of a snapshot ends with: the string "/".
@@ -23,7 +25,11 @@ const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
 /// What should be on disk. A check is valid only if the list is the same before and after it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claims {
-    dir: PathBuf,
+    layout: Layout,
+    generation: u64,
+    durable: Zxid,
+    /// See [`crate::promises::Promises::epoch_ends`].
+    epoch_ends: Vec<Zxid>,
     accepted: Epoch,
     current: Epoch,
     tail: Option<LogTail>,
@@ -35,19 +41,67 @@ impl<D: Disk> Store<D> {
     /// What this member relies on now; `None` if the directory must be read first.
     pub fn claims(&self) -> Option<Claims> {
         self.ready().ok()?;
-        let zxid = |path: &PathBuf| Some(parse_snapshot(path.file_name()?.to_str()?)?.0);
         Some(Claims {
-            dir: self.layout.snap_dir.clone(),
+            layout: self.layout.clone(),
+            generation: self.generation,
+            durable: self.last_durable,
+            epoch_ends: self.record.promises.iter().flat_map(|record| &record.epoch_ends).copied().collect(),
             accepted: self.accepted,
             current: self.current,
             tail: self.tail.clone(),
-            snapshot: self.verified.iter().max_by_key(|path| zxid(path)).cloned(),
+            snapshot: self.verified.iter().max_by_key(|path| zxid_of(path)).cloned(),
             max_record: self.cfg.max_record,
         })
     }
 }
 
+fn zxid_of(snapshot: &Path) -> Option<Zxid> {
+    Some(parse_snapshot(snapshot.file_name()?.to_str()?)?.0)
+}
+
 impl Claims {
+    /// True if a start would begin with the same snapshot and history. Damage that a scrub has found then still matters.
+    pub fn starts_like(&self, other: &Self) -> bool {
+        (self.generation, &self.snapshot) == (other.generation, &other.snapshot)
+    }
+
+    /// Reads the newest snapshot, and the logs from there to the last durable transaction. Returns the first damage.
+    /// A purge or an append during the read can look like damage, so only a finding that repeats counts.
+    pub fn scrub<D: Disk>(&self, disk: &D) -> Option<String> {
+        self.read_all(disk).err().map(|error| error.to_string())
+    }
+
+    fn read_all<D: Disk>(&self, disk: &D) -> Result<(), StoreError> {
+        if let Some(snapshot) = &self.snapshot {
+            load_within(disk, snapshot, self.max_record, &mut NullSink)?;
+        }
+        let after = self.snapshot.as_deref().and_then(zxid_of);
+        let logs = files::list_logs(disk, &self.layout)?;
+        let logs = log_chain::needed_after(&logs, after.unwrap_or(Zxid::ZERO));
+        let logs = &logs[..logs.partition_point(|log| log.zxid <= self.durable)];
+        let (mut last, mut is_growing) = (after.unwrap_or(Zxid::ZERO), false);
+        let walked = log_chain::walk(disk, logs, self.max_record, after, &mut |file, offset, seen| {
+            let Seen::New(txn) = seen else { return Ok(()) };
+            // The first transaction of an epoch follows any other, so only the record shows that an end is lost.
+            if let Some(end) = self.epoch_ends.iter().find(|end| last < **end && **end < txn.zxid()) {
+                return Err(StoreError::corrupt(
+                    file,
+                    offset,
+                    format!("the log before this one has lost {end}"),
+                ));
+            }
+            (last, is_growing) = (txn.zxid(), txn.zxid() > self.durable);
+            // Only an error ends a walk, and a slow reader might never reach the end of a busy log.
+            if is_growing { Err(StoreError::corrupt(file, offset, "not durable yet")) } else { Ok(()) }
+        });
+        if !is_growing && walked?.last < self.durable {
+            let file = logs.last().map_or(&self.layout.log_dir, |log| &log.path);
+            let what = format!("the log ends with {last}, and {} was durable", self.durable);
+            return Err(StoreError::refused(file, what));
+        }
+        Ok(())
+    }
+
     /// All faults, one text each, with its file.
     pub fn faults<D: Disk>(&self, disk: &D) -> Vec<String> {
         let checks = [
@@ -60,7 +114,7 @@ impl Claims {
     }
 
     fn epoch<D: Disk>(&self, disk: &D, name: &str, expected: Epoch) -> Result<(), String> {
-        let file = self.dir.join(name);
+        let file = self.layout.in_snap_dir(name);
         let found = match read_epoch(disk, file.clone()).map_err(|error| error.to_string())? {
             EpochFile::Holds(epoch) if epoch == expected => return Ok(()),
             // Never written yet.

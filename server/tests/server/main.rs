@@ -30,6 +30,7 @@ mod reconfig;
 mod refusals;
 mod released;
 mod reload;
+mod scrub;
 mod standalone;
 mod tls;
 mod unusable_data;

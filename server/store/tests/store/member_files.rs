@@ -5,7 +5,7 @@ use std::path::Path;
 
 use zk_store::disk::{Disk, DiskFile};
 use zk_store::mem_disk::Survival;
-use zk_store::{MemDisk, MemberFiles};
+use zk_store::{MemDisk, MemberFiles, check_members_file};
 
 const ZOO_CFG: &str = "/conf/zoo.cfg";
 
@@ -42,14 +42,40 @@ fn found(disk: &MemDisk, beside: bool) -> (String, Option<String>) {
     let seen = |files: &MemberFiles<MemDisk>| files.seen().expect("readable");
     if !beside {
         let files = MemberFiles::in_data_dir(disk.clone(), zoo_cfg, data);
-        let newest = files.newest().expect("readable").map_or("old".to_owned(), |(_, text)| text);
+        let newest = files.newest().expect("readable").map_or("old".to_owned(), |(_, text)| members(&text));
         return (newest, seen(&files));
     }
     let files = MemberFiles::beside(disk.clone(), zoo_cfg);
     let text = read(disk, ZOO_CFG).expect("zoo.cfg");
     let pointer = text.trim().strip_prefix("dynamicConfigFile=");
     let committed = pointer.map_or("old".to_owned(), |path| read(disk, path).expect("what is pointed to"));
-    (committed, seen(&files))
+    (members(&committed), seen(&files))
+}
+
+/// A text without its comments.
+fn members(text: &str) -> String {
+    text.lines().filter(|line| !line.starts_with('#')).collect()
+}
+
+/// Fault: a member whose file ended after one server led an ensemble of its own.
+#[test]
+fn a_file_that_is_cut_is_refused_and_an_edited_one_is_not() {
+    let disk = disk();
+    let files = MemberFiles::in_data_dir(disk, Path::new(ZOO_CFG), Path::new("/data"));
+    files.write_committed(1, "server.1=a\nserver.2=b", point, |_| true).expect("written");
+    let (_, text) = files.newest().expect("readable").expect("a file");
+    for cut in (0..text.len()).map(|end| &text[..end]) {
+        let is_harmless = ["", "server.1=aserver.2=b"].contains(&&*members(cut));
+        assert!(is_harmless || check_members_file(cut).is_err(), "{cut}");
+    }
+    for edited in [
+        text.replace("server.2=b\n", ""),
+        text.replace('\n', "\r\n"),
+        text + "server.3=c",
+        "server.1=a".to_owned(),
+    ] {
+        assert_eq!(check_members_file(&edited), Ok(()), "{edited}");
+    }
 }
 
 #[test]
@@ -94,12 +120,18 @@ fn names_are_upstreams_and_the_original_is_kept() {
     let files = MemberFiles::beside(disk.clone(), Path::new(ZOO_CFG));
     files.write_committed(0x1_0000_0000, "one", point, |_| false).expect("written");
     files.write_committed(0x1_0000_0004, "two", point, |_| false).expect("written");
-    assert_eq!(read(&disk, "/conf/zoo.cfg.dynamic.100000000").as_deref(), Some("one"));
+    assert_eq!(
+        read(&disk, "/conf/zoo.cfg.dynamic.100000000").map(|text| members(&text)).as_deref(),
+        Some("one")
+    );
     assert_eq!(read(&disk, ZOO_CFG).as_deref(), Some("dynamicConfigFile=/conf/zoo.cfg.dynamic.100000004\n"));
     assert_eq!(read(&disk, "/conf/zoo.cfg.bak").as_deref(), Some("tickTime=1\nserver.1=a\n"));
     let mounted = MemberFiles::in_data_dir(disk.clone(), Path::new(ZOO_CFG), Path::new("/data"));
     mounted.write_committed(9, "nine", point, |_| false).expect("written");
     mounted.write_committed(10, "ten", point, |_| false).expect("written");
-    assert_eq!(mounted.newest().expect("readable"), Some((10, "ten".to_owned())));
+    assert_eq!(
+        mounted.newest().expect("readable").map(|(version, text)| (version, members(&text))),
+        Some((10, "ten".to_owned()))
+    );
     assert_eq!(read(&disk, "/data/zoo.cfg.dynamic.9"), None, "older ones are of no use there");
 }

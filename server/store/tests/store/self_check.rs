@@ -61,3 +61,44 @@ fn whatever_is_not_where_memory_says_is_named_with_its_file() {
     disk.remove(Path::new("/data/version-2/snapshot.0")).expect("remove");
     assert!(faults(&disk, &store)[2].contains("snapshot.0"));
 }
+
+/// The oracle is a start on the same files: the scrub must report exactly the damage after which that lacks data or a snapshot.
+#[test]
+fn the_scrub_finds_each_damage_that_a_start_would_find() {
+    let build = || {
+        let disk = MemDisk::new();
+        let (mut store, _) = recovered(&disk);
+        snapshot(&mut store, Zxid::ZERO);
+        log(&mut store, 1, 1..=3);
+        store.roll().expect("roll");
+        log(&mut store, 1, 4..=6);
+        snapshot(&mut store, zxid(1, 5));
+        store.roll().expect("roll");
+        log(&mut store, 2, 1..=3);
+        (disk, store)
+    };
+    let (disk, mut store) = build();
+    append(&mut store, zxid(2, 4));
+    assert_eq!(store.claims().expect("recovered").scrub(&disk), None);
+    let mut found = 0;
+    for name in ["log.100000001", "log.100000004", "log.200000001", "snapshot.0", "snapshot.100000005"] {
+        let path = format!("/data/version-2/{name}");
+        for (offset, bytes) in
+            (0..400).step_by(7).flat_map(|offset| [(offset, &[0xff][..]), (offset, &[0; 64])])
+        {
+            let (disk, store) = build();
+            if offset + 64 > disk.open(Path::new(&path), false).expect(name).size().expect("size") {
+                continue;
+            }
+            overwrite(&disk, &path, offset, bytes);
+            let fault = store.claims().expect("recovered").scrub(&disk);
+            let start = Store::open(disk, config()).recover(|| zk_store::NullSink);
+            let is_whole = start.is_ok_and(|start| {
+                (start.snapshot_zxid, start.last_logged) == (Some(zxid(1, 5)), zxid(2, 3))
+            });
+            assert_eq!(fault.is_none(), is_whole, "{name} at {offset}: {fault:?}");
+            found += usize::from(!is_whole);
+        }
+    }
+    assert!(found > 100, "{found}");
+}
