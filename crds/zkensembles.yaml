@@ -4731,6 +4731,10 @@ spec:
                 description: What the operator is working on, in one word. Empty if there is nothing to do.
                 nullable: true
                 type: string
+              awaitedZxid:
+                description: The last committed zxid, while no member with a leader has shown it.
+                nullable: true
+                type: string
               backup:
                 description: What the backups hold.
                 nullable: true
@@ -5001,6 +5005,19 @@ spec:
                 description: Name of the member that leads.
                 nullable: true
                 type: string
+              lostWrites:
+                description: A loss of committed writes that no user has acknowledged.
+                nullable: true
+                properties:
+                  committed:
+                    default: ""
+                    description: The last committed zxid that the operator had seen.
+                    type: string
+                  found:
+                    default: ""
+                    description: The last zxid of the quorum afterwards.
+                    type: string
+                type: object
               members:
                 default: []
                 description: One entry for each member, in the order of their ids.

@@ -86,6 +86,8 @@ pub enum Reason {
     GateClosed,
     /// A member keeps a history that its leader never had. Acknowledged writes may be lost.
     HistoryKept,
+    /// The members have gone back to a state before writes that they had committed.
+    WritesLost,
     /// This version of the operator cannot read the resource.
     Invalid,
     /// `spec.replicas` is even, or not from 1 to 7.

@@ -46,8 +46,8 @@ pub use spec::{
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    ConfigurationStatus, ElectionStatus, HandoverStatus, MemberStatus, RequestState, RequestStatus,
-    RolloutStatus, VolumesStatus, ZkEnsembleStatus,
+    ConfigurationStatus, ElectionStatus, HandoverStatus, LostWrites, MemberStatus, RequestState,
+    RequestStatus, RolloutStatus, VolumesStatus, ZkEnsembleStatus,
 };
 pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};
@@ -58,6 +58,8 @@ pub const RESTARTED_AT: &str = "zkensemble.dev/restartedAt";
 pub const KUBECTL_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// Annotation that stops all steps of the operator for this ensemble while its value is `"true"`.
 pub const PAUSE: &str = "zkensemble.dev/pause";
+/// Annotation with `status.lostWrites.committed`. It ends the condition and the alert for that loss.
+pub const ACKNOWLEDGE: &str = "zkensemble.dev/acknowledge-loss";
 /// Annotation with a revision. A supervised rollout to that revision may restart the leader.
 pub const APPROVE: &str = "zkensemble.dev/approve-rollout";
 /// Annotation with a JSON list of member ids, such as `[2]`. These members take no part until they are removed from the

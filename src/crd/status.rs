@@ -38,6 +38,12 @@ pub struct ZkEnsembleStatus {
     /// The leader's last committed zxid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zxid: Option<String>,
+    /// The last committed zxid, while no member with a leader has shown it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited_zxid: Option<String>,
+    /// A loss of committed writes that no user has acknowledged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_writes: Option<LostWrites>,
     /// Members whose data differs from the majority's at the same zxid.
     pub divergent: i32,
     /// Used share of the fullest disk.
@@ -108,6 +114,16 @@ pub struct VolumesStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub log: Option<String>,
+}
+
+/// A quorum served without a transaction that the ensemble had committed.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LostWrites {
+    /// The last committed zxid that the operator had seen.
+    pub committed: String,
+    /// The last zxid of the quorum afterwards.
+    pub found: String,
 }
 
 /// A committed configuration.

@@ -271,6 +271,11 @@ const SHOWN: &[Shown] = &[
         help: "Members whose data differs from that of a majority",
         samples: |known| one(known.status.divergent),
     },
+    Shown {
+        name: "zk_ensemble_writes_lost",
+        help: "1 from a loss of committed writes until a user acknowledges it",
+        samples: |known| one(i32::from(known.status.lost_writes.is_some())),
+    },
     Shown { name: "zk_ensemble_rollout_phase", help: "1 for the rollout's present phase", samples: phases },
     Shown { name: "zk_ensemble_member_up", help: "Whether the member answers", samples: ups },
     Shown { name: "zk_ensemble_member_lag_zxids", help: "Transactions behind the leader", samples: lags },

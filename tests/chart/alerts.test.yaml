@@ -57,6 +57,23 @@ tests:
               description: The server writes its data again from memory. Its disk may be failing.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
 
+  - name: WritesLost
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_writes_lost{namespace="prod", ensemble="zoo"}'
+        values: '0 1'
+    alert_rule_test:
+      - alertname: WritesLost
+        eval_time: 0m
+      - alertname: WritesLost
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo has lost committed writes.
+              description: A quorum serves a state from before writes that the operator saw committed.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
+
   - name: HistoryKept
     interval: 1m
     input_series:

@@ -176,7 +176,7 @@ def no_majority_agrees(site):
             wait_state(zoo, pod, "in doubt")
         page.expect("DigestMismatch", "zk status", "until other members confirm their data")
         page.expect("DigestMismatch", "grep", "zxid=", POD=wrong)
-        page.expect("MembersDivergent", "zk check", "digests:", "last zxid", POD=wrong)
+        page.expect("MembersDivergent", "zk check", "digest mismatch", POD=wrong, code=1)
         page.expect("Runbook", "describe zke", "DataInDoubt", "Events:")
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
@@ -187,6 +187,7 @@ def no_majority_agrees(site):
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
         page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
+        page.expect("WritesLost", "zk status", "Degraded")
         page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
 
 

@@ -376,6 +376,17 @@ fn an_outvoted_member_is_named_and_repaired_and_the_status_keeps_the_time() {
     assert_eq!(times, [false, false, true]);
 }
 
+/// Fault: the condition named an outvoted member, and not the command that repairs it.
+#[test]
+fn a_manual_policy_gives_the_command_for_an_outvoted_member() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.outvote(MemberId(3));
+    let planned = fake.run(20);
+    let (_, _, message) = told(&planned, ConditionType::MembersConsistent);
+    assert!(message.contains("resync zoo 3") && fake.acts().is_empty(), "{message}");
+}
+
 #[test]
 fn members_in_doubt_wait_until_a_user_names_the_one_that_leads() {
     let mut fake = Fake::settled(ensemble(3, 0));
@@ -392,4 +403,31 @@ fn members_in_doubt_wait_until_a_user_names_the_one_that_leads() {
     fake.annotate(LEAD, &format!("2@{}", fake.now));
     fake.run(5);
     assert_eq!(fake.acts(), ["trust member 2"]);
+}
+
+/// Fault: all volumes went back to older copies, and the status said `Ready`.
+#[test]
+fn a_quorum_that_went_back_degrades_the_ensemble_until_the_user_acknowledges_it() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let committed = fake.run(1).status.zxid.expect("a leader");
+    let mut lie = |ids: &[u64], lie| {
+        ids.iter().for_each(|id| fake.member(*id).lie = lie);
+        fake.run(1).status
+    };
+    lie(&[1, 2, 3], Some(|facts| (facts.synced, facts.role) = (false, zk_plan::Role::Looking)));
+    let older: Option<fn(&mut zk_plan::MemberFacts)> =
+        Some(|facts| (facts.zxid_logged, facts.zxid_committed) = (zk_plan::Zxid(1), zk_plan::Zxid(1)));
+    assert_eq!(lie(&[1], older).lost_writes, None, "one member is no quorum");
+    assert!(lie(&[2], older).lost_writes.is_some_and(|lost| lost.committed == committed));
+    lie(&[1, 2, 3], None);
+    let planned = fake.run(3);
+    let (status, reason, message) = told(&planned, ConditionType::Degraded);
+    assert_eq!((status, reason), ("True", "WritesLost"));
+    assert!(message.ends_with(&format!("acknowledge-loss={committed}")), "{message}");
+    let events = zk_plan::status::events::Announced::default().news(&planned.status, fake.now);
+    assert!(events.iter().any(|event| event.warning && event.reason == "WritesLost"), "{events:?}");
+    fake.annotate(zk_crd::ACKNOWLEDGE, "0x1");
+    assert!(fake.run(1).status.is_true(ConditionType::Degraded), "another loss");
+    fake.annotate(zk_crd::ACKNOWLEDGE, &committed);
+    assert!(!fake.run(1).status.is_true(ConditionType::Degraded));
 }

@@ -41,6 +41,15 @@ groups:
           description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
 
+      - alert: WritesLost
+        expr: max by (namespace, ensemble) (zk_ensemble_writes_lost) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has lost committed writes.
+          description: A quorum serves a state from before writes that the operator saw committed.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
+
       - alert: DigestMismatch
         # Only a restart resets the count. So the condition decides when the alert ends.
         expr: |

@@ -2,10 +2,10 @@
 //! outlasts its cause. Only the transition times come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, PAUSE, Phase, Reason, ZkEnsembleStatus};
+use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
-use super::{memory, spread};
+use super::{lost_writes, memory, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
@@ -27,7 +27,7 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
         ready(scene, &down, &scale),
         available(scene),
         progressing(scene.rollout),
-        degraded(scene, &down),
+        degraded(scene, &down, status.lost_writes.as_ref()),
         synced(view),
         reachable(view),
         consistent(scene, decision),
@@ -112,13 +112,15 @@ fn progressing(rollout: &Rollout) -> Verdict {
     (ConditionType::Progressing, Some(holds), reason, rollout.message.clone())
 }
 
-fn degraded(scene: &Scene<'_>, down: &[u64]) -> Verdict {
+fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdict {
     let view = scene.view;
     let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
     let (holds, reason, text) = if let Some(trouble) = scene.found.trouble() {
         (true, inconsistency(scene.found), trouble)
     } else if let Some(text) = kept_history(view) {
         (true, Reason::HistoryKept, text)
+    } else if let Some(lost) = lost {
+        (true, Reason::WritesLost, lost_writes::describe(lost))
     } else if let Some(error) = failed {
         (true, Reason::ResyncFailed, error)
     } else if scene.rollout.phase == Phase::Stalled {
@@ -183,7 +185,9 @@ fn consistent(scene: &Scene<'_>, decision: &Decision) -> Verdict {
     let copying = scene.view.all().find(|seat| seat.facts().is_some_and(in_resync));
     let copying =
         copying.map(|seat| (Reason::Resyncing, format!("member {} takes over the leader's data", seat.id)));
-    let waits = decision.waits(Concern::Divergence).map(str::to_owned);
+    // An outvoted member cannot use its data, so its resync is a repair of files.
+    let repair = decision.waits(Concern::Files).filter(|_| !scene.found.wrong().is_empty());
+    let waits = decision.waits(Concern::Divergence).or(repair).map(str::to_owned);
     let trouble = trouble.or(copying).map(|found| and(found, waits));
     of_all(ConditionType::MembersConsistent, scene.view, trouble, "no difference at any zxid members share")
 }

@@ -80,6 +80,10 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
     let conditions = TOLD.into_iter().filter_map(|kind| status.condition(kind));
     let mut all: Vec<_> =
         conditions.map(|found| (found.type_.clone(), of_condition(found, status, now))).collect();
+    let loss = |found: &&Condition| found.because(Reason::HistoryKept) || found.because(Reason::WritesLost);
+    if let Some(found) = status.condition(ConditionType::Degraded).filter(loss) {
+        all.push((found.type_.clone(), notice(true, &found.reason, found.message.clone(), &found.message)));
+    }
     for request in &status.requests {
         let (warning, reason) = match request.state {
             RequestState::Waiting | RequestState::UnderWay => (false, "RequestOpen"),

@@ -6,6 +6,7 @@ pub mod backup_health;
 mod conditions;
 mod elections;
 pub mod events;
+mod lost_writes;
 mod memory;
 mod migration_status;
 mod requests;
@@ -54,6 +55,8 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
         zxid: leader.map(|facts| facts.zxid_committed.to_string()),
+        awaited_zxid: None,
+        lost_writes: None,
         divergent: i32::try_from(found.wrong().len()).unwrap_or(i32::MAX),
         disk: view.seats.iter().filter_map(used).max().map(percent),
         memory: view.seats.iter().filter_map(memory::used).max().map(percent),
@@ -74,6 +77,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         conditions: Vec::new(),
         members: view.all().map(|seat| member(scene, seat, steps, &old)).collect(),
     };
+    lost_writes::remember(scene, &old, &mut status);
     set_conditions(scene, decision, &mut status);
     if observed.migrates(ensemble) {
         migration_status::describe(scene, &mut status);

@@ -467,6 +467,13 @@ impl Fake {
         if observed.membership.is_some() {
             self.recorded = Some(planned.membership.clone());
         }
+        let is_new = self.ensemble.status.as_ref().is_none_or(|old| old.lost_writes.is_none());
+        let has_cause = self.members.values().any(|member| member.lie.is_some());
+        assert!(
+            planned.status.lost_writes.is_none() || !is_new || has_cause,
+            "a false alarm of lost writes\n{}",
+            self.picture()
+        );
         self.ensemble.status = Some(planned.status.clone());
         planned
     }
