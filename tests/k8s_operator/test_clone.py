@@ -1,7 +1,5 @@
 """Copies of the volumes, as a restore drill with volume snapshots makes them."""
 
-import contextlib
-
 from zkharness.clients import client
 from zkharness.kubernetes import machine
 from zkharness.resources import ZkEnsemble
@@ -13,7 +11,7 @@ PODS = range(3)
 
 def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
     """Fault: the copy dialled the original under the same ids, and split it into two leaders that both committed."""
-    zoo, copy = ZkEnsemble(namespace).apply(), ZkEnsemble(namespace, "copy").apply()
+    zoo, copy = ZkEnsemble(namespace).apply(), ZkEnsemble(namespace, "copy", storage={"reclaimPolicy": "Retain"}).apply()
     zoo.wait_rolled_out()
     copy.wait_rolled_out()
     with client(zoo.address()) as zk:
@@ -21,20 +19,17 @@ def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
     zoo.served_by("zoo-0", "/both")
     archives = [Volume(namespace, f"zoo-{pod}").shell("tar -C .. -cz --exclude='*.sock' . | base64 -w0") for pod in PODS]
     volumes = [Volume(namespace, f"copy-{pod}") for pod in PODS]
-    namespace.zk("pause", "copy")
-    with contextlib.ExitStack() as stack:
-        for volume in volumes:
-            stack.enter_context(volume.offline())
-        for volume, archive in zip(volumes, archives, strict=True):
-            machine("exec", volume.node, "sh", "-ec", f"cd {volume.data}/..; rm -rf ./*; echo {archive} | base64 -d | tar -xz")
-    namespace.zk("resume", "copy")
-    copy.wait_rolled_out()
+    copy.delete()
+    for volume, archive in zip(volumes, archives, strict=True):
+        machine("exec", volume.node, "sh", "-ec", f"cd {volume.data}/..; rm -rf ./*; echo {archive} | base64 -d | tar -xz")
+    copy.apply().wait_rolled_out()
 
     def config(ensemble):
         with client(ensemble.address()) as zk:
             return zk.get("/zookeeper/config")[0].decode()
 
     wait_until(lambda: "zoo" not in config(copy), 60, "the copy has its own host names", pause_s=0.5)
+    assert config(copy).partition("version=")[2] != config(zoo).partition("version=")[2], "a reconfiguration has stored them"
     zoo.kill("zoo-0")
     for ensemble in (zoo, copy):
         with client(ensemble.wait_rolled_out().address()) as zk:

@@ -61,8 +61,8 @@ pub struct Space {
     pub critical: Option<u64>,
     /// `autopurge.snapRetainCount`.
     pub retain: u64,
-    /// A file that a start needs is damaged.
-    pub is_damaged: bool,
+    /// For how many periods of the scrub a file that a start needs has been damaged. Each allows one repair.
+    pub damaged_periods: u64,
 }
 
 /// What the space allows a tree of a given size.
@@ -131,7 +131,7 @@ impl Space {
         let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
         let left = (self.critical_of(self.snapshots) / LEFT_TO_LOG).min(missing);
         let fits = missing.saturating_add(left) <= self.snapshots.free;
-        let repairs = if self.is_damaged { REPAIRS } else { 0 };
+        let repairs = self.damaged_periods.saturating_mul(REPAIRS);
         if self.low_of(self.logs) == 0 {
             return Budget { fits, renewals: repairs, ..Budget::UNKNOWN };
         }
@@ -149,7 +149,7 @@ impl Space {
         let long_logs = self.log_bytes / renewals / 2 > shortest;
         let large_snapshots = self.snapshot_bytes / kept > snapshot.saturating_add(shortest);
         let gains = is_low(self.logs) && long_logs || is_low(self.snapshots) && large_snapshots;
-        Budget { log, fits, renewals: if gains { renewals } else { repairs } }
+        Budget { log, fits, renewals: repairs.max(if gains { renewals } else { 0 }) }
     }
 
     /// Each volume, and the free space below which a purge begins. The next snapshot must fit above the low space.
@@ -188,7 +188,7 @@ mod tests {
             low: None,
             critical: None,
             retain: 3,
-            is_damaged: false,
+            damaged_periods: 0,
         }
     }
 

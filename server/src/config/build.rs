@@ -159,11 +159,13 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         recall_members(settings, files, &mut members);
     }
     let committed = members.as_ref().map(|members| &*members.committed);
+    let home = written.as_ref().and_then(Home::of);
     let standalone_enabled = settings.flag("standaloneEnabled", true);
     let distributed = is_distributed(settings, committed, standalone_enabled);
     let named = given.or_else(|| read_my_id(settings, &storage.data_dir, sources.my_id, distributed));
     let my_id = named.unwrap_or(ServerId(1));
-    let own_line = committed.and_then(|members| members.line(my_id).cloned());
+    let adopted = committed.and_then(|members| home.as_ref()?.adopt(members, my_id));
+    let own_line = adopted.as_ref().or(committed).and_then(|members| members.line(my_id).cloned());
     let initial_line = written.as_ref().and_then(|members| members.line(my_id).cloned());
     if distributed
         && named.is_some()
@@ -181,7 +183,8 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let net = read_net(settings, tick_ms, init_limit);
     let protection = read_protection(settings, distributed);
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());
-    let ensemble = members.as_ref().map(|members| Membership::clone(&members.committed));
+    let ensemble =
+        members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client);
     check_id(settings, my_id, &peer.rules);
     settings.choice("electionAlg", 3, &[("3", 3)]);
@@ -190,7 +193,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         my_id,
         ensemble,
         own_line: own_line.filter(|_| distributed),
-        home: written.as_ref().and_then(Home::of),
+        home,
         following: None,
         peer,
         storage,

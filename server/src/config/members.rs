@@ -154,16 +154,17 @@ pub(super) fn find(
     let version = |members: Option<&Membership>| members.map_or(0, |members| members.version);
     if !files.are_beside_zoo_cfg() {
         let newest = files.newest().map_err(|error| error.to_string());
-        let newest = newest.and_then(|newest| match newest {
-            Some((version, text)) => {
-                let read = check_members_file(&text).and_then(|()| Membership::parse(&text));
-                let read = read.map(|members| Some(members.with_version(version)));
-                read.map_err(|why| format!("{}: {why}", files.path_of(version).display()))
-            }
-            None => Ok(None),
-        });
+        let newest =
+            newest.and_then(|newest| match newest.filter(|(newest, _)| *newest > version(present)) {
+                Some((version, text)) => {
+                    let read = check_members_file(&text).and_then(|()| Membership::parse(&text));
+                    let read = read.map(|members| Some(members.with_version(version)));
+                    read.map_err(|why| format!("{}: {why}", files.path_of(version).display()))
+                }
+                None => Ok(None),
+            });
         match newest {
-            Ok(newest) => found.committed = newest.filter(|newest| newest.version > version(present)),
+            Ok(newest) => found.committed = newest,
             Err(why) => settings.error(settings.place("dataDir"), why),
         }
     }

@@ -107,7 +107,7 @@ impl DiskMonitor {
             low: self.config.disk_low,
             critical: self.config.disk_critical,
             retain: self.live.get().snap_retain_count as u64,
-            is_damaged: self.scrub.is_damaged(),
+            damaged_periods: self.scrub.damaged_periods(),
         }
     }
 

@@ -22,22 +22,30 @@ const BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// How often the thread looks for new files while one is damaged.
 const REPAIR_POLL: Duration = Duration::from_millis(200);
 
-/// The damage that the last scrub found, and the files that it read.
+/// What the last scrub has found.
 #[derive(Default)]
-pub(super) struct Scrub(Mutex<Option<(String, Claims)>>);
+pub(super) struct Scrub(Mutex<Option<Finding>>);
+
+struct Finding {
+    fault: String,
+    /// The files that the scrub has read.
+    read: Claims,
+    /// Periods since the first finding, with the present one.
+    periods: u64,
+}
 
 impl Scrub {
-    /// True from a finding until a scrub finds nothing.
-    pub(super) fn is_damaged(&self) -> bool {
-        self.0.lock().is_some()
+    /// Above 0 from a finding until a scrub finds nothing.
+    pub(super) fn damaged_periods(&self) -> u64 {
+        self.0.lock().as_ref().map_or(0, |found| found.periods)
     }
 
     /// The finding, unless newer files may have repaired it.
     pub(super) fn fault(&self, now: &Claims) -> Option<String> {
-        self.0.lock().as_ref().filter(|(_, read)| read.starts_like(now)).map(|(fault, _)| fault.clone())
+        self.0.lock().as_ref().filter(|found| found.read.starts_like(now)).map(|found| found.fault.clone())
     }
 
-    /// Runs for ever. It calls `changed` when [`Self::is_damaged`] has changed.
+    /// Runs for ever. It calls `changed` when [`Self::damaged_periods`] has changed.
     pub(super) fn run(
         &self,
         check_interval: Duration,
@@ -48,29 +56,33 @@ impl Scrub {
         let period = check_interval * CHECKS_PER_SCRUB;
         let mut last = Instant::now();
         loop {
-            sleep(if self.is_damaged() { REPAIR_POLL } else { period });
-            let Some(claims) = storage.claims() else { continue };
-            if self.fault(&claims).is_some() && last.elapsed() < period {
+            let before = self.damaged_periods();
+            sleep(if before > 0 { REPAIR_POLL } else { period });
+            let Some(read) = storage.claims() else { continue };
+            // Within a period, only new files are a reason to read again.
+            let is_due = last.elapsed() >= period;
+            if !is_due && self.fault(&read).is_some() {
                 continue;
             }
-            let fault = claims.scrub(&SlowDisk);
-            last = Instant::now();
-            let is_confirmed = || {
-                storage.claims().is_some_and(|now| now.starts_like(&claims) && now.scrub(&SlowDisk) == fault)
-            };
-            if fault.is_some() && !is_confirmed() {
+            let fault = read.scrub(&SlowDisk);
+            last = if is_due { Instant::now() } else { last };
+            let repeats = |now: Claims| now.starts_like(&read) && now.scrub(&SlowDisk) == fault;
+            if fault.is_some() && !storage.claims().is_some_and(repeats) {
                 continue;
             }
-            let before = std::mem::replace(&mut *self.0.lock(), fault.clone().map(|fault| (fault, claims)));
-            match (before, fault) {
-                (None, Some(fault)) => {
+            match &fault {
+                Some(fault) if before == 0 => {
                     error!(fault, "scrub: a file is damaged, so this member writes its data again");
                     status.count_scrub_fault();
                 }
-                (Some(_), None) => info!("scrub: a start needs no damaged file any more"),
-                _ => continue,
+                None if before > 0 => info!("scrub: a start needs no damaged file any more"),
+                _ => {}
             }
-            changed();
+            let periods = (before + u64::from(is_due)).max(1);
+            *self.0.lock() = fault.map(|fault| Finding { fault, read, periods });
+            if self.damaged_periods() != before {
+                changed();
+            }
         }
     }
 }

@@ -20,6 +20,10 @@ const MAX_TEXT: u64 = 1 << 20;
 const FIRST_LINE: &str = "# This file is complete only with the line \"# end\".\n";
 const LAST_LINE: &str = "# end";
 
+fn marked(text: &str) -> String {
+    format!("{FIRST_LINE}{}\n{LAST_LINE}\n", text.trim_end())
+}
+
 /// Refuses a file that [`MemberFiles::write_committed`] wrote and that has lost its end.
 ///
 /// # Errors
@@ -103,7 +107,7 @@ impl<D: Disk> MemberFiles<D> {
         supersedes: impl FnOnce(&str) -> bool,
     ) -> Result<(), StoreError> {
         let path = self.path_of(version);
-        files::write_small(&self.disk, &path, &format!("{FIRST_LINE}{text}\n{LAST_LINE}\n"))?;
+        files::write_small(&self.disk, &path, &marked(text))?;
         if self.points {
             self.point_to(&path, edit)?;
         } else {
@@ -113,6 +117,16 @@ impl<D: Disk> MemberFiles<D> {
             Some(seen) if supersedes(&seen) => self.write_seen(None),
             _ => Ok(()),
         }
+    }
+
+    /// Adds the two comments to the file of `version`, if a Java server or an earlier release wrote it.
+    ///
+    /// # Errors
+    /// As [`Self::write_seen`].
+    pub fn mark(&self, version: i64) -> Result<(), StoreError> {
+        let path = self.path_of(version);
+        let unmarked = self.read(&path)?.filter(|text| !text.starts_with(FIRST_LINE.trim_end()));
+        unmarked.map_or(Ok(()), |text| files::write_small(&self.disk, &path, &marked(&text)))
     }
 
     /// The original of a file that was written by a person is kept (upstream `backupOldConfig`).

@@ -11,7 +11,7 @@ use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::log_chain::{self, Seen};
+use crate::log_chain::{self, Seen, TornTail};
 use crate::log_reader::{LogReader, Next, Opened};
 use crate::log_tail::LogTail;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, parse_snapshot};
@@ -94,7 +94,14 @@ impl Claims {
             // Only an error ends a walk, and a slow reader might never reach the end of a busy log.
             if is_growing { Err(StoreError::corrupt(file, offset, "not durable yet")) } else { Ok(()) }
         });
-        if !is_growing && walked?.last < self.durable {
+        if is_growing {
+            return Ok(());
+        }
+        // A snapshot may cover the damaged end of the last log. A start still refuses it once a new epoch follows.
+        if let Some(TornTail { file, offset, what, .. }) = walked?.torn {
+            return Err(StoreError::Corrupt { file, offset, what });
+        }
+        if last < self.durable {
             let file = logs.last().map_or(&self.layout.log_dir, |log| &log.path);
             let what = format!("the log ends with {last}, and {} was durable", self.durable);
             return Err(StoreError::refused(file, what));

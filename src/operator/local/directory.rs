@@ -86,22 +86,21 @@ impl Root {
     /// The newest committed configuration on a member's disk. Each member writes it beside its `zoo.cfg`, with the
     /// version in the file name.
     fn committed(&self, name: &str) -> anyhow::Result<Option<Membership>> {
-        let mut newest: Option<(i64, PathBuf)> = None;
+        let mut found = Vec::new();
         for member in self.member_directories(name)? {
             for entry in fs::read_dir(&member).with_context(|| format!("cannot read {}", member.display()))? {
                 let path = entry?.path();
-                let file = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                let file = path.file_name().unwrap_or_default().to_string_lossy();
                 let version = file.strip_prefix("zoo.cfg.dynamic.");
-                let version = version.and_then(|hex| i64::from_str_radix(hex, 16).ok());
-                if let Some(version) =
-                    version.filter(|version| newest.as_ref().is_none_or(|(old, _)| version > old))
-                {
-                    newest = Some((version, path));
+                if let Some(version) = version.and_then(|hex| i64::from_str_radix(hex, 16).ok()) {
+                    found.push((version, fs::metadata(&path)?.len(), path));
                 }
             }
         }
-        let Some((version, path)) = newest else { return Ok(None) };
+        // Of the files of one version, a shorter one may be cut.
+        let Some((version, _, path)) = found.into_iter().max() else { return Ok(None) };
         let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        zk_store::check_members_file(&text).map_err(|why| anyhow::anyhow!("{}: {why}", path.display()))?;
         let read = Membership::read(&text, Zxid(version));
         if read.voters.is_empty() {
             bail!("{} names no voter", path.display());

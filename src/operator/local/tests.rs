@@ -113,6 +113,8 @@ fn the_newest_members_are_those_that_any_of_them_has_on_disk() {
     let at = |name: &str| place.directory.path().join(format!("{NAME}-2")).join(name);
     let lines = "server.1=a:1:2:participant;127.0.0.1:3\nserver.101=a:4:5:observer;127.0.0.1:6\n";
     fs::write(at("zoo.cfg.dynamic.10000000a"), lines).expect("a committed configuration");
+    let of_first = place.directory.path().join(format!("{NAME}-1/zoo.cfg.dynamic.10000000a"));
+    fs::write(of_first, lines.lines().next().expect("a line")).expect("a copy that is cut");
     fs::write(at("zoo.cfg.dynamic.100000009"), "server.3=a:1:2:participant").expect("an older one");
     fs::write(at("zoo.cfg.dynamic.next"), "server.9=a:1:2:participant").expect("a proposed one");
     let mut found = place.root.membership(NAME).expect("readable").expect("members");

@@ -23,7 +23,7 @@ fn with_held_append() -> (World, SessionId, i32) {
         low: None,
         critical: None,
         retain: 3,
-        is_damaged: false,
+        damaged_periods: 0,
     };
     world.input(1, Input::Space(Box::new(space)));
     let session = world.create_session(1);

@@ -58,6 +58,6 @@ fn measure(disk: &SimDisk, total: u64) -> Space {
         low: None,
         critical: None,
         retain: MIN_RETAIN as u64,
-        is_damaged: false,
+        damaged_periods: 0,
     }
 }

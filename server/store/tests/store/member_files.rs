@@ -61,9 +61,14 @@ fn members(text: &str) -> String {
 #[test]
 fn a_file_that_is_cut_is_refused_and_an_edited_one_is_not() {
     let disk = disk();
-    let files = MemberFiles::in_data_dir(disk, Path::new(ZOO_CFG), Path::new("/data"));
+    let files = MemberFiles::in_data_dir(disk.clone(), Path::new(ZOO_CFG), Path::new("/data"));
     files.write_committed(1, "server.1=a\nserver.2=b", point, |_| true).expect("written");
     let (_, text) = files.newest().expect("readable").expect("a file");
+    write(&disk, "/data/zoo.cfg.dynamic.2", "server.1=a\nserver.2=b");
+    for _ in 0..2 {
+        files.mark(2).expect("marked");
+        assert_eq!(files.newest().expect("readable"), Some((2, text.clone())), "the file of a Java server");
+    }
     for cut in (0..text.len()).map(|end| &text[..end]) {
         let is_harmless = ["", "server.1=aserver.2=b"].contains(&&*members(cut));
         assert!(is_harmless || check_members_file(cut).is_err(), "{cut}");

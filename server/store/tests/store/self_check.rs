@@ -62,7 +62,7 @@ fn whatever_is_not_where_memory_says_is_named_with_its_file() {
     assert!(faults(&disk, &store)[2].contains("snapshot.0"));
 }
 
-/// The oracle is a start on the same files: the scrub must report exactly the damage after which that lacks data or a snapshot.
+/// The oracle is a start on the same files: the scrub must report exactly the damage for which that fails, cuts a log or skips a snapshot.
 #[test]
 fn the_scrub_finds_each_damage_that_a_start_would_find() {
     let build = || {
@@ -94,11 +94,31 @@ fn the_scrub_finds_each_damage_that_a_start_would_find() {
             let fault = store.claims().expect("recovered").scrub(&disk);
             let start = Store::open(disk, config()).recover(|| zk_store::NullSink);
             let is_whole = start.is_ok_and(|start| {
-                (start.snapshot_zxid, start.last_logged) == (Some(zxid(1, 5)), zxid(2, 3))
+                let is_cut =
+                    start.repairs.iter().any(|repair| matches!(repair, zk_store::Repair::TornTailCut { .. }));
+                !is_cut && (start.snapshot_zxid, start.last_logged) == (Some(zxid(1, 5)), zxid(2, 3))
             });
             assert_eq!(fault.is_none(), is_whole, "{name} at {offset}: {fault:?}");
             found += usize::from(!is_whole);
         }
     }
     assert!(found > 100, "{found}");
+}
+
+/// Fault: the scrub passed when a snapshot covered the damaged log, and a start failed after the next election.
+#[test]
+fn a_damaged_log_counts_until_no_start_reads_it() {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    log(&mut store, 2, 1..=5);
+    let scrub = |store: &Store<MemDisk>| store.claims().expect("recovered").scrub(&disk);
+    overwrite(&disk, "/data/version-2/log.200000001", 16, &[0; 20]);
+    snapshot(&mut store, zxid(2, 5));
+    store.roll().expect("roll");
+    assert!(scrub(&store).is_some());
+    log(&mut store, 3, 1..=1);
+    assert!(scrub(&store).is_some());
+    snapshot(&mut store, zxid(3, 1));
+    assert_eq!(scrub(&store), None);
+    assert_eq!(recovered(&disk).1.last_logged, zxid(3, 1));
 }

@@ -67,10 +67,14 @@ impl Base {
         }
         let committed = &self.members.committed;
         let mut tree = self.shared.tree.write();
-        let known = tree.node(crate::tree::CONFIG_NODE).map_or(-1, |node| node.stat().mzxid);
+        let node = tree.node(crate::tree::CONFIG_NODE);
+        let known = node.map_or(-1, |node| node.stat().mzxid);
+        // The snapshot on a copied volume names the hosts of the original.
+        let shown = node.and_then(|node| Membership::from_bytes(node.data()?).ok());
+        let differs = shown.is_some_and(|shown| shown.version == committed.version && shown != **committed);
         // Without reconfig the node shows the configuration that this member was started with, whatever the snapshot
         // holds.
-        if known < committed.version || known <= 0 || !self.follows_reconfig() {
+        if known < committed.version || known <= 0 || differs || !self.follows_reconfig() {
             tree.init_config(committed.to_text().as_bytes(), committed.version, now.wall_ms);
         }
     }
