@@ -182,12 +182,13 @@ def no_majority_agrees(site):
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
         page.run("DigestMismatch", "zk lead", POD=right)
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
+        zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
         page.expect("HistoryKept", "zk status", "kept-")
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
         page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
-        page.expect("WritesLost", "zk status", "Degraded")
+        page.expect("WritesLost", "zk status", "degraded")
         page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
 
 

@@ -115,12 +115,14 @@ fn progressing(rollout: &Rollout) -> Verdict {
 fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdict {
     let view = scene.view;
     let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
-    let (holds, reason, text) = if let Some(trouble) = scene.found.trouble() {
+    let kept = kept_history(view).map(|text| (Reason::HistoryKept, text));
+    let loss = kept.or(lost.map(|lost| (Reason::WritesLost, lost_writes::describe(lost))));
+    // An old mismatch lasts until the next write, and must not hide a loss.
+    let is_urgent = loss.is_none() || inconsistency(scene.found) != Reason::MismatchSeen;
+    let (holds, reason, text) = if let Some(trouble) = scene.found.trouble().filter(|_| is_urgent) {
         (true, inconsistency(scene.found), trouble)
-    } else if let Some(text) = kept_history(view) {
-        (true, Reason::HistoryKept, text)
-    } else if let Some(lost) = lost {
-        (true, Reason::WritesLost, lost_writes::describe(lost))
+    } else if let Some((reason, text)) = loss {
+        (true, reason, text)
     } else if let Some(error) = failed {
         (true, Reason::ResyncFailed, error)
     } else if scene.rollout.phase == Phase::Stalled {
