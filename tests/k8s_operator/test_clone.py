@@ -1,5 +1,7 @@
 """Copies of the volumes, as a restore drill with volume snapshots makes them."""
 
+import contextlib
+
 from zkharness.clients import client
 from zkharness.kubernetes import machine
 from zkharness.resources import ZkEnsemble
@@ -7,6 +9,19 @@ from zkharness.servers import wait_until
 from zkharness.volumes import Volume
 
 PODS = range(3)
+
+
+def volumes_of(ensemble):
+    return [Volume(ensemble.namespace, f"{ensemble.name}-{pod}") for pod in PODS]
+
+
+def archives_of(volumes):
+    return [volume.shell("tar -C .. -cz --exclude='*.sock' . | base64 -w0") for volume in volumes]
+
+
+def restore(volumes, archives):
+    for volume, archive in zip(volumes, archives, strict=True):
+        machine("exec", volume.node, "sh", "-ec", f"cd {volume.data}/..; rm -rf ./*; echo {archive} | base64 -d | tar -xz")
 
 
 def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
@@ -17,11 +32,9 @@ def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
     with client(zoo.address()) as zk:
         zk.create("/both", b"copied")
     zoo.served_by("zoo-0", "/both")
-    archives = [Volume(namespace, f"zoo-{pod}").shell("tar -C .. -cz --exclude='*.sock' . | base64 -w0") for pod in PODS]
-    volumes = [Volume(namespace, f"copy-{pod}") for pod in PODS]
+    archives, volumes = archives_of(volumes_of(zoo)), volumes_of(copy)
     copy.delete()
-    for volume, archive in zip(volumes, archives, strict=True):
-        machine("exec", volume.node, "sh", "-ec", f"cd {volume.data}/..; rm -rf ./*; echo {archive} | base64 -d | tar -xz")
+    restore(volumes, archives)
     copy.apply().wait_rolled_out()
 
     def config(ensemble):
@@ -38,3 +51,22 @@ def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
         assert config(ensemble).count(f".{ensemble.name}-headless.") == 3
         for pod in (f"{ensemble.name}-{pod}" for pod in PODS):
             assert (ensemble.served_by(pod, "/both"), ensemble.served_by(pod, "/own")) == (b"copied", ensemble.name.encode())
+
+
+def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowledges_it(operator, namespace):
+    """Fault: acknowledged writes were lost, and the status said `Ready` and nothing else."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    volumes = volumes_of(zoo)
+    archives = archives_of(volumes)
+    with client(zoo.address()) as zk:
+        lost = zk.create("/lost", include_data=True)[1].czxid
+    wait_until(lambda: int(zoo.status()["zxid"], 16) >= lost, 90, "the status has the write", pause_s=0.5)
+    with contextlib.ExitStack() as stack:
+        restore([stack.enter_context(volume.offline()) for volume in volumes], archives)
+    message = zoo.wait_reason("Degraded", "WritesLost")
+    committed = zoo.status()["lostWrites"]["committed"]
+    assert message.endswith(f"acknowledge-loss={committed}")
+    wait_until(lambda: "WritesLost" in namespace.reasons("zoo"), 30, "the event", pause_s=0.5)
+    assert f'zk_ensemble_writes_lost{{namespace="{namespace.name}",ensemble="zoo"}} 1' in operator.get("/metrics")
+    zoo.annotate("acknowledge-loss", committed)
+    zoo.wait_reason("Degraded", "AsExpected")

@@ -28,6 +28,7 @@ NOT_RUN = {
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
+    'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
 }
 # `Volume.offline` cordons a node. Without this lock, one procedure can uncordon the node while another needs the cordon.
 CORDON = threading.Lock()

@@ -1,5 +1,5 @@
-//! Computes the conditions of the ensemble, each with a reason and a message. They follow from facts only, and none
-//! outlasts its cause. Only the transition times come from the last status.
+//! Computes the conditions of the ensemble, each with a reason and a message. They follow from facts, and end with
+//! their cause. Only the transition times and a loss of writes come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ZkEnsembleStatus};
