@@ -374,8 +374,20 @@ fn fence_without_a_request(ensemble: &ZkEnsemble, observed: &Observed, now: Time
     Plan { steps, ..plan(ensemble, observed, now) }
 }
 
+/// A leader of an earlier release has wrong data, and a member with a new disk copies it.
+fn wrong_data_spreads(fake: &mut Fake) {
+    (fake.compares, fake.member(1).store.data) = (false, 1);
+    fake.wipe(MemberId(2));
+    fake.wipe(MemberId(101));
+}
+
+fn copies_are_witnesses(observed: &mut Observed) {
+    all_facts(observed).for_each(|facts| facts.digest_mismatches = 0);
+}
+
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 17] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 18] = [
+    ("a copy is a second witness", Reads(copies_are_witnesses), "the last right copy", wrong_data_spreads),
     ("any follower takes over", Reads(no_member_lags), "has the longest log", follower_lags_at_the_handover),
     ("a member that lags settles", Reads(no_member_lags), SETTLED, new_member_lags),
     ("a pause is ignored", Decides(pause_is_ignored), "the rollout is paused", paused),

@@ -88,7 +88,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
     }
     let member = fake.members.get_mut(&random.pick(&ids)).expect("it exists");
     match random.below(8) {
-        0 | 1 => member.store.data = 1 + random.below(2),
+        0 | 1 => (member.store.data, member.store.is_copy) = (1 + random.below(2), false),
         2 => member.mismatches += 1,
         3 => member.store.disk_low = true,
         4 => member.store.disk_critical = true,
@@ -104,7 +104,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
 fn heal(fake: &mut Fake) {
     for member in fake.members.values_mut() {
         (member.store.data, member.mismatches, member.config_version) = (0, 0, 0);
-        (member.store.disk_low, member.store.disk_critical) = (false, false);
+        (member.store.disk_low, member.store.disk_critical, member.store.is_copy) = (false, false, false);
         (member.epoch_files_error, member.rotten, member.faults) = (None, false, Vec::new());
     }
     for store in fake.shelf.values_mut() {
@@ -212,6 +212,7 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
     fake.volumes.clear();
     fake.audits = true;
     fake.reloads = !seed.is_multiple_of(5);
+    fake.compares = seed % 4 != 3;
     if random.one_in(2) {
         give_volumes(&mut fake, &mut random);
     }

@@ -37,6 +37,14 @@ pub struct Consistency {
 /// For each digest of one zxid, the members that have it.
 type ByDigest<'a> = BTreeMap<&'a str, BTreeSet<MemberId>>;
 
+/// A server of an earlier release hands out its tree although it has seen a mismatch. The members that agree with it and have seen
+/// none may be its copies, and a copy is no second witness.
+fn may_be_copies(view: &View<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
+    let facts = || agreeing.iter().filter_map(|id| view.seat(*id)?.facts());
+    facts().any(|facts| facts.diverged.is_none() && facts.digest_mismatches > 0)
+        && facts().any(|facts| facts.digest_mismatches == 0)
+}
+
 impl Consistency {
     /// Compares digests of the same version at the same zxid, and includes the mismatches that members saw. A digest
     /// covers the whole tree, so a mismatch is over when the member has agreed with a majority after it.
@@ -72,7 +80,8 @@ impl Consistency {
         let voters = &view.membership.voters;
         let majority = |by_digest: &ByDigest<'_>| {
             let votes = |ids: &BTreeSet<MemberId>| ids.intersection(voters).count();
-            by_digest.values().find(|ids| votes(ids) >= view.membership.quorum()).cloned()
+            let is_decisive = |ids: &BTreeSet<MemberId>| by_digest.len() == 1 || !may_be_copies(view, ids);
+            by_digest.values().find(|ids| votes(ids) >= view.membership.quorum() && is_decisive(ids)).cloned()
         };
         // In the order of zxids, so that the highest one is kept.
         for ((zxid, _), by_digest) in &groups {
@@ -94,7 +103,8 @@ impl Consistency {
             let told: BTreeSet<MemberId> = by_digest.values().flatten().copied().collect();
             let most =
                 by_digest.values().map(|ids| ids.intersection(voters).count()).max().unwrap_or_default();
-            most + taking_part.difference(&told).count() >= view.membership.quorum()
+            let missing = taking_part.difference(&told).count();
+            missing > 0 && most + missing >= view.membership.quorum()
         };
         let highest = |decidable: bool| {
             let wanted = |group: &ByDigest<'_>| open(group) && may_be_decided(group) == decidable;
@@ -134,7 +144,7 @@ impl Consistency {
         let mut parts = Vec::new();
         if let Some(zxid) = self.undecided {
             parts.push(format!(
-                "members differ at {zxid} and no majority agrees: a person must decide whose data is right, run `kubectl zk lead` for that member, and `kubectl zk resync` for each of the others (annotation {RESYNC}: ID@TIME)"
+                "members differ at {zxid} and no majority agrees: a person must decide whose data is right with `kubectl zk diff`, run `kubectl zk lead` for that member, and `kubectl zk resync` for each of the others (annotation {RESYNC}: ID@TIME)"
             ));
         }
         if let Some(zxid) = self.unconfirmed {

@@ -10,7 +10,9 @@ use crate::observation::view::Seat;
 /// Sets `awaited_zxid` and `lost_writes`.
 pub(super) fn remember(scene: &Scene<'_>, old: &ZkEnsembleStatus, status: &mut ZkEnsembleStatus) {
     status.lost_writes.clone_from(&old.lost_writes);
-    if let Some(committed) = old.awaited_zxid.as_deref().or(old.zxid.as_deref()).and_then(parse) {
+    if let Some(committed) =
+        old.awaited_zxid.as_deref().or(old.zxid.as_deref()).and_then(|text| text.parse::<Zxid>().ok())
+    {
         // Each commit is in the log of one member of each quorum. A deposed leader alone proves nothing.
         let voters = scene.view.seats.iter().filter(|seat| seat.voter).filter_map(Seat::facts);
         let logged: Vec<Zxid> = voters
@@ -27,10 +29,6 @@ pub(super) fn remember(scene: &Scene<'_>, old: &ZkEnsembleStatus, status: &mut Z
         }
     }
     status.lost_writes.take_if(|lost| scene.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
-}
-
-fn parse(text: &str) -> Option<Zxid> {
-    i64::from_str_radix(text.strip_prefix("0x")?, 16).ok().map(Zxid)
 }
 
 pub(super) fn describe(LostWrites { committed, found }: &LostWrites) -> String {

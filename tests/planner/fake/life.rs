@@ -307,7 +307,7 @@ impl FakeMember {
         (self.state, self.store.until, self.store.promised) = (State::Synced, None, None);
         if self.store.no_history || self.store.empty {
             (self.store.data, self.store.no_history, self.store.empty) = (data, false, false);
-            self.lag = 30;
+            (self.lag, self.store.is_copy) = (30, data != 0);
         }
         if let Some((phase @ ResyncPhase::Syncing, _)) = &mut self.store.resync {
             *phase = ResyncPhase::Done;

@@ -65,6 +65,8 @@ pub(crate) enum State {
 pub(crate) struct Store {
     /// Which data it holds: members with the same number hold the same.
     pub(crate) data: u64,
+    /// Whether it has that data from a leader.
+    pub(crate) is_copy: bool,
     /// Whether it has no history, and therefore no vote.
     pub(crate) no_history: bool,
     /// Whether it votes with an empty history.
@@ -173,6 +175,8 @@ pub(crate) struct Fake {
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Whether the servers reload settings.
     pub(crate) reloads: bool,
+    /// Whether the servers compare their data. Earlier releases only count the digests in their logs that do not fit it.
+    pub(crate) compares: bool,
     /// Those settings in the `zoo.cfg` of each revision.
     files: BTreeMap<Revision, Reloaded>,
     /// Secrets that do not exist, even if the resource names them.
@@ -272,6 +276,7 @@ impl Fake {
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             reloads: true,
+            compares: true,
             files: BTreeMap::new(),
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),

@@ -241,8 +241,23 @@ impl Fake {
             "member {id} gives up the data of the majority:\n{}",
             self.picture()
         );
+        self.check_last_right_copy(id, &holders(right));
         let agree = holders(right).into_iter().filter(|other| *other != id).count();
         assert!(agree >= quorum, "member {id} is to copy what {agree} voters hold:\n{}", self.picture());
+    }
+
+    /// Data 0 is right. `sources` hold the leader's data. A server that compares hands out no tree that contradicts its log, which
+    /// the simulator checks. Of the others, only the one whose log contradicts the tree can show that it is wrong.
+    fn check_last_right_copy(&self, id: MemberId, sources: &[MemberId]) {
+        let is_right = |store: &Store| store.data == 0 && store.has_data() && !store.unusable;
+        let is_last = is_right(&self.members[&id].store)
+            && !self.stores().any(|(other, store)| other != id && is_right(store));
+        let witnesses = sources.iter().filter(|source| !self.members[*source].store.is_copy).count();
+        assert!(
+            self.compares || !is_last || witnesses == 0 || witnesses >= self.wanted().quorum(),
+            "member {id} gives up the last right copy:\n{}",
+            self.picture()
+        );
     }
 
     fn unfence(&mut self, id: MemberId) {
