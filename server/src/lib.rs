@@ -14,6 +14,7 @@ pub mod clock;
 pub mod config;
 pub mod disk;
 pub mod driver;
+mod ensemble_id;
 mod flock;
 pub mod handle;
 pub mod incident;

@@ -11,6 +11,7 @@ use zk_core::config::{Configurations, HostPort, Membership, ServerLine};
 use zk_jute::ServerId;
 
 use crate::config::{Config, Home};
+use crate::ensemble_id::EnsembleIds;
 
 /// The members. One for the process.
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub struct Members {
     /// The line of this member in `zoo.cfg`, used while no configuration contains the member.
     initial_line: Option<ServerLine>,
     home: Option<Home>,
+    /// Those of `ensemble.id`.
+    given_ids: EnsembleIds,
     /// True while the core has the host names of another ensemble, which `known` replaces.
     is_copy: AtomicBool,
     /// `None` for a standalone server.
@@ -35,6 +38,7 @@ impl Members {
         let members = Self {
             initial_line: config.own_line.clone(),
             home: config.home.clone(),
+            given_ids: EnsembleIds::of(config.ensemble_ids.iter().cloned()),
             client: Mutex::new(config.client.address.clone()),
             ..Self::bare(config.my_id)
         };
@@ -44,8 +48,8 @@ impl Members {
 
     /// A member without a configuration.
     pub fn bare(my_id: ServerId) -> Self {
-        let (initial_line, home, is_copy, known, client, announced) = Default::default();
-        Self { my_id, initial_line, home, is_copy, known, client, announced }
+        let (initial_line, home, given_ids, is_copy, known, client, announced) = Default::default();
+        Self { my_id, initial_line, home, given_ids, is_copy, known, client, announced }
     }
 
     /// Replaces the known configurations. No host of a copied configuration gets past this point.
@@ -61,6 +65,13 @@ impl Members {
     /// The configuration in force, if no reconfiguration has stored its host names yet.
     pub fn adopted(&self) -> Option<Arc<Membership>> {
         self.committed().filter(|_| self.is_copy.load(Ordering::Relaxed))
+    }
+
+    /// Those of `ensemble.id`, or else those of the pods that are members.
+    pub(crate) fn ensemble_ids(&self) -> EnsembleIds {
+        let of_pods =
+            self.committed().filter(|_| self.given_ids.is_empty()).and_then(|members| Home::ids_of(&members));
+        of_pods.map_or_else(|| self.given_ids.clone(), EnsembleIds::of)
     }
 
     /// A receiver that is notified when the configurations change.

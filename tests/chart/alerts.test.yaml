@@ -54,8 +54,25 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
             exp_annotations:
               summary: ZooKeeper server prod/zoo-0 found a damaged file in the last hour.
-              description: The server writes its data again from memory. Its disk may be failing.
+              description: The server repairs its files from memory or from other members. Its disk may be failing.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
+
+  - name: FilesDamaged at a start
+    interval: 1m
+    input_series:
+      - series: 'scrub_faults{namespace="prod", pod="zoo-1"}'
+        values: '1x70'
+    alert_rule_test:
+      - alertname: FilesDamaged
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-1" }
+            exp_annotations:
+              summary: ZooKeeper server prod/zoo-1 found a damaged file in the last hour.
+              description: The server repairs its files from memory or from other members. Its disk may be failing.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
+      - alertname: FilesDamaged
+        eval_time: 65m
 
   - name: WritesLost
     interval: 1m

@@ -3,28 +3,16 @@
 import struct
 import subprocess
 import time
-import zlib
 
 import pytest
 from zkharness import servers
 from zkharness.clients import assert_equal_trees, client
+from zkharness.records import rewrite
 from zkharness.servers import JAVA, OURS, wait_until
 from zkharness.variants import slow
 
 pytestmark = pytest.mark.skipif(servers.implementation() == JAVA, reason="the Java server serves wrong data")
-HEADER, FRAME = 16, 12
 VALUES = {"/a": b"value-a", "/b": b"value-b", "/c": b"value-c"}
-
-
-def rewrite(member, change):
-    """Gives each record of the member's logs to `change`, which must keep its length, and writes the checksum of the result."""
-    for log in (member.data / "version-2").glob("log.*"):
-        content, at = bytearray(log.read_bytes()), HEADER
-        while at + FRAME <= len(content) and (length := struct.unpack_from(">i", content, at + 8)[0]):
-            body = change(bytes(content[at + FRAME : at + FRAME + length]))
-            content[at : at + FRAME + length] = struct.pack(">qi", zlib.adler32(body), length) + body
-            at += FRAME + length + 1
-        log.write_bytes(content)
 
 
 def spoil(member, path):

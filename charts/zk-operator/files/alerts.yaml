@@ -24,12 +24,13 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberdiverged
 
       - alert: FilesDamaged
-        expr: increase(scrub_faults[1h]) > 0
+        # A start counts damage before the first scrape of its pod.
+        expr: increase(scrub_faults[1h]) > 0 or (scrub_faults > 0 unless scrub_faults offset 1h)
         labels:
           severity: warning
         annotations:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} found a damaged file in the last hour.
-          description: The server writes its data again from memory. Its disk may be failing.
+          description: The server repairs its files from memory or from other members. Its disk may be failing.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
 
       - alert: HistoryKept

@@ -138,6 +138,8 @@ pub enum Mark {
     Resync {
         since_ms: i64,
         reason: Arc<str>,
+        /// With damaged files: the last zxid that the member may have acknowledged, if it knows that.
+        owed: Option<Zxid>,
     },
     /// The new data is proven.
     Resynced,

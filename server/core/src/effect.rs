@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_jute::damage::{Gap, Offer};
 use zk_jute::election::Notification;
 use zk_jute::image::Hold;
 use zk_jute::quorum::QuorumPacket;
@@ -80,6 +81,13 @@ pub enum Effect {
         until: Zxid,
         most: usize,
     },
+    /// Read about `most` bytes of `gap` from the logs, for the damaged member at `link`. [`crate::input::LinkEvent::Offer`] brings
+    /// them.
+    ReadOffer {
+        link: LinkId,
+        gap: Gap,
+        most: usize,
+    },
     Close {
         link: LinkId,
         reason: String,
@@ -137,6 +145,8 @@ pub enum PersistOp {
         /// logged between two snapshots.
         tail: Vec<(Zxid, Bytes)>,
     },
+    /// After a load that has found damage: complete the logs up to their next gap, with this offer if it fits.
+    Refill(Option<Box<Offer>>),
     /// Write or remove an operator's mark.
     Mark(Mark),
     /// Start a new log file with the next append (a snapshot is about to be taken).

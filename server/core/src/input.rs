@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use zk_jute::damage::Promised;
+use zk_jute::damage::{Damage, Offer, Refill};
 use zk_jute::election::Notification;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
@@ -52,6 +54,8 @@ pub enum Persisted {
     Done,
     /// Answer to [`crate::effect::PersistOp::Load`].
     Loaded(Box<Recovery>),
+    /// Answer to [`crate::effect::PersistOp::Refill`].
+    Refill(Refill),
 }
 
 /// What is on disk, as far as the protocol needs it.
@@ -82,19 +86,6 @@ pub struct Recovery {
     /// The data was set aside, and what replaces it is not proven yet: the quarantine's name, and since when
     /// (milliseconds since 1970).
     pub resync: Option<(Arc<str>, i64)>,
-}
-
-/// The current epoch and the last zxid that a member may have acknowledged, in the order in which elections compare them.
-pub type Promised = (Epoch, Zxid);
-
-/// What is known of damaged data.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Damage {
-    /// `None` if the member cannot know.
-    pub promised: Option<Promised>,
-    pub fence: Option<Arc<str>>,
-    /// The cause is a [`crate::acts::Mark::Diverged`].
-    pub diverged: bool,
 }
 
 /// Why a disk operation failed.
@@ -137,6 +128,8 @@ pub enum LinkEvent {
     Snapshot(Box<DataTree>),
     /// Answers [`crate::Effect::ReadHistory`]; `None` if the logs do not have it.
     History(Option<Vec<LoggedTxn>>),
+    /// Answers [`crate::Effect::ReadOffer`].
+    Offer(Box<Offer>),
     /// A long synchronization progresses: bytes of a snapshot, or of the history before NEWLEADER, were sent or
     /// received. At most a few events a second. Time limits for the other side start again, as upstream's socket
     /// timeouts do.

@@ -118,6 +118,16 @@ pub const ALL: &[(&str, &str)] = &[
         "synced_voters_give_up",
         "voters that are in sync leave while their leader sends a slow image to another",
     ),
+    ("logs_not_refilled", "members that are damaged at different places wait for a person"),
+    (
+        "claim_not_raised",
+        "a member owes only what its damaged files show, although it may have acknowledged more",
+    ),
+    ("refills_below_its_claim", "a member refills its log and votes, although it may have acknowledged more"),
+    (
+        "any_epoch_may_follow",
+        "a refill takes the first transaction of an epoch for the next one without a proof",
+    ),
     ("own_disk_counts_as_silence", "a follower leaves its leader because its own disk wrote an image slowly"),
     ("epoch_not_entered", "a standalone server logs transactions of an epoch that it has not written down"),
     ("backlog_ends_role", "a leader that clients give too much to do gives up instead of holding them back"),

@@ -6,6 +6,7 @@
 
 pub mod codec;
 pub mod consts;
+pub mod damage;
 pub mod election;
 pub mod ids;
 pub mod image;

@@ -1,7 +1,8 @@
 //! Everything that can be on the agenda.
 
 use bytes::Bytes;
-use zk_core::input::LinkId;
+use zk_core::input::{LinkEvent, LinkId};
+use zk_jute::damage::Offer;
 use zk_jute::txn::LoggedTxn;
 
 use crate::net::NetEvent;
@@ -18,7 +19,7 @@ pub enum Event {
     /// The periodic snapshot of this process is written out.
     Snapshot { node: i64, boot: u64 },
     /// This process has read its logs for a learner.
-    History { node: i64, boot: u64, link: LinkId, txns: Option<Vec<LoggedTxn>> },
+    History { node: i64, boot: u64, link: LinkId, read: LogsRead },
     /// The member's process starts, unless it runs.
     Boot { node: i64 },
     /// The process resumes after a pause, and gets the inputs that arrived meanwhile.
@@ -56,4 +57,20 @@ pub enum Repair {
     QuickDisk(i64),
     /// This member may take part again.
     Unfence(i64),
+}
+
+/// What a member has read from its logs for another.
+#[derive(Debug)]
+pub enum LogsRead {
+    History(Option<Vec<LoggedTxn>>),
+    Offer(Offer),
+}
+
+impl From<LogsRead> for LinkEvent {
+    fn from(read: LogsRead) -> Self {
+        match read {
+            LogsRead::History(txns) => Self::History(txns),
+            LogsRead::Offer(offer) => Self::Offer(Box::new(offer)),
+        }
+    }
 }

@@ -10,6 +10,7 @@ pub mod clock;
 pub mod disk;
 pub mod event;
 pub mod history;
+mod log_records;
 pub mod net;
 pub mod node;
 pub mod options;

@@ -63,6 +63,9 @@ enum Command {
         /// Plays only those of them in which snapshots get wrong trees.
         #[arg(long)]
         wrong_trees: bool,
+        /// Plays only those of them in which the logs of all voters are damaged.
+        #[arg(long)]
+        all_logs: bool,
         /// Goes on after a failure and lists all failing seeds at the end.
         #[arg(long)]
         keep_going: bool,
@@ -99,6 +102,7 @@ fn main() -> Result<()> {
             slow_images,
             damage,
             wrong_trees,
+            all_logs,
             keep_going,
             mutant,
         } => {
@@ -113,6 +117,7 @@ fn main() -> Result<()> {
                 slow_images,
                 damage,
                 wrong_trees,
+                all_logs,
                 keep_going,
                 mutant,
                 threads,

@@ -109,6 +109,10 @@ pub struct Options {
     pub damage: bool,
     /// Most of that damage is a snapshot with a wrong tree and valid checksums.
     pub wrong_trees: bool,
+    /// That damage strikes the logs of all voters at once.
+    pub all_logs: bool,
+    /// As a Java server, this machine neither compares trees nor takes part in refills.
+    pub java_like: Option<i64>,
     pub tick_ms: u64,
     pub init_limit: u64,
     pub sync_limit: u64,
@@ -206,6 +210,8 @@ impl Options {
             on_unusable: OnUnusable::Resync,
             damage: seed % 5 == 2 && voters >= 3 && !calm,
             wrong_trees: seed % 10 == 7,
+            all_logs: seed % 30 == 2,
+            java_like: (seed % 30 == 22 && !standalone).then_some(1 + (seed / 30 % voters) as i64),
             tick_ms: 100,
             init_limit: 10,
             sync_limit,

@@ -10,10 +10,11 @@ use std::path::Path;
 use zk_core::acts::Mark;
 use zk_core::config::Membership;
 use zk_core::effect::{IoId, Keep, PersistOp};
-use zk_core::input::{Damage, DiskError, Persisted, Recovery};
+use zk_core::input::{DiskError, Persisted, Recovery};
 use zk_core::replay::{Replay, Replayed};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
+use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::{Hold, LogSink};
 use zk_jute::txn::LoggedTxn;
 use zk_store::{MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError};
@@ -142,6 +143,11 @@ impl Storage {
         zk_store::read_history(&self.disk, &self.config, from, until, most).ok().flatten()
     }
 
+    /// Reads a part of `gap` for a damaged member. Logs are small here, and so is an offer.
+    pub fn read_offer(&self, gap: Gap) -> Offer {
+        zk_store::read_offer(&self.disk, &self.config, gap, 300).unwrap_or(Offer::empty(gap))
+    }
+
     /// Adds an operation; dropped if an earlier one failed.
     pub fn push(&mut self, io: IoId, op: PersistOp) {
         if self.broken && !matches!(op, PersistOp::Load { .. }) {
@@ -226,6 +232,13 @@ impl Storage {
                 self.broken = false;
                 return loaded;
             }
+            PersistOp::Refill(offer) => {
+                return self
+                    .store
+                    .refill(offer.as_deref())
+                    .map(Persisted::Refill)
+                    .map_err(|error| disk_error(&error));
+            }
             PersistOp::Keep(Keep::History { name, .. }) => self.store.keep_history(name).map(drop),
             PersistOp::Keep(Keep::Tail(txns)) => self.store.keep_tail(txns).map(drop),
             PersistOp::Append { zxid, bytes } => {
@@ -250,7 +263,10 @@ impl Storage {
             PersistOp::Mark(Mark::Fence { reason }) => self.store.fence(reason),
             PersistOp::Mark(Mark::Unfence) => self.store.unfence(),
             PersistOp::Mark(Mark::Initialize) => self.store.initialize(),
-            PersistOp::Mark(Mark::Resync { since_ms, reason }) => self.store.begin_resync(*since_ms, reason),
+            PersistOp::Mark(Mark::Resync { since_ms, reason, owed }) => {
+                owed.iter().for_each(|zxid| self.store.settle_claim(*zxid));
+                self.store.begin_resync(*since_ms, reason)
+            }
             PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
             PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),
             PersistOp::WriteCleanMarker { zxid, committed } => {
@@ -267,10 +283,9 @@ impl Storage {
         let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
         let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
             self.fail();
-            let Some(zk_store::Damage { promised, fence, diverged }) = self.store.damage() else {
-                return disk_error(&error);
-            };
-            DiskError::Damaged(error.to_string(), Damage { promised, fence: fence.map(Into::into), diverged })
+            self.store
+                .damage()
+                .map_or_else(|| disk_error(&error), |damage| DiskError::Damaged(error.to_string(), damage))
         })?;
         let ((tree, replayed), applied) = found.image;
         self.replayed = applied;

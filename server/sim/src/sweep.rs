@@ -27,6 +27,8 @@ pub struct Sweep {
     pub damage: bool,
     /// Plays only those of them in which snapshots get wrong trees: a half.
     pub wrong_trees: bool,
+    /// Plays only those of them in which the logs of all voters are damaged: a sixth.
+    pub all_logs: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,
     /// A named wrong behaviour of the core, switched on for every run (needs the cargo feature `mutants`).
@@ -63,6 +65,7 @@ impl Sweep {
             slow_images: false,
             damage: false,
             wrong_trees: false,
+            all_logs: false,
             keep_going: false,
             mutant: None,
             threads,
@@ -93,6 +96,7 @@ impl Sweep {
             && (!self.proxied || options.proxied)
             && (!self.damage || options.damage)
             && (!self.wrong_trees || options.damage && options.wrong_trees)
+            && (!self.all_logs || options.damage && options.all_logs)
             && (!self.slow_images || waits_for_images)
     }
 

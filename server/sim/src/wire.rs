@@ -72,3 +72,13 @@ pub fn decode_image(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
         other => Err(format!("the image has no signature: {other:?}")),
     }
 }
+
+/// The packet without the additions for the comparison of trees and for refills.
+pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
+    let mut packet = packet.clone();
+    let is_ours = |name: &str| {
+        name.starts_with("tree-") || ["compares", "outvoted", "fits", "diverged", "refill"].contains(&name)
+    };
+    packet.auth_info.iter_mut().for_each(|ids| ids.retain(|id| !is_ours(&id.scheme)));
+    packet
+}

@@ -16,7 +16,7 @@ mod proxies;
 mod space;
 mod storage;
 
-use zk_core::input::{Input, LinkEvent, Room};
+use zk_core::input::{Input, Room};
 
 use self::faults::Step;
 pub(crate) use self::operator::reconfig;
@@ -99,6 +99,8 @@ pub struct Counters {
     /// Damaged files; loads that were refused for one; times when several disks were damaged at once.
     pub damages: u64,
     pub refusals: u64,
+    /// Members that have completed their logs from those of others.
+    pub refills: u64,
     pub outages: u64,
     /// Snapshots that got a wrong tree.
     pub wrong_trees: u64,
@@ -124,6 +126,7 @@ impl std::ops::AddAssign for Counters {
             damages,
             wrong_trees,
             refusals,
+            refills,
             outages,
         } = other;
         self.boots += boots;
@@ -143,6 +146,7 @@ impl std::ops::AddAssign for Counters {
         self.damages += damages;
         self.wrong_trees += wrong_trees;
         self.refusals += refusals;
+        self.refills += refills;
         self.outages += outages;
     }
 }
@@ -256,8 +260,8 @@ impl World {
             Event::Net(event) => self.arrive(event),
             Event::Storage { node, boot } if self.runs(node, boot) => self.storage_done(node),
             Event::Snapshot { node, boot } if self.runs(node, boot) => self.snapshot_written(node),
-            Event::History { node, boot, link, txns } if self.runs(node, boot) => {
-                self.input(node, Input::Link { link, event: LinkEvent::History(txns) });
+            Event::History { node, boot, link, read } if self.runs(node, boot) => {
+                self.input(node, Input::Link { link, event: read.into() });
             }
             Event::Storage { .. } | Event::Snapshot { .. } | Event::History { .. } => {}
             Event::Boot { node } => self.boot_if_wanted(node),

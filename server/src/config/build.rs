@@ -12,7 +12,8 @@ use zk_jute::ServerId;
 use zk_store::Compression;
 
 use super::ensemble::{
-    belongs_to_another_server, check_membership, is_distributed, read_members, read_my_id, recall_members,
+    belongs_to_another_server, check_membership, is_distributed, read_ensemble_ids, read_members, read_my_id,
+    recall_members,
 };
 use super::environment::Sources;
 use super::home::Home;
@@ -177,7 +178,8 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let moved = written.as_ref() != committed;
     let client = read_client(settings, own_line.as_ref(), moved);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
-    storage.in_ensemble = distributed;
+    (storage.in_ensemble, storage.members_version) =
+        (distributed, committed.map_or(0, |members| members.version));
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
@@ -194,6 +196,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         ensemble,
         own_line: own_line.filter(|_| distributed),
         home,
+        ensemble_ids: read_ensemble_ids(settings),
         following: None,
         peer,
         storage,
@@ -244,6 +247,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         my_id: None,
         in_ensemble: false,
         member_files: None,
+        members_version: 0,
         disk_low,
         disk_critical,
         self_check_interval: (self_check_ms > 0).then(|| Duration::from_millis(self_check_ms)),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use zk_core::config::{Configurations, Membership};
 use zk_jute::ServerId;
-use zk_store::{FileDisk, MemberFiles, check_members_file};
+use zk_store::{FileDisk, MemberFiles, check_members_file, text_before_damage};
 
 use super::members::{self, parse_my_id};
 use super::properties::{self, Origin, Property};
@@ -23,7 +23,8 @@ pub(super) fn read_members(settings: &mut Settings) -> Option<Membership> {
             settings.error(property.origin, text);
         }
     }
-    let text = match read_text(Path::new(&pointer.value)) {
+    let file = Path::new(&pointer.value);
+    let text = match text_before_damage(&FileDisk, file).map_or_else(|| read_text(file), Ok) {
         Ok(text) => text,
         Err(faults) => {
             let what = faults.into_iter().map(|fault| fault.to_string()).collect::<Vec<_>>().join(", ");
@@ -83,6 +84,21 @@ pub(super) fn recall_members(
     if let Some(members) = members {
         members.seen = found.seen.map(Into::into);
     }
+}
+
+/// `ensemble.id`: one id, or several with commas between them.
+pub(super) fn read_ensemble_ids(settings: &mut Settings) -> Vec<String> {
+    let text = settings.text("ensemble.id").unwrap_or_default();
+    let ids: Vec<String> =
+        text.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::to_owned).collect();
+    let is_allowed = |id: &String| id.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    if !ids.iter().all(is_allowed) || text.len() > 1024 {
+        let text = format!(
+            "ensemble.id: {text:?} is not allowed: letters, digits, '.', '_' and '-', with commas between ids"
+        );
+        settings.error(settings.place("ensemble.id"), text);
+    }
+    ids
 }
 
 pub(super) fn is_distributed(

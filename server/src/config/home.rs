@@ -23,6 +23,14 @@ impl Home {
         homes.all(|other| other.is_some_and(|(other, _)| other == home)).then_some(home)
     }
 
+    /// `NAME.NAMESPACE` of each member. `None` if one is no such pod: other members may then know it by another name.
+    pub fn ids_of(members: &Membership) -> Option<Vec<String>> {
+        let hosts = members.members.values().flat_map(|member| &member.line.quorum);
+        hosts
+            .map(|at| Self::parse(&at.host).map(|(home, _)| format!("{}.{}", home.name, home.namespace)))
+            .collect()
+    }
+
     /// The home of a host, and its part `POD`.
     fn parse(host: &str) -> Option<(Self, &str)> {
         let (pod, rest) = host.split_once('.')?;

@@ -82,6 +82,7 @@ const USED: &[&str] = &[
     "enforce.auth.enabled",
     "enforce.auth.schemes",
     "enforceQuota",
+    "ensemble.id",
     "ensembleAuthName",
     "extendedTypesEnabled",
     "fastleader.maxNotificationInterval",

@@ -28,6 +28,8 @@ pub struct Config {
     pub own_line: Option<ServerLine>,
     /// Present if `zoo.cfg` lists the pods of one ensemble on Kubernetes.
     pub home: Option<Home>,
+    /// `ensemble.id`.
+    pub ensemble_ids: Vec<String>,
     /// Present while the `follow.*` settings apply.
     pub following: Option<Following>,
     /// The settings of the core.
@@ -101,6 +103,8 @@ pub struct StorageConfig {
     pub in_ensemble: bool,
     /// Present with `reconfigEnabled`.
     pub member_files: Option<MemberFiles<FileDisk>>,
+    /// The version of the committed configuration in those files.
+    pub members_version: i64,
 }
 
 /// The port for clients.

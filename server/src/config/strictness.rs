@@ -57,6 +57,7 @@ const OWN: &[&str] = &[
     "client.forceTls",
     "data.unusable",
     "disk.",
+    "ensemble.id",
     "holdConnections",
     "keeper.",
     "selfCheck.",

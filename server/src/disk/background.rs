@@ -104,10 +104,10 @@ impl Storage {
         if self.purging {
             return;
         }
-        // With little space, writes may wait for the purge. It then trusts the snapshots that this process has written.
+        // With little space, writes may wait for the purge.
         let has_time = self.status.room() == Room::Enough;
         let begun = self.store.begin_purge(self.live.get().snap_retain_count);
-        let check = match begun.map(|check| if has_time { check.reading_all() } else { check }) {
+        let check = match begun.map(|check| if has_time { check } else { check.in_haste() }) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),

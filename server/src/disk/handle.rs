@@ -35,6 +35,8 @@ pub(super) enum Message {
     MakeRoom,
     /// Allocate the reserved space again if the disk has room for it.
     Reserve,
+    /// Writes the record of promises and the file of the members again if they are damaged.
+    Scrub,
     /// Asks which files and transactions should be on disk.
     Claims(SyncSender<Option<Claims>>),
     /// The snapshots that a purge keeps are verified, or could not be.

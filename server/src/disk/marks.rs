@@ -16,10 +16,11 @@ impl Storage {
             Mark::Fence { reason } => self.store.fence(reason),
             Mark::Unfence => self.store.unfence(),
             Mark::Initialize => self.store.initialize(),
-            Mark::Resync { since_ms, reason } => {
+            Mark::Resync { since_ms, reason, owed } => {
                 if self.store.damage().is_some() {
                     warn!("the data is damaged: the member moves it into a quarantine and takes a leader's");
                 }
+                owed.iter().for_each(|zxid| self.store.settle_claim(*zxid));
                 self.store.begin_resync(*since_ms, reason)
             }
             Mark::Diverged => self.store.mark_diverged(),

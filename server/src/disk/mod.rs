@@ -16,6 +16,7 @@ mod marks;
 mod monitor;
 mod promises;
 mod scrub;
+mod small_files;
 pub mod status;
 pub mod store_config;
 
@@ -29,7 +30,7 @@ use tracing::{error, info, warn};
 use zk_core::Input;
 use zk_core::config::{Membership, MemoryBudget, static_file};
 use zk_core::effect::{IoId, PersistOp};
-use zk_core::input::{Damage, DiskError, Persisted, Recovery};
+use zk_core::input::{DiskError, Persisted, Recovery};
 use zk_core::replay::Replay;
 use zk_jute::Zxid;
 use zk_jute::image::Hold;
@@ -147,6 +148,7 @@ impl Storage {
 
     /// Runs for ever.
     pub fn run(mut self) {
+        self.protect_members();
         self.monitor.start();
         loop {
             let message = if self.group.count == 0 {
@@ -192,6 +194,11 @@ impl Storage {
             }
             Message::Reserve => {
                 self.store.ensure_reserve();
+            }
+            Message::Scrub => {
+                self.commit();
+                self.protect_members();
+                self.protect_record();
             }
             Message::Claims(reply) => {
                 // The receiver is gone if the caller stopped waiting.
@@ -246,6 +253,7 @@ impl Storage {
                     Persisted::Done
                 })
             }
+            PersistOp::Refill(offer) => self.store.refill(offer.as_deref()).map(Persisted::Refill),
             PersistOp::RollLog => self.store.roll().map(|()| Persisted::Done),
             PersistOp::WriteMembers(members) => self.write_members(&members).map(|()| Persisted::Done),
             PersistOp::WriteSeenMembers(seen) => {
@@ -268,7 +276,7 @@ impl Storage {
     }
 
     /// Writes `members` as the committed configuration, and updates `zoo.cfg`.
-    fn write_members(&self, members: &Membership) -> Result<(), StoreError> {
+    fn write_members(&mut self, members: &Membership) -> Result<(), StoreError> {
         // Without reconfigEnabled the core never asks for it.
         let Some(files) = &self.config.member_files else { return Ok(()) };
         let client_in_line =
@@ -278,7 +286,10 @@ impl Storage {
             &members.to_file(false),
             |text, pointer| static_file::with_pointer(text, pointer, client_in_line),
             |seen| Membership::version_of(seen.as_bytes()) <= members.version,
-        )
+        )?;
+        self.config.members_version = members.version;
+        self.protect_members();
+        Ok(())
     }
 
     fn append(&mut self, io: IoId, zxid: Zxid, bytes: &bytes::Bytes) {
@@ -354,8 +365,11 @@ impl Storage {
             self.failed = true;
             let damage = self.store.damage();
             match (disk_error(error), damage) {
-                (DiskError::Corrupt(text), Some(zk_store::Damage { promised, fence, diverged })) => {
-                    DiskError::Damaged(text, Damage { promised, fence: fence.map(Into::into), diverged })
+                (DiskError::Corrupt(text), Some(damage)) => {
+                    if !damage.diverged {
+                        self.status.count_scrub_fault();
+                    }
+                    DiskError::Damaged(text, damage)
                 }
                 (error, _) => error,
             }

@@ -1,4 +1,4 @@
-//! The scrub: a thread reads all files that a start needs, slowly and past the page cache. It finds damage while the
+//! The scrub: a thread reads all files that a start needs or falls back to, slowly and past the page cache. It finds damage while the
 //! member still has its tree in memory. The core then writes snapshots until no start needs the damaged file.
 
 use std::fs::File;
@@ -12,7 +12,7 @@ use rustix::fs::{Advice, fadvise};
 use tracing::{error, info};
 use zk_store::{Claims, Disk, DiskFile, DiskUsage, FileDisk};
 
-use super::handle::StorageHandle;
+use super::handle::{Message, StorageHandle};
 use super::status::StorageStatus;
 
 /// Self-checks from one scrub to the next.
@@ -54,7 +54,7 @@ impl Scrub {
         changed: impl Fn(),
     ) {
         let period = check_interval * CHECKS_PER_SCRUB;
-        let mut last = Instant::now();
+        let (mut last, mut older) = (Instant::now(), Vec::new());
         loop {
             let before = self.damaged_periods();
             sleep(if before > 0 { REPAIR_POLL } else { period });
@@ -78,6 +78,10 @@ impl Scrub {
                 None if before > 0 => info!("scrub: a start needs no damaged file any more"),
                 _ => {}
             }
+            if before == 0 && fault.is_none() {
+                storage.send(Message::Scrub);
+                older = scrub_older(&read, &older, status);
+            }
             let periods = (before + u64::from(is_due)).max(1);
             *self.0.lock() = fault.map(|fault| Finding { fault, read, periods });
             if self.damaged_periods() != before {
@@ -85,6 +89,16 @@ impl Scrub {
             }
         }
     }
+}
+
+/// Reports each finding that is not `known`, and returns all. The newest snapshot is intact, so there is nothing to repair.
+fn scrub_older(claims: &Claims, known: &[String], status: &StorageStatus) -> Vec<String> {
+    let faults = claims.scrub_older(&SlowDisk);
+    for fault in faults.iter().filter(|fault| !known.contains(fault)) {
+        error!(fault, "scrub: an older file is damaged; a start does not need it");
+        status.count_scrub_fault();
+    }
+    faults
 }
 
 /// Reads from the device at [`BYTES_PER_SECOND`], and writes nothing.

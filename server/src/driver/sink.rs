@@ -361,7 +361,10 @@ impl Sink for DriverSink {
                     self.links.insert(id, quorum.connect(id, to, port));
                 }
             }
-            Effect::Send { link, packet } => self.send(link, packet),
+            Effect::Send { link, mut packet } => {
+                self.quorum.iter().for_each(|quorum| quorum.introduce(link, &mut packet));
+                self.send(link, packet);
+            }
             Effect::SendSnapshot { link: id, image } => {
                 if let Some(link) = self.links.get(&id) {
                     self.images.push((id, image.age()));
@@ -372,6 +375,11 @@ impl Sink for DriverSink {
             Effect::ReadHistory { link, from, until, most } => {
                 if let Some(quorum) = &self.quorum {
                     quorum.read_history(link, from, until, most);
+                }
+            }
+            Effect::ReadOffer { link, gap, most } => {
+                if let Some(quorum) = &self.quorum {
+                    quorum.read_offer(link, gap, most);
                 }
             }
             Effect::Close { link: id, reason } => {

@@ -129,7 +129,8 @@ impl ElectionPort {
         if to == self.my_id {
             return;
         }
-        let mut bytes = Vec::new();
+        let config = self.members.ensemble_ids().add_to_vote(notification.config.clone());
+        let (notification, mut bytes) = (Notification { config, ..notification.clone() }, Vec::new());
         frame(&Writer::build(|w| notification.encode(w)), &mut bytes);
         let Some(peer) = self.peer(to) else { return };
         let dial = {
@@ -284,6 +285,7 @@ impl ElectionPort {
         if let Err(error) = SockRef::from(stream.socket()).set_tcp_user_timeout(Some(RETRY_AFTER)) {
             debug!(peer = sid.0, %error, "election port: cannot set a socket option");
         }
+        let remote = stream.socket().peer_addr();
         let (read, write) = stream.into_split();
         let ended = tokio::select! {
             ended = self.read_loop(sid, read, received) => ended,
@@ -291,8 +293,12 @@ impl ElectionPort {
             // This also ends a read or write that the other member blocks.
             _ = newest.wait_for(|newest| *newest != generation) => Err(replaced()),
         };
-        if let Err(error) = ended {
-            debug!(peer = sid.0, %error, "election port: connection ended");
+        match (ended, remote) {
+            (Err(error), Ok(remote)) if error.kind() == io::ErrorKind::PermissionDenied => {
+                refused("election port", remote, &error);
+            }
+            (Err(error), _) => debug!(peer = sid.0, %error, "election port: connection ended"),
+            (Ok(()), _) => {}
         }
         let mut state = peer.state.lock();
         if state.connected == Some(generation) {
@@ -310,6 +316,7 @@ impl ElectionPort {
                 received.advance(len);
                 match Notification::decode(body) {
                     Ok(notification) => {
+                        self.members.ensemble_ids().check_vote(notification.config.as_deref())?;
                         self.members.note_announced(sid, notification.config.clone());
                         self.driver.input(Input::Vote { from: sid, notification });
                     }

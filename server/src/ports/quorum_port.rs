@@ -12,13 +12,14 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use zk_core::Input;
 use zk_core::effect::Port;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::tree::TreeBuilder;
+use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::SnapshotSink;
 use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
 use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
@@ -29,6 +30,7 @@ use super::link_writer::{self, Progress};
 use super::sasl;
 use crate::config::{Config, HostPort};
 use crate::disk::store_config::store_config;
+use crate::ensemble_id::EnsembleIds;
 use crate::handle::{Handle, Message};
 use crate::members::Members;
 use crate::net::link::Link;
@@ -41,6 +43,8 @@ const CONNECT_TRIES: u32 = 5;
 const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Accepted links at a time: one for each id of a quorum, and as many that are still closing.
 const ACCEPTED_MAX: usize = 512;
+/// Offers that are read at a time.
+const OFFERS_MAX: usize = 4;
 /// Bytes read at once.
 const READ_CHUNK: usize = 64 << 10;
 /// Bytes of a received packet beside its data, while it waits for the driver.
@@ -59,6 +63,7 @@ pub struct QuorumPort {
     driver: Handle,
     next_accepted: AtomicU64,
     accepted: AtomicUsize,
+    offers: Semaphore,
     /// Whether this member follows a leader, as an observer master must.
     pub follows: watch::Sender<bool>,
     runtime: tokio::runtime::Handle,
@@ -79,6 +84,7 @@ impl QuorumPort {
             driver,
             next_accepted: AtomicU64::new(1),
             accepted: AtomicUsize::new(0),
+            offers: Semaphore::new(OFFERS_MAX),
             follows: watch::Sender::new(false),
             runtime,
         })
@@ -149,6 +155,15 @@ impl QuorumPort {
         opening
     }
 
+    /// Adds the ids of this ensemble to a packet that begins a link.
+    pub fn introduce(&self, link: LinkId, packet: &mut QuorumPacket) {
+        let is_first =
+            matches!(packet.kind, PacketType::FollowerInfo | PacketType::ObserverInfo | PacketType::Sync);
+        if is_first && link.0 & LinkId::ACCEPTED == 0 {
+            self.members.ensemble_ids().add_to_packet(packet);
+        }
+    }
+
     /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on meanwhile.
     /// The learner hears nothing until then and gives up after `initLimit`, so a slow read ends with a snapshot.
     pub fn read_history(self: &Arc<Self>, link: LinkId, from: Zxid, until: Zxid, most: usize) {
@@ -169,6 +184,21 @@ impl QuorumPort {
                 None
             });
             this.driver.send(Message::Link { id: link, event: LinkEvent::History(history), cost: 0 });
+        });
+    }
+
+    /// Reads a part of `gap` from the logs for the damaged member at `link`. If that fails, the member asks again later.
+    pub fn read_offer(self: &Arc<Self>, link: LinkId, gap: Gap, most: usize) {
+        let this = self.clone();
+        self.runtime.spawn_blocking(move || {
+            let store = store_config(&this.config.storage);
+            let read =
+                this.offers.try_acquire().map(|_turn| zk_store::read_offer(&FileDisk, &store, gap, most));
+            if let Ok(Err(error)) = &read {
+                warn!(%error, "the logs cannot be read for a damaged member");
+            }
+            let offer = Box::new(read.ok().and_then(Result::ok).unwrap_or(Offer::empty(gap)));
+            this.driver.send(Message::Link { id: link, event: LinkEvent::Offer(offer), cost: 0 });
         });
     }
 
@@ -220,6 +250,7 @@ impl QuorumPort {
         (stream, received): (Stream, BytesMut),
         may_receive_snapshot: bool,
     ) {
+        let remote = stream.socket().peer_addr();
         let (read, write) = stream.into_split();
         let mut reader = LinkReader {
             id,
@@ -229,6 +260,10 @@ impl QuorumPort {
             received,
             limit: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
             may_receive_snapshot,
+            unchecked: remote
+                .ok()
+                .filter(|_| !may_receive_snapshot)
+                .map(|remote| (remote, self.members.ensemble_ids())),
         };
         let progress = Progress::new(id, self.driver.clone());
         let mut writer = std::pin::pin!(link_writer::run(&link, write, progress));
@@ -258,6 +293,8 @@ struct LinkReader {
     /// Longest packet, in bytes; `received` never holds more than that and one chunk.
     limit: usize,
     may_receive_snapshot: bool,
+    /// Until the first packet of a link that this member has accepted: the sender, and the ids that it must fit.
+    unchecked: Option<(SocketAddr, EnsembleIds)>,
 }
 
 impl LinkReader {
@@ -272,6 +309,9 @@ impl LinkReader {
                 continue;
             };
             self.received.advance(len);
+            if let Some((remote, ids)) = self.unchecked.take() {
+                ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;
+            }
             let (kind, zxid) = (packet.kind, packet.zxid);
             if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
                 events.push((LinkEvent::Packet(packet), len + PARSED_PACKET));

@@ -199,11 +199,6 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity, Ports),
         directories::prepare(&mut config.storage)?;
         directories::check_writable(&config)
             .map_err(|error| StartError { exit: Exit::CorruptData, error })?;
-        if let Some((files, members)) = config.storage.member_files.as_ref().zip(config.ensemble.as_ref())
-            && let Err(error) = files.mark(members.version)
-        {
-            warn!(%error, "the end of the dynamic configuration file could not be marked");
-        }
         if sources.my_id.is_some() {
             identity::write(&config.storage.data_dir, config.my_id)?;
         }

@@ -173,7 +173,7 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     // A running server logs more while this check reads its files.
     let promised = promise_files::read(disk, &layout).map_or(Zxid::ZERO, |found| found.promises.durable);
     let snapshots = check_snapshots(disk, &layout, cfg.max_record, &mut report)?;
-    let logged = check_logs(disk, &layout, snapshots, &mut report)?;
+    let LogWalk { last: logged, mut epoch_ends, .. } = check_logs(disk, &layout, snapshots, &mut report)?;
     let last = logged.max(snapshots);
     report.last_zxid = last.map(|zxid| zxid.to_string());
     let binding = Binding::of(disk, &layout, last.unwrap_or_default())?;
@@ -199,10 +199,8 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     {
         binding.promises.lower_to(promised);
         let (from, last) = (snapshots.unwrap_or_default(), last.unwrap_or_default());
-        let ends =
-            report.logs.iter().filter_map(|log| names::parse_hex(log.last.as_deref()?.strip_prefix("0x")?));
-        let ends: Vec<Zxid> = ends.chain([from]).collect();
-        if let Err(StoreError::Refused { file, what }) = binding.check(&layout, (from, last), &ends) {
+        epoch_ends.push(from);
+        if let Err(StoreError::Refused { file, what }) = binding.check(&layout, (from, last), &epoch_ends) {
             report.add(Severity::Error, &file, None, what);
         }
     }
@@ -256,13 +254,12 @@ fn check_snapshots<D: Disk>(
     Ok(newest)
 }
 
-/// Returns the last transaction of any log.
 fn check_logs<D: Disk>(
     disk: &D,
     layout: &Layout,
     snapshot: Option<Zxid>,
     report: &mut CheckReport,
-) -> Result<Option<Zxid>, StoreError> {
+) -> Result<LogWalk, StoreError> {
     let mut walk = LogWalk::default();
     for log in &files::list_logs(disk, layout)? {
         check_log(disk, log, snapshot, &mut walk, report)?;
@@ -271,13 +268,15 @@ fn check_logs<D: Disk>(
         let severity = if doubt.durable { Severity::Error } else { Severity::Warning };
         report.add(severity, &doubt.file, Some(doubt.offset), doubt.what);
     }
-    Ok(walk.last)
+    Ok(walk)
 }
 
 /// The logs so far.
 #[derive(Default)]
 struct LogWalk {
     last: Option<Zxid>,
+    /// The transactions after which a new epoch begins.
+    epoch_ends: Vec<Zxid>,
     doubt: Option<Doubt>,
 }
 
@@ -329,6 +328,7 @@ fn check_log<D: Disk>(
             None => jumps
                 .extend(snapshot.filter(|at| zxid > *at && !zxid.follows(*at)).map(|at| (offset, at, zxid))),
         }
+        walk.epoch_ends.extend(walk.last.filter(|last| last.epoch() < zxid.epoch()));
         walk.last = walk.last.max(Some(zxid));
     });
     for (offset, previous, zxid) in jumps {

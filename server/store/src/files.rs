@@ -110,6 +110,19 @@ pub(crate) fn write_whole<D: Disk>(disk: &D, path: &Path, data: &[u8]) -> Result
     file.sync().map_err(StoreError::sync(path))
 }
 
+/// Copies and fsyncs a file. The zeros that end a preallocated log take no space in the copy.
+pub(crate) fn copy_file<D: Disk>(disk: &D, mut source: Window<D::File>, to: &Path) -> Result<(), StoreError> {
+    let mut copy = disk.create(to).map_err(StoreError::io(to, "create"))?;
+    for offset in (0..source.size()).step_by(WINDOW) {
+        let chunk = source.get(offset, WINDOW)?;
+        if let Some(last) = chunk.iter().rposition(|byte| *byte != 0) {
+            copy.write_at(offset, &chunk[..=last]).map_err(StoreError::io(to, "write"))?;
+        }
+    }
+    copy.set_len(source.size()).map_err(StoreError::io(to, "resize"))?;
+    copy.sync().map_err(StoreError::sync(to))
+}
+
 /// What a marker file says.
 pub(crate) enum Marker {
     Absent,
@@ -133,7 +146,12 @@ pub(crate) struct Window<F> {
     buf: Vec<u8>,
     start: u64,
     size: u64,
+    /// Sectors that cannot be read count as zeros.
+    is_lenient: bool,
 }
+
+/// Bytes that a disk writes as a whole, at least.
+pub(crate) const SECTOR: u64 = 512;
 
 /// Bytes read at once. A longer record makes the window grow to its length.
 pub(crate) const WINDOW: usize = 1 << 20;
@@ -142,7 +160,12 @@ impl<F: DiskFile> Window<F> {
     pub(crate) fn open<D: Disk<File = F>>(disk: &D, path: &Path) -> Result<Self, StoreError> {
         let mut file = disk.open(path, false).map_err(StoreError::io(path, "open"))?;
         let size = file.size().map_err(StoreError::io(path, "measure"))?;
-        Ok(Self { file, path: path.to_owned(), buf: Vec::new(), start: 0, size })
+        Ok(Self { file, path: path.to_owned(), buf: Vec::new(), start: 0, size, is_lenient: false })
+    }
+
+    /// Opens a file that may be damaged. A sector that cannot be read counts as zeros.
+    pub(crate) fn open_lenient<D: Disk<File = F>>(disk: &D, path: &Path) -> Result<Self, StoreError> {
+        Ok(Self { is_lenient: true, ..Self::open(disk, path)? })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -161,13 +184,29 @@ impl<F: DiskFile> Window<F> {
         if offset < self.start || want > have {
             let fill = len.max(WINDOW).min(self.size.saturating_sub(offset) as usize);
             self.buf.resize(fill, 0);
-            let read = self.file.read_at(offset, &mut self.buf);
+            let read = match self.file.read_at(offset, &mut self.buf) {
+                Err(_) if self.is_lenient => Ok(self.read_sectors(offset)),
+                read => read,
+            };
             self.buf.truncate(read.map_err(StoreError::io(&self.path, "read"))?);
             self.start = offset;
         }
         let from = self.buf.len().min((offset - self.start) as usize);
         let to = self.buf.len().min(from + len);
         Ok(&self.buf[from..to])
+    }
+
+    /// Fills the buffer sector by sector, and returns its length.
+    fn read_sectors(&mut self, offset: u64) -> usize {
+        let first = (offset.next_multiple_of(SECTOR) - offset).min(self.buf.len() as u64);
+        let (head, rest) = self.buf.split_at_mut(first as usize);
+        let mut at = offset;
+        for sector in [head].into_iter().chain(rest.chunks_mut(SECTOR as usize)) {
+            let read = self.file.read_at(at, sector).unwrap_or(0);
+            sector[read..].fill(0);
+            at += sector.len() as u64;
+        }
+        self.buf.len()
     }
 
     /// Where the first byte other than zero is, at or after `offset`.

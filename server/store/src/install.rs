@@ -24,19 +24,17 @@ use zk_jute::image::SnapshotSource;
 use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
 use crate::error::{REPLACE, StoreError};
 use crate::files;
-use crate::log_reader::{HEADER, encode_record, zxid_of};
+use crate::log_draft::LogDraft;
+use crate::log_reader::zxid_of;
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
 use crate::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
 use crate::store::Store;
-
-/// Bytes of a log that are gathered before they are written: 1 MiB.
-const LOG_CHUNK: usize = 1 << 20;
 
 impl<D: Disk> Store<D> {
     /// Replaces everything by the state of `source`, which is that at `zxid`, and by the transactions of `tail`, which
@@ -297,19 +295,9 @@ impl Announcement {
 /// Writes and fsyncs a whole log. Bound: what a leader sends between its snapshot and NEWLEADER, which it holds in memory
 /// itself.
 pub(crate) fn write_log<D: Disk>(disk: &D, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
-    let mut file = disk.create(path).map_err(StoreError::io(path, "create"))?;
-    let mut chunk = HEADER.to_vec();
-    let mut offset = 0;
-    for (_, body) in txns {
-        encode_record(body, &mut chunk);
-        if chunk.len() >= LOG_CHUNK {
-            file.write_at(offset, &chunk).map_err(StoreError::io(path, "write"))?;
-            offset += chunk.len() as u64;
-            chunk.clear();
-        }
-    }
-    file.write_at(offset, &chunk).map_err(StoreError::io(path, "write"))?;
-    file.sync().map_err(StoreError::sync(path))
+    let mut draft = LogDraft::create(disk, path)?;
+    txns.iter().try_for_each(|(_, body)| draft.add(body))?;
+    draft.finish()
 }
 
 #[cfg(test)]

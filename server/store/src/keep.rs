@@ -12,9 +12,9 @@ use bytes::Bytes;
 use zk_jute::Zxid;
 
 use crate::config::StoreConfig;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::files::{self, Window};
+use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
 use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, ORIGIN};
 use crate::store::Store;
@@ -117,7 +117,7 @@ impl<D: Disk> Store<D> {
                 None if !is_history => continue,
                 Some(_) | None => name.clone(),
             };
-            copy_file(&self.disk, &from.join(name), &to.join(copy))?;
+            copy_file(&self.disk, Window::open(&self.disk, &from.join(name))?, &to.join(copy))?;
         }
         files::sync_dir(&self.disk, to)
     }
@@ -132,20 +132,6 @@ fn begins_with<D: Disk>(disk: &D, path: &Path, beginning: &Path) -> Result<bool,
         }
     }
     Ok(true)
-}
-
-/// The zeros that end a preallocated log take no space in the copy.
-fn copy_file<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<(), StoreError> {
-    let mut source = Window::open(disk, from)?;
-    let mut copy = disk.create(to).map_err(StoreError::io(to, "create"))?;
-    for offset in (0..source.size()).step_by(files::WINDOW) {
-        let chunk = source.get(offset, files::WINDOW)?;
-        if let Some(last) = chunk.iter().rposition(|byte| *byte != 0) {
-            copy.write_at(offset, &chunk[..=last]).map_err(StoreError::io(to, "write"))?;
-        }
-    }
-    copy.set_len(source.size()).map_err(StoreError::io(to, "resize"))?;
-    copy.sync().map_err(StoreError::sync(to))
 }
 
 /// The directories in `dataDir` with histories that a leader never had.

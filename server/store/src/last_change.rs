@@ -3,9 +3,12 @@
 use zk_jute::Zxid;
 use zk_jute::txn::{LoggedTxn, Txn};
 
+use crate::config::StoreConfig;
 use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
 use crate::log_chain::{self, Seen};
-use crate::names::Named;
+use crate::names::{Layout, Named};
 
 /// Each restart of an idle ensemble may add a log without a change.
 const LOGS_MAX: usize = 16;
@@ -13,6 +16,18 @@ const LOGS_MAX: usize = 16;
 /// A failed write, a resumed session and a handover change nothing, and have no digest.
 pub(crate) const fn changes_nothing(txn: &LoggedTxn) -> bool {
     matches!(txn.txn, Txn::Error { .. })
+}
+
+/// As a start finds it: the last transaction up to `snapshot` that changed the tree.
+///
+/// # Errors
+/// The logs cannot be listed.
+pub fn last_change_before<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    snapshot: Zxid,
+) -> Result<Option<LoggedTxn>, StoreError> {
+    Ok(last_change(disk, &files::list_logs(disk, &Layout::new(cfg))?, cfg.max_record, snapshot))
 }
 
 /// The last transaction up to `snapshot` that changed the tree. `None` if no intact logs lead from one to the snapshot.

@@ -13,7 +13,7 @@ use zk_jute::txn::LoggedTxn;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::log_reader::{Damage, HEADER_LEN, Intact, LogReader, Next, Opened, Rest};
+use crate::log_reader::{Damage, Intact, LogReader, Next, Opened, Rest};
 use crate::log_tail::LogTail;
 use crate::names::Named;
 use crate::repair::Repair;
@@ -62,7 +62,7 @@ pub(crate) struct Walked {
     pub(crate) last: Zxid,
     /// Where the last transaction is, if one was seen.
     pub(crate) tail: Option<LogTail>,
-    /// The transactions after which the next log begins a new epoch.
+    /// The transactions after which a new epoch begins.
     pub(crate) epoch_ends: Vec<Zxid>,
     /// Logs that were read, oldest first.
     pub(crate) files: Vec<FilledLog>,
@@ -225,7 +225,7 @@ impl Walk<'_> {
         if known && !zxid.follows(last) {
             return Err(StoreError::Gap { after: last, found: Some(zxid), file: path.to_owned() });
         }
-        if offset == HEADER_LEN as u64 && zxid.epoch() > last.epoch() {
+        if last.counter() != 0 && zxid.epoch() > last.epoch() {
             self.walked.epoch_ends.push(last);
         }
         self.walked.first.get_or_insert(zxid);

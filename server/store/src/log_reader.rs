@@ -11,7 +11,7 @@ use zk_jute::txn::{LoggedTxn, TxnHeader};
 use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::files::{WINDOW, Window};
+use crate::files::{SECTOR, WINDOW, Window};
 use crate::mutants;
 
 /// Bytes of the file header.
@@ -22,8 +22,6 @@ const PREFIX_LEN: usize = 12;
 pub(crate) const END_OF_RECORD: u8 = 0x42;
 /// Epochs that can pass between two transactions, for telling records from noise.
 const MAX_EPOCH_STEP: u32 = 1 << 16;
-/// Bytes that a disk writes as a whole, at least.
-const SECTOR: u64 = 512;
 /// Zeros that every record begins with: the upper half of its checksum.
 const CHECKSUM_ZEROS: u64 = 4;
 /// Bytes of a record without a body of its own.
@@ -33,6 +31,11 @@ const ZXID_AT: usize = 8 + 4;
 
 /// The file header: magic, version 2, dbid 0.
 pub(crate) const HEADER: [u8; HEADER_LEN] = *b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0";
+
+/// The dbid is never checked, as upstream never does.
+fn is_header(bytes: &[u8]) -> bool {
+    bytes.len() == HEADER_LEN && bytes[..8] == HEADER[..8]
+}
 
 /// Appends one record.
 pub(crate) fn encode_record(body: &[u8], out: &mut Vec<u8>) {
@@ -135,8 +138,7 @@ impl<F: DiskFile> LogReader<F> {
     ) -> Result<Opened<F>, StoreError> {
         let mut window = Window::open(disk, path)?;
         let header = window.get(0, HEADER_LEN)?.to_vec();
-        // The dbid is never checked, as upstream never does.
-        if header.len() == HEADER_LEN && header[..8] == HEADER[..8] {
+        if is_header(&header) {
             return Ok(Opened::Log(Self { window, offset: HEADER_LEN as u64, limit }));
         }
         let written = header.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -146,6 +148,24 @@ impl<F: DiskFile> LogReader<F> {
         }
         let what = format!("the file header is {header:02x?}, not that of a log of version 2");
         Err(StoreError::corrupt(path, 0, what))
+    }
+
+    /// Opens a log that may be damaged anywhere. The second result is true if its header is intact.
+    pub(crate) fn open_damaged<D: Disk<File = F>>(
+        disk: &D,
+        path: &std::path::Path,
+        limit: usize,
+    ) -> Result<(Self, bool), StoreError> {
+        let mut window = Window::open_lenient(disk, path)?;
+        let has_header = is_header(window.get(0, HEADER_LEN)?);
+        Ok((Self { window, offset: HEADER_LEN as u64, limit }, has_header))
+    }
+
+    /// Moves the cursor from an end to the next intact record that can come after `last`. Returns the bytes between them, or
+    /// `None` if there is no such record.
+    pub(crate) fn skip_damage(&mut self, last: Zxid) -> Result<Option<u64>, StoreError> {
+        let Some((start, ..)) = self.next_intact(self.offset + 1, last)? else { return Ok(None) };
+        Ok(Some(start - std::mem::replace(&mut self.offset, start)))
     }
 
     /// Offset of what comes next.
@@ -312,22 +332,27 @@ impl<F: DiskFile> LogReader<F> {
     fn intact_behind(&mut self, last: Zxid) -> Result<Option<Intact>, StoreError> {
         let mut intact: Option<Intact> = None;
         let mut at = self.offset + 1;
+        while let Some((start, end, zxid)) = self.next_intact(at, last)? {
+            let before = intact.unwrap_or(Intact { count: 0, start, end, last });
+            intact = Some(Intact { count: before.count + 1, end, last: zxid.max(before.last), ..before });
+            at = end;
+        }
+        Ok(intact)
+    }
+
+    /// Start, end and zxid of the first such record from `at` on.
+    fn next_intact(&mut self, mut at: u64, last: Zxid) -> Result<Option<(u64, u64, Zxid)>, StoreError> {
         while at < self.window.size() {
             if self.looks_like_record(at, last)?
                 && let Ok(body) = read_body(&mut self.window, at, self.limit)?
             {
-                let (start, end) = (at, at + record_len(body));
-                let before = intact.unwrap_or(Intact { count: 0, start, end, last });
-                let last = zxid_of(body).unwrap_or(last).max(before.last);
-                intact = Some(Intact { count: before.count + 1, end, last, ..before });
-                at = end;
-                continue;
+                return Ok(Some((at, at + record_len(body), zxid_of(body).unwrap_or(last))));
             }
             // A record has something other than zero within its first bytes: no need to look before that.
             let Some(nonzero) = self.window.first_nonzero(at + 1)? else { break };
             at = (at + 1).max(nonzero.saturating_sub(PREFIX_LEN as u64));
         }
-        Ok(intact)
+        Ok(None)
     }
 
     /// Rules nearly every offset out by the start of the would-be record, without reading its body: an Adler-32 in a

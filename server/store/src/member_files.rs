@@ -37,6 +37,36 @@ pub fn check_members_file(text: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// The last text of a file of members, after a line with its name and checksum. It is in the same directory.
+const COPY: &str = "members-copy";
+
+fn copy_head(file: &Path, text: &str) -> String {
+    format!("# {} {:08x}\n", file.file_name().unwrap_or_default().display(), crc32fast::hash(text.as_bytes()))
+}
+
+/// The last text of a file of members, if the file is missing, unreadable, cut short or partly zeroed now. Any other change
+/// may be an edit.
+pub fn text_before_damage<D: Disk>(disk: &D, file: &Path) -> Option<String> {
+    let copy = String::from_utf8(read_bytes(disk, &file.with_file_name(COPY)).ok()??).ok()?;
+    let (_, text) = copy.split_once('\n').filter(|(_, text)| copy.starts_with(&copy_head(file, text)))?;
+    let now = read_bytes(disk, file).ok().flatten().unwrap_or_default();
+    let is_left =
+        now.len() <= text.len() && now.iter().zip(text.bytes()).all(|(now, was)| *now == was || *now == 0);
+    (is_left && now != text.as_bytes()).then(|| text.to_owned())
+}
+
+fn read_bytes<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
+    if !files::exists(disk, path)? {
+        return Ok(None);
+    }
+    let mut file = disk.open(path, false).map_err(StoreError::io(path, "open"))?;
+    let size = file.size().map_err(StoreError::io(path, "measure"))?.min(MAX_TEXT);
+    let mut text = vec![0; usize::try_from(size).unwrap_or(usize::MAX)];
+    let len = file.read_at(0, &mut text).map_err(StoreError::io(path, "read"))?;
+    text.truncate(len);
+    Ok(Some(text))
+}
+
 /// Where one member keeps its configurations.
 #[derive(Clone, Debug)]
 pub struct MemberFiles<D> {
@@ -119,14 +149,26 @@ impl<D: Disk> MemberFiles<D> {
         }
     }
 
-    /// Adds the two comments to the file of `version`, if a Java server or an earlier release wrote it.
+    /// Protects the file of `version`: adds the two comments if a Java server or an earlier release wrote it, and keeps a copy.
+    /// Returns true if the file was damaged, and is written again from that copy.
     ///
     /// # Errors
     /// As [`Self::write_seen`].
-    pub fn mark(&self, version: i64) -> Result<(), StoreError> {
+    pub fn protect(&self, version: i64) -> Result<bool, StoreError> {
         let path = self.path_of(version);
-        let unmarked = self.read(&path)?.filter(|text| !text.starts_with(FIRST_LINE.trim_end()));
-        unmarked.map_or(Ok(()), |text| files::write_small(&self.disk, &path, &marked(&text)))
+        if let Some(text) = text_before_damage(&self.disk, &path) {
+            return files::write_small(&self.disk, &path, &text).map(|()| true);
+        }
+        let Some(mut text) = self.read(&path)? else { return Ok(false) };
+        if !text.starts_with(FIRST_LINE.trim_end()) {
+            text = marked(&text);
+            files::write_small(&self.disk, &path, &text)?;
+        }
+        let (copy, content) = (path.with_file_name(COPY), copy_head(&path, &text) + &text);
+        if self.read(&copy).ok().flatten().as_ref() != Some(&content) {
+            files::write_small(&self.disk, &copy, &content)?;
+        }
+        Ok(false)
     }
 
     /// The original of a file that was written by a person is kept (upstream `backupOldConfig`).
@@ -144,7 +186,10 @@ impl<D: Disk> MemberFiles<D> {
     /// The directory or the file cannot be read.
     pub fn newest(&self) -> Result<Option<(i64, String)>, StoreError> {
         let Some(version) = self.versions()?.into_iter().max() else { return Ok(None) };
-        Ok(self.read(&self.path_of(version))?.map(|text| (version, text)))
+        let path = self.path_of(version);
+        let text =
+            text_before_damage(&self.disk, &path).map_or_else(|| self.read(&path), |text| Ok(Some(text)))?;
+        Ok(text.map(|text| (version, text)))
     }
 
     fn versions(&self) -> Result<Vec<i64>, StoreError> {
@@ -167,15 +212,7 @@ impl<D: Disk> MemberFiles<D> {
     }
 
     fn read(&self, path: &Path) -> Result<Option<String>, StoreError> {
-        if !files::exists(&self.disk, path)? {
-            return Ok(None);
-        }
-        let mut file = self.disk.open(path, false).map_err(StoreError::io(path, "open"))?;
-        let size = file.size().map_err(StoreError::io(path, "measure"))?.min(MAX_TEXT);
-        let mut text = vec![0; usize::try_from(size).unwrap_or(usize::MAX)];
-        let len = file.read_at(0, &mut text).map_err(StoreError::io(path, "read"))?;
-        text.truncate(len);
-        Ok(Some(zk_text::decode(&text)))
+        Ok(read_bytes(&self.disk, path)?.map(|text| zk_text::decode(&text)))
     }
 }
 

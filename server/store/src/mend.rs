@@ -13,11 +13,9 @@ use crate::config::LONGEST_RECORD;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::log_reader::{Damage, HEADER, LogReader, Next, Opened, Rest, encode_record};
+use crate::log_draft::LogDraft;
+use crate::log_reader::{Damage, LogReader, Next, Opened, Rest};
 use crate::names;
-
-/// Records that gather before they are written.
-const CHUNK: usize = 1 << 20;
 
 /// A record whose frame was wrong.
 #[derive(Debug)]
@@ -55,13 +53,9 @@ pub fn mend_log<D: Disk>(
         return Err(StoreError::corrupt(from, 0, "the file has no header and holds no record"));
     };
     let tmp = names::tmp_of(to);
-    let file = disk.create(&tmp).map_err(StoreError::io(&tmp, "create"))?;
-    let mut copy = Copy { file, path: &tmp, offset: 0, chunk: HEADER.to_vec() };
-    let mended = copy_log(reader, from, last_wanted, &mut copy, visit).and_then(|mended| {
-        copy.write()?;
-        copy.file.sync().map_err(StoreError::sync(&tmp))?;
-        Ok(mended)
-    });
+    let mut copy = LogDraft::create(disk, &tmp)?;
+    let mended = copy_log(reader, from, last_wanted, &mut copy, visit);
+    let mended = mended.and_then(|mended| copy.finish().map(|()| mended));
     if mended.is_err() {
         // The first failure is the one to tell.
         let _ = disk.remove(&tmp);
@@ -73,32 +67,11 @@ pub fn mend_log<D: Disk>(
     mended
 }
 
-struct Copy<'a, F> {
-    file: F,
-    path: &'a Path,
-    offset: u64,
-    chunk: Vec<u8>,
-}
-
-impl<F: DiskFile> Copy<'_, F> {
-    fn add(&mut self, txn: &LoggedTxn) -> Result<(), StoreError> {
-        encode_record(&txn.bytes, &mut self.chunk);
-        if self.chunk.len() >= CHUNK { self.write() } else { Ok(()) }
-    }
-
-    fn write(&mut self) -> Result<(), StoreError> {
-        self.file.write_at(self.offset, &self.chunk).map_err(StoreError::io(self.path, "write"))?;
-        self.offset += self.chunk.len() as u64;
-        self.chunk.clear();
-        Ok(())
-    }
-}
-
 fn copy_log<F: DiskFile>(
     mut reader: LogReader<F>,
     from: &Path,
     last_wanted: Option<Zxid>,
-    copy: &mut Copy<'_, F>,
+    copy: &mut LogDraft<F>,
     visit: &mut dyn FnMut(&Mended),
 ) -> Result<MendedLog, StoreError> {
     let mut done = MendedLog { transactions: 0, last: Zxid::ZERO, torn: None };
@@ -136,7 +109,7 @@ fn copy_log<F: DiskFile>(
         if last_wanted.is_some_and(|wanted| txn.zxid() > wanted) {
             return Ok(done);
         }
-        copy.add(&txn)?;
+        copy.add(&txn.bytes)?;
         done.transactions += 1;
         done.last = done.last.max(txn.zxid());
     }

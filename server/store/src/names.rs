@@ -46,6 +46,7 @@ pub(crate) const CUT: &str = "cut.";
 const TMP: &str = ".tmp";
 const INSTALL_TMP: &str = ".snapshot.installing";
 const INSTALL_LOG_TMP: &str = ".log.installing";
+const REFILL_TMP: &str = ".log.refilling";
 
 /// A file whose name carries a zxid.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -129,6 +130,16 @@ impl Layout {
     pub(crate) fn install_log_tmp(&self) -> PathBuf {
         self.log_dir.join(INSTALL_LOG_TMP)
     }
+
+    /// Where the log grows that replaces a damaged one.
+    pub(crate) fn refill_tmp(&self) -> PathBuf {
+        self.log_dir.join(REFILL_TMP)
+    }
+
+    /// Where the damaged log stays.
+    pub(crate) fn damaged_log(&self, first: Zxid) -> PathBuf {
+        self.log_dir.join(format!("damaged.{:x}", first.0))
+    }
 }
 
 /// The neighbour in which the next content of a small file is prepared.
@@ -149,7 +160,7 @@ pub(crate) fn is_leftover(name: &str) -> bool {
                 || stem == RESERVE
                 || parse_cut(stem).is_some()
         }
-        None => name == INSTALL_TMP || name == INSTALL_LOG_TMP,
+        None => [INSTALL_TMP, INSTALL_LOG_TMP, REFILL_TMP].contains(&name),
     }
 }
 

@@ -32,10 +32,14 @@ pub(crate) struct Found {
     pub(crate) is_copied: bool,
 }
 
+fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
+    Promises::decode(&files::read_small_bytes(disk, path).ok()??)
+}
+
 /// A copy that cannot be read counts as absent.
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
     let copies = paths(layout).into_iter().enumerate().filter_map(|(at, path)| {
-        let (promises, file) = Promises::decode(&files::read_small_bytes(disk, &path).ok()??)?;
+        let (promises, file) = read_copy(disk, &path)?;
         let is_copied = disk.identity(&path).is_some_and(|identity| identity != file);
         Some(Found { promises, path, is_first: at == 0, is_copied })
     });
@@ -70,6 +74,20 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
+    /// Writes the record again if a copy is damaged or missing. Returns true if that has repaired it.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn renew_damaged_record(&mut self) -> Result<bool, StoreError> {
+        let is_whole =
+            |store: &Self| paths(&store.layout).iter().all(|path| read_copy(&store.disk, path).is_some());
+        if self.ready().is_err() || self.record.promises.is_none() || is_whole(self) {
+            return Ok(false);
+        }
+        let written = self.promise(|_| {});
+        self.fail_on_error(written).map(|()| is_whole(self))
+    }
+
     /// The log is durable up to `zxid`. Call this before the member acknowledges it.
     pub(crate) fn promise_logged(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         let PromiseWriter { promises: Some(promises), first } = &mut self.record else { return Ok(()) };
@@ -80,6 +98,13 @@ impl<D: Disk> Store<D> {
         let Some((file, identity)) = first else { return Ok(()) };
         file.write_at(0, &promises.encode(*identity))
             .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))
+    }
+
+    /// The next transaction begins a new epoch. Within a log, damage there is visible anyway, so the end costs no fsync of its
+    /// own: it goes to the disk with the next zxid.
+    pub(crate) fn promise_epoch_end(&mut self, end: Zxid) -> Result<(), StoreError> {
+        self.record.promises.iter_mut().for_each(|promises| promises.add_epoch_end(end));
+        if self.log.is_closed() { self.promise(|_| {}) } else { Ok(()) }
     }
 
     /// Starts a record, or goes on with one. With `forceSync=no` it removes the files, which would fall behind.

@@ -8,7 +8,7 @@ use zk_jute::{Epoch, Reader, Writer, Zxid};
 
 /// "ZKP1".
 const MAGIC: i32 = 0x5a4b_5031;
-/// A member writes a snapshot soon after each start, so a recovery rarely crosses more than one such end.
+/// A recovery needs only the ends between logs. A member writes a snapshot soon after each start, so it rarely crosses two.
 const EPOCH_ENDS_MAX: usize = 8;
 /// Beside the stage.
 const DIVERGED: u32 = 1 << 8;
@@ -37,7 +37,7 @@ pub(crate) struct Promises {
     pub(crate) current: Epoch,
     /// The log was durable up to here. After a power cut it may have been durable further.
     pub(crate) durable: Zxid,
-    /// The last transactions of logs after which the next log begins a new epoch. No zxid shows a loss there.
+    /// The last transactions of the last epochs, without a gap. No zxid shows a loss there.
     pub(crate) epoch_ends: Vec<Zxid>,
     /// See [`crate::Disk::boot`]; 0 if it is not known.
     pub(crate) boot: i64,
@@ -115,18 +115,6 @@ impl<F> PromiseWriter<F> {
     pub(crate) const fn of(promises: Option<Promises>) -> Self {
         Self { promises, first: None }
     }
-}
-
-/// Damage to a directory that was in order when this server last used it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Damage {
-    /// The current epoch and the last zxid that the member may have acknowledged. `None` if that is not known: the end
-    /// of the log is lost, and a power cut may have set the record back.
-    pub promised: Option<(Epoch, Zxid)>,
-    /// As [`crate::Recovered::fence`].
-    pub fence: Option<String>,
-    /// The files are intact, and their tree is wrong. See [`crate::Store::mark_diverged`].
-    pub diverged: bool,
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ use crate::store::Store;
 
 /// The least number of snapshots to keep (upstream's).
 pub const MIN_RETAIN: usize = 3;
+/// Reading so much takes about as long as an fsync.
+const QUICK_BYTES: u64 = 1 << 20;
 
 /// Snapshots that may have to be read before anything is removed. See [`Store::begin_purge`].
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub struct PurgeCheck<D: Disk> {
     disk: D,
     max_record: usize,
     retain: usize,
+    /// So many good snapshots are read, even if this process knows them.
+    reads: usize,
     generation: u64,
     /// Newest first, and whether this process has read or written it already.
     candidates: Vec<(Named, bool)>,
@@ -49,23 +53,22 @@ struct Unneeded {
 }
 
 impl<D: Disk> PurgeCheck<D> {
-    /// Makes [`Self::verify`] read also the snapshots that this process has read or written, if an older one would go.
-    /// The disk may have damaged them since.
+    /// Makes [`Self::verify`] trust the snapshots that this process has read or written, once it has found one intact. That
+    /// one is enough for a start.
     #[must_use]
-    pub fn reading_all(mut self) -> Self {
-        if self.candidates.len() > self.retain {
-            self.candidates.iter_mut().for_each(|(_, known)| *known = false);
-        }
-        self
+    pub fn in_haste(self) -> Self {
+        Self { reads: self.reads.min(1), ..self }
     }
 
-    /// True if [`Self::verify`] has no snapshot to read, so that the storage thread may call it.
+    /// True if [`Self::verify`] has little to read while the snapshots are intact, so that the storage thread may call it.
     pub fn is_quick(&self) -> bool {
-        self.candidates.iter().take(self.retain).all(|(_, known)| *known)
+        let kept = self.candidates.iter().take(self.retain).enumerate();
+        let read = kept.filter(|(at, (_, known))| *at < self.reads || !known);
+        read.map(|(_, (named, _))| length(&self.disk, &named.path).unwrap_or(0)).sum::<u64>() <= QUICK_BYTES
     }
 
-    /// Reads snapshots, newest first, until enough of them are good. Not to be done on the storage thread: it takes as long
-    /// as reading those that this process has not read or written itself.
+    /// Reads snapshots, newest first, until enough of them are good. The disk may have damaged them since they
+    /// were written.
     ///
     /// # Errors
     /// [`StoreError::Io`] if one cannot be read.
@@ -75,7 +78,7 @@ impl<D: Disk> PurgeCheck<D> {
             if kept.len() == self.retain {
                 break;
             }
-            let good = known || {
+            let good = known && kept.len() >= self.reads || {
                 match load_within(&self.disk, &named.path, self.max_record, &mut NullSink) {
                     Ok(_) => true,
                     Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => false,
@@ -130,8 +133,14 @@ pub fn purge_directories<D: Disk>(
     let layout = Layout::new(cfg);
     let candidates = files::list_snapshots(disk, &layout)?.into_iter().map(|named| (named, false)).collect();
     let retain = retain.max(MIN_RETAIN);
-    let check =
-        PurgeCheck { disk: disk.clone(), max_record: cfg.max_record, retain, generation: 0, candidates };
+    let check = PurgeCheck {
+        disk: disk.clone(),
+        max_record: cfg.max_record,
+        retain,
+        reads: retain,
+        generation: 0,
+        candidates,
+    };
     let unneeded = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
     let removed: Vec<_> = unneeded.into_iter().map(|file| file.path).collect();
     for path in &removed {
@@ -159,10 +168,12 @@ impl<D: Disk> Store<D> {
                 candidates.push((named, known));
             }
         }
+        let retain = retain.max(MIN_RETAIN);
         Ok(PurgeCheck {
             disk: self.disk.clone(),
             max_record: self.cfg.max_record,
-            retain: retain.max(MIN_RETAIN),
+            retain,
+            reads: if candidates.len() > retain { retain } else { 0 },
             generation: self.generation,
             candidates,
         })
@@ -208,7 +219,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`PurgeCheck::verify`] and [`Store::finish_purge`].
     pub fn purge(&mut self, retain: usize) -> Result<Vec<PathBuf>, StoreError> {
-        let plan = self.begin_purge(retain)?.reading_all().verify()?;
+        let plan = self.begin_purge(retain)?.verify()?;
         self.finish_purge(plan)
     }
 

@@ -19,6 +19,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use zk_jute::Epoch;
 use zk_jute::Zxid;
+use zk_jute::damage::{Claim, Damage};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
@@ -48,6 +49,22 @@ pub struct Resync {
     member: Option<i64>,
 }
 
+fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, StoreError> {
+    let path = layout.data_root.join(RESYNC);
+    let marked = files::read_small(disk, &path)?.map(|content| {
+        serde_json::from_str(&content)
+            .map_err(|error| StoreError::corrupt(&path, 0, format!("not the mark of a resync: {error}")))
+    });
+    marked.transpose()
+}
+
+/// Where the files are that a member has set aside because of damage, while it still owes their history.
+pub(crate) fn moved_aside<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Layout>, StoreError> {
+    let owes = promise_files::read(disk, layout).is_some_and(|found| found.promises.stage == Stage::Owing);
+    let moved = read_resync(disk, layout)?.filter(|resync| owes && resync.moved);
+    Ok(moved.map(|resync| layout.in_quarantine(&resync.quarantine)))
+}
+
 impl<D: Disk> Store<D> {
     /// Writes the mark durably. The next recovery sets the data aside; until then it stays as it is.
     ///
@@ -57,8 +74,8 @@ impl<D: Disk> Store<D> {
         self.ready_for_marks()?;
         let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
-            if let Some((_, Some(owed))) = self.damage.clone() {
-                self.begin_promises(owed)?;
+            if let Some((Damage { claim: Claim::Exactly(_), .. }, Some(owed))) = self.damage.clone() {
+                self.begin_promises(Promises { epoch_ends: Vec::new(), ..owed })?;
             }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;
@@ -98,12 +115,7 @@ impl<D: Disk> Store<D> {
     /// read.
     pub(crate) fn set_aside(&mut self) -> Result<Option<Resync>, StoreError> {
         let stranger = self.stranger()?;
-        let path = self.layout.data_root.join(RESYNC);
-        let marked = files::read_small(&self.disk, &path)?.map(|content| {
-            serde_json::from_str(&content)
-                .map_err(|error| StoreError::corrupt(&path, 0, format!("not the mark of a resync: {error}")))
-        });
-        let marked: Option<Resync> = marked.transpose()?;
+        let marked = read_resync(&self.disk, &self.layout)?;
         if let Some(other) = &stranger
             && marked.as_ref().is_none_or(|resync| resync.member != self.cfg.my_id)
         {

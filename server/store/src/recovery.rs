@@ -141,6 +141,7 @@ impl<D: Disk> Store<D> {
         self.verified.clear();
         self.rejected.clear();
         (self.record, self.damage) = (PromiseWriter::of(None), None);
+        (self.refiller, self.is_refilled) = (None, false);
         let recovered = self.recover_closed(hold, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
@@ -198,7 +199,7 @@ impl<D: Disk> Store<D> {
         }
         self.repair_epochs(epochs, &mut repairs)?;
         let no_history = self.check_initialize(resync.is_some())?;
-        let owed = self.renew_promises(binding, last_logged, no_history)?;
+        let owed = self.renew_promises(binding, &history.walked, no_history)?;
         let fence = self.read_fence()?;
         self.ensure_reserve();
         log_volume::mark(&self.disk, &self.layout)?;

@@ -4,15 +4,17 @@
 //! has gone on with the directory. A user has replaced the files with a backup. Or a user has removed the mark that a
 //! refusal named.
 
+use zk_jute::damage::{Claim, Damage};
 use zk_jute::{Epoch, Zxid};
 
 use crate::disk::Disk;
 use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files::{self, Marker};
-use crate::log_reader::{LogReader, Opened};
+use crate::log_chain::Walked;
+use crate::log_reader::LogReader;
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
 use crate::promise_files::{self, Found};
-use crate::promises::{Damage, Promises, Stage};
+use crate::promises::{Promises, Stage};
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::recovery_stop::is_replaced_since;
 use crate::store::Store;
@@ -78,7 +80,7 @@ impl Binding {
     }
 
     /// Refuses a history that has diverged, or lacks transactions which were durable. It begins after the snapshot `from`, ends
-    /// at `last`, and goes on in a new log and epoch after each of `epoch_ends`.
+    /// at `last`, and goes on in a new epoch after each of `epoch_ends`.
     pub(crate) fn check(
         &self,
         layout: &Layout,
@@ -146,18 +148,29 @@ impl<D: Disk> Store<D> {
         self.damage.as_ref().map(|(damage, _)| damage.clone())
     }
 
+    /// After a recovery that has found damage: the member owes the history up to `zxid`. The next [`Store::begin_resync`] stores
+    /// that.
+    pub fn settle_claim(&mut self, zxid: Zxid) {
+        if let Some((damage, Some(promises))) = &mut self.damage {
+            promises.durable = promises.durable.max(zxid);
+            damage.claim = Claim::Exactly((promises.current, promises.durable));
+        }
+    }
+
     /// Writes the record of a directory that is recovered. Returns what the member owes if it has no history.
     pub(crate) fn renew_promises(
         &mut self,
         binding: Option<Binding>,
-        last: Zxid,
+        Walked { last, epoch_ends, .. }: &Walked,
         no_history: bool,
     ) -> Result<Option<(Epoch, Zxid)>, StoreError> {
-        let promises = match binding {
+        let mut promises = match binding {
             Some(binding) if binding.promises.stage == Stage::Owing && no_history => binding.promises,
-            Some(binding) => binding.recovered(last),
-            None => Promises { durable: last, ..Promises::default() },
+            Some(binding) => binding.recovered(*last),
+            None => Promises { durable: *last, ..Promises::default() },
         };
+        // A power cut or another server may have left some out.
+        epoch_ends.iter().for_each(|end| promises.add_epoch_end(*end));
         let owed = (promises.stage == Stage::Owing).then_some((self.current, promises.durable));
         let generation = self.record.promises.as_ref().map_or(0, |earlier| earlier.generation);
         self.begin_promises(Promises {
@@ -169,24 +182,23 @@ impl<D: Disk> Store<D> {
         Ok(owed)
     }
 
-    /// Returns the damage, and the record that the member keeps when it sets its data aside.
+    /// Returns the damage, and the record that the member keeps when it sets its data aside or refills it.
     pub(crate) fn assess_damage(&self) -> Option<(Damage, Option<Promises>)> {
         log_volume::check(&self.disk, &self.layout).ok()?;
         let seen = self.last_intact().ok();
-        let fence = self.read_fence().ok()?;
+        let fence = self.read_fence().ok()?.map(Into::into);
         let Some(binding) = Binding::of(&self.disk, &self.layout, seen.unwrap_or_default()).ok()? else {
-            return self.diverged.then_some((Damage { promised: None, fence, diverged: true }, None));
+            return self.diverged.then_some((Damage { claim: Claim::Unknown, fence, diverged: true }, None));
         };
         let Binding { mut promises, is_exact, is_first, .. } = binding;
         // If the log reaches the record, its end is as certain as that of an intact log.
         let is_known = is_exact || is_first && seen >= Some(promises.durable);
         promises.durable = promises.durable.max(seen.unwrap_or_default());
         promises.stage = Stage::Owing;
-        promises.epoch_ends.clear();
         let diverged = self.diverged || promises.diverged;
-        let owed = is_known.then_some(promises);
-        let promised = owed.as_ref().map(|owed| (owed.current, owed.durable));
-        Some((Damage { promised, fence, diverged }, owed))
+        let promised = (promises.current, promises.durable);
+        let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
+        Some((Damage { claim, fence, diverged }, Some(promises)))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.
@@ -194,10 +206,9 @@ impl<D: Disk> Store<D> {
         let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
         let mut last = Zxid::ZERO;
         for log in files::list_logs(&self.disk, &self.layout)?.iter().rev() {
-            if last == Zxid::ZERO
-                && let Opened::Log(mut reader) = LogReader::open(&self.disk, &log.path, self.cfg.max_record)?
-            {
-                last = reader.last_intact()?;
+            if last == Zxid::ZERO {
+                last =
+                    LogReader::open_damaged(&self.disk, &log.path, self.cfg.max_record)?.0.last_intact()?;
             }
         }
         Ok(snapshots.first().map_or(last, |newest| newest.zxid.max(last)))

@@ -9,12 +9,14 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
+use crate::dump::{LogFileEnd, dump_log};
 use crate::error::StoreError;
 use crate::files;
 use crate::log_chain::{self, Seen, TornTail};
 use crate::log_reader::{LogReader, Next, Opened};
 use crate::log_tail::LogTail;
-use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, parse_snapshot};
+use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, Named, parse_snapshot};
+use crate::purge::MIN_RETAIN;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
@@ -69,6 +71,36 @@ impl Claims {
     /// A purge or an append during the read can look like damage, so only a finding that repeats counts.
     pub fn scrub<D: Disk>(&self, disk: &D) -> Option<String> {
         self.read_all(disk).err().map(|error| error.to_string())
+    }
+
+    /// Reads the older snapshots that each purge keeps, and their logs. A start needs them if it finds the newest snapshot
+    /// damaged. Returns what is damaged. A missing file is no finding, because a user or a purge may remove old files.
+    pub fn scrub_older<D: Disk>(&self, disk: &D) -> Vec<String> {
+        let Some(newest) = self.snapshot.as_deref().and_then(zxid_of) else { return Vec::new() };
+        let mut snapshots = files::list_snapshots(disk, &self.layout).unwrap_or_default();
+        snapshots.retain(|snapshot| snapshot.zxid < newest);
+        snapshots.truncate(MIN_RETAIN - 1);
+        let logs = files::list_logs(disk, &self.layout).unwrap_or_default();
+        let logs = log_chain::needed_after(&logs, snapshots.last().map_or(newest, |oldest| oldest.zxid));
+        let logs = &logs[..logs.len() - log_chain::needed_after(logs, newest).len()];
+        let load = |named: &Named| load_within(disk, &named.path, self.max_record, &mut NullSink).map(drop);
+        let read =
+            snapshots.iter().map(load).chain(logs.iter().map(|log| Self::read_closed(disk, &log.path)));
+        let is_damage = |error: &StoreError| {
+            matches!(error, StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. })
+        };
+        read.filter_map(Result::err).filter(is_damage).map(|error| error.to_string()).collect()
+    }
+
+    /// A Java server may leave an unfinished append at the end of a log.
+    fn read_closed<D: Disk>(disk: &D, log: &Path) -> Result<(), StoreError> {
+        match dump_log(disk, log, &mut |_, _| {})? {
+            LogFileEnd::Damaged { offset, what, cut_short: false, .. } => {
+                Err(StoreError::corrupt(log, offset, what))
+            }
+            LogFileEnd::Headless => Err(StoreError::corrupt(log, 0, "the file has no header")),
+            LogFileEnd::Damaged { .. } | LogFileEnd::Clean { .. } => Ok(()),
+        }
     }
 
     fn read_all<D: Disk>(&self, disk: &D) -> Result<(), StoreError> {

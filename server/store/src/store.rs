@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_jute::damage::Damage;
 use zk_jute::{Epoch, Zxid};
 
 use crate::config::StoreConfig;
@@ -18,8 +19,9 @@ use crate::log_reader::zxid_of;
 use crate::log_tail::LogTail;
 use crate::log_writer::LogWriter;
 use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
-use crate::promises::{Damage, PromiseWriter, Promises};
+use crate::promises::{PromiseWriter, Promises};
 use crate::read_errors::ReadErrors;
+use crate::refiller::Refiller;
 
 /// Whether the store may be used.
 #[derive(Debug)]
@@ -51,6 +53,9 @@ pub struct Store<D: Disk> {
     pub(crate) record: PromiseWriter<D::File>,
     /// Set by a recovery that has found damage: see [`Store::assess_damage`].
     pub(crate) damage: Option<(Damage, Option<Promises>)>,
+    pub(crate) refiller: Option<Refiller<D>>,
+    /// A refill has replaced a log since the last recovery.
+    pub(crate) is_refilled: bool,
     /// This process has called [`Store::mark_diverged`]. With `forceSync=no`, no record says so.
     pub(crate) diverged: bool,
     pub(crate) read_errors: ReadErrors,
@@ -94,6 +99,8 @@ impl<D: Disk> Store<D> {
             state: State::Closed,
             record: PromiseWriter::of(None),
             damage: None,
+            refiller: None,
+            is_refilled: false,
             diverged: false,
             read_errors: ReadErrors::default(),
             last_appended: Zxid::ZERO,
@@ -176,8 +183,8 @@ impl<D: Disk> Store<D> {
             self.note_origin(zxid)?;
         }
         let last = self.last_appended;
-        if self.log.is_closed() && last.counter() != 0 && zxid.epoch() > last.epoch() {
-            self.promise(|promises| promises.add_epoch_end(last))?;
+        if last.counter() != 0 && zxid.epoch() > last.epoch() {
+            self.promise_epoch_end(last)?;
         }
         self.appended_tail = self.log.append(zxid, body)?;
         self.has_history = true;

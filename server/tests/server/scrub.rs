@@ -66,3 +66,49 @@ fn an_idle_standalone_server_repairs_its_log_and_its_snapshot() {
     member.kill();
     assert!(member.start().get("/first").is_ok(), "{}", member.log());
 }
+
+/// Fault: a start found this damage, when it needed the files.
+#[test]
+fn damage_to_older_files_to_the_record_and_to_the_members_is_reported() {
+    let dir = tempfile::tempdir().expect("directory");
+    let settings = format!("{SETTINGS}\nreconfigEnabled=true\nsnapCount=10");
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &settings);
+    ensemble.start();
+    let member = &ensemble.members[0];
+    let named = |folder: &std::path::Path, kind: &str| {
+        let files = std::fs::read_dir(folder).expect("its files").flatten();
+        let mut named: Vec<_> = files
+            .filter(|file| file.file_name().to_string_lossy().starts_with(kind))
+            .map(|file| file.path())
+            .collect();
+        named.sort();
+        named
+    };
+    let (data, mut client) = (member.data().join("version-2"), member.client());
+    client.create("/first", b"").expect("create");
+    eventually("it has older files", || {
+        client.set("/first", b"data").expect("set");
+        named(&data, "snapshot.").len() > 4
+    });
+    assert!(!member.log().contains("scrub:"), "{}", member.log());
+    let older = |kind, back| named(&data, kind).into_iter().nth_back(back).expect("an older file");
+    let members = named(&dir.path().join("1"), "zoo.cfg.dynamic.").pop().expect("a file of members");
+    let whole = std::fs::read(&members).expect("its text");
+    let found = [
+        (older("snapshot.", 1), None),
+        (older("log.", 2), None),
+        (data.join("promises-copy"), Some("a copy of the record of promises was damaged")),
+        (members.clone(), Some("the file of the members was damaged")),
+    ];
+    for (path, text) in found {
+        std::fs::File::options()
+            .write(true)
+            .open(&path)
+            .and_then(|file| file.write_all_at(&[0; 20], 30))
+            .expect("damage");
+        let text = text.map_or_else(|| format!("{} is corrupt", path.display()), str::to_owned);
+        eventually(&text, || member.log().contains(&text));
+    }
+    assert_eq!(std::fs::read(&members).expect("its text"), whole);
+    assert_eq!(member.log().matches("scrub:").count(), 4, "{}", member.log());
+}

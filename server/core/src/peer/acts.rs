@@ -7,7 +7,7 @@ use zk_jute::{ServerId, Zxid};
 
 use super::inquiry::{Finding, Inquiry};
 use super::pending_act::{PendingAct, Step};
-use super::{CtxParts, Peer, RoleState};
+use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::input::DiskError;
@@ -22,8 +22,7 @@ const INQUIRY_TICKS: u64 = 2;
 impl Peer {
     /// Accepts or refuses a request.
     pub(super) fn act(&mut self, parts: &mut CtxParts<'_>, id: ActId, act: Act) {
-        // The member gives its own request up for an operator's, unless the mark is on its way.
-        self.acting.take_if(|own| own.id.is_none() && matches!(own.step, Step::Waiting | Step::Asking(_)));
+        self.drop_own_act();
         let refusal = if self.drain.is_some() || matches!(self.role, RoleState::Stopping) {
             Some(Refusal::Stopping)
         } else {
@@ -34,6 +33,11 @@ impl Peer {
         }
         self.acting = Some(PendingAct { id: Some(id), act, step: Step::Waiting });
         self.begin_act(parts);
+    }
+
+    /// The member gives its own request up, unless the mark is on its way.
+    pub(super) fn drop_own_act(&mut self) {
+        self.acting.take_if(|own| own.id.is_none() && matches!(own.step, Step::Waiting | Step::Asking(_)));
     }
 
     /// Begins the act that waits, if the disk takes marks.
@@ -266,7 +270,11 @@ impl Peer {
                 let flow = leader.resign(&mut ctx, None);
                 self.conclude(parts, flow);
             }
-            RoleState::Fenced | RoleState::Unusable(_) => self.finish_act(parts, Ok(Done::Fenced)),
+            RoleState::Fenced | RoleState::Unusable(_) => {
+                self.waiting.refuse_all(parts.out);
+                self.close_refill(parts);
+                self.finish_act(parts, Ok(Done::Fenced));
+            }
             // These look at the fence before they begin the next role.
             RoleState::Loading | RoleState::AwaitingDisk | RoleState::Resting(_) => {}
             _ => self.leave(parts, "fenced"),
@@ -371,8 +379,9 @@ impl Peer {
         let (quorum, now) = (self.base.quorum(), parts.now);
         let (finding, mark) = match act {
             Act::Resync { reason } => {
-                let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone() };
-                let promised = self.unusable().and_then(|unusable| unusable.promised);
+                let promised = self.unusable().and_then(Unusable::promised);
+                let owed = promised.map(|(_, zxid)| zxid);
+                let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone(), owed };
                 let is_covered = promised.is_some_and(|promised| inquiry.finds_history(promised, quorum));
                 (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
             }

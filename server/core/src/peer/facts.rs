@@ -44,7 +44,7 @@ impl Peer {
             diverged: self.unusable().is_some_and(|unusable| unusable.diverged),
             doubt: base.doubt(),
             trusted: base.is_trusted(),
-            promised: self.unusable().map_or(base.owed(), |unusable| unusable.promised),
+            promised: self.unusable().map_or(base.owed(), super::Unusable::promised),
             data_max: if self.primary().is_some() { base.memory.room_of_all() } else { base.memory.room() },
             memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(base)),
             disk_slow: base.disk_lag.is_slow() && !base.shared.is_serving(),

@@ -14,9 +14,11 @@ mod facts;
 mod handover_pause;
 mod inquiry;
 mod members;
+mod offers;
 mod pending_act;
 mod persisted;
 mod read_only;
+mod refill;
 mod restore;
 mod roles;
 mod room;
@@ -31,14 +33,16 @@ use std::sync::Arc;
 use handover_pause::HandoverPause;
 use pending_act::PendingAct;
 use read_only::ReadOnlyService;
+use refill::Refilling;
 use waiting::WaitingLinks;
 use zk_jute::ServerId;
+use zk_jute::damage::{Claim, Promised};
 use zk_jute::election::Notification;
 
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
-use crate::input::{LinkEvent, LinkId, Promised};
+use crate::input::{LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
 use crate::mutants::mutant;
 use crate::role::EndCause;
@@ -47,6 +51,7 @@ use crate::time::{Instant, Now};
 use crate::zab::base::{Base, Ctx, RoleResult};
 use crate::zab::leader::Leader;
 use crate::zab::learner::{Learner, Stage};
+use crate::zab::refill_packets::Question;
 use crate::zab::standalone::Standalone;
 use crate::zab::trail::Trail;
 use crate::{Input, Shared, Sink};
@@ -74,14 +79,32 @@ enum RoleState {
     Halted,
 }
 
+impl RoleState {
+    fn refilling(&mut self) -> Option<&mut Refilling> {
+        match self {
+            Self::Unusable(unusable) => unusable.refilling.as_deref_mut(),
+            _ => None,
+        }
+    }
+}
+
 /// Why the data on disk cannot be used; see [`unusable`].
 #[derive(Debug)]
 struct Unusable {
     why: Arc<str>,
-    promised: Option<Promised>,
+    claim: Claim,
     diverged: bool,
     /// When the member next asks the others whether it may resync. `None` if it waits for an operator.
     heals_at: Option<Instant>,
+    /// `None` if other members cannot complete the logs.
+    refilling: Option<Box<Refilling>>,
+}
+
+impl Unusable {
+    /// What the member still owes after a resync. `None` if it cannot know.
+    fn promised(&self) -> Option<Promised> {
+        self.claim.exact().or_else(|| self.refilling.as_ref()?.raised_claim())
+    }
 }
 
 /// A stop under way.
@@ -259,7 +282,7 @@ impl Peer {
             RoleState::Leading(leader) => leader.next_deadline(),
             RoleState::Learning(learner) => learner.next_deadline(),
             RoleState::Standalone(standalone) => standalone.next_deadline(),
-            RoleState::Unusable(_) => self.heal_deadline(),
+            RoleState::Unusable(_) => self.unusable_deadline(),
             RoleState::Loading
             | RoleState::AwaitingDisk
             | RoleState::Fenced
@@ -290,7 +313,7 @@ impl Peer {
             RoleState::Looking(election) => {
                 let actions = election.tick(self.base.quorum(), now);
                 if !actions.is_empty() {
-                    self.send_back_waiting(parts);
+                    self.waiting.refuse_overdue(now, parts.out);
                 }
                 self.perform(parts, actions);
                 return;
@@ -306,7 +329,7 @@ impl Peer {
                 }
                 return;
             }
-            RoleState::Unusable(_) => return self.heal(parts),
+            RoleState::Unusable(_) => return self.unusable_tick(parts),
             RoleState::Loading
             | RoleState::AwaitingDisk
             | RoleState::Fenced
@@ -316,27 +339,28 @@ impl Peer {
         self.conclude(parts, flow);
     }
 
-    /// Closes links that have waited longer than an election takes.
-    fn send_back_waiting(&mut self, parts: &mut CtxParts<'_>) {
-        let config = &self.base.config;
-        let patience_ms = 2 * config.election_finalize_ms + config.tick_ms;
-        let oldest = Instant(parts.now.mono.0.saturating_sub(patience_ms * 1_000_000));
-        self.waiting.refuse_older(oldest, parts.out);
-    }
-
     fn load(&mut self, parts: &mut CtxParts<'_>) {
         self.role = RoleState::Loading;
         parts.ctx(&mut self.base).begin_load();
     }
 
     fn link(&mut self, parts: &mut CtxParts<'_>, link: LinkId, event: LinkEvent) {
+        let offers = self.offers_its_logs();
         let mut ctx = parts.ctx(&mut self.base);
         let flow = match &mut self.role {
+            RoleState::Leading(leader) if Question::is_in(&event) => {
+                let reason = "a damaged member gets a resync from a leader".to_owned();
+                ctx.out.emit(Effect::Close { link, reason: reason.clone() });
+                leader.link(&mut ctx, link, LinkEvent::Closed { reason })
+            }
             RoleState::Leading(leader) => leader.link(&mut ctx, link, event),
             RoleState::Learning(learner) => learner.link(&mut ctx, link, event),
+            RoleState::Unusable(Unusable { refilling: Some(refilling), .. }) if refilling.has_link(link) => {
+                return refilling.link(&mut ctx, link, &event);
+            }
+            RoleState::Unusable(_) if offers => return self.leaderless_link(parts, link, event),
             RoleState::Loading | RoleState::AwaitingDisk | RoleState::Pausing(_) | RoleState::Looking(_) => {
-                self.waiting.hold(ctx.now.mono, link, event, ctx.out);
-                Ok(())
+                return self.leaderless_link(parts, link, event);
             }
             RoleState::Resting(_)
             | RoleState::Standalone(_)

@@ -25,10 +25,6 @@ impl Peer {
     }
 
     fn completed(&mut self, parts: &mut CtxParts<'_>, io: IoId, outcome: Persisted) {
-        let recovery = match outcome {
-            Persisted::Loaded(recovery) => Some(recovery),
-            Persisted::Done => None,
-        };
         let completed = self.base.io.complete(io);
         let last_append = completed.iter().rposition(|done| matches!(done.kind, IoKind::Append(_)));
         // The durable state of the whole batch changes first, so that a commit decision sees all of it at once.
@@ -42,8 +38,10 @@ impl Peer {
                 self.role_completed(parts, &done.kind, last);
             }
         }
-        if let Some(recovery) = recovery {
-            self.loaded(parts, recovery);
+        match outcome {
+            Persisted::Loaded(recovery) => self.loaded(parts, recovery),
+            Persisted::Refill(result) => self.refill_stored(parts, result),
+            Persisted::Done => {}
         }
         self.act_persisted(parts, io);
         self.act_reconfigured(parts, false);

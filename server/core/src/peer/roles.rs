@@ -34,6 +34,7 @@ impl Peer {
         let cause = self.underlying(cause);
         self.count_attempt();
         self.act_reconfigured(parts, true);
+        self.close_refill(parts);
         self.read_only.stop(&mut parts.ctx(&mut self.base));
         let (mut successor_vote, mut resumptions_logged) = (None, true);
         let mut ctx = parts.ctx(&mut self.base);

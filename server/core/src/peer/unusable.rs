@@ -2,16 +2,20 @@
 //! any other. [`Act::Resync`] replaces the data. An operator asks for that, or the member does so itself.
 //!
 //! If the member knows what it has acknowledged, it keeps that promise through the resync: it votes only for a candidate
-//! that has as much. So one intact member is enough to heal a majority.
+//! that has as much. So one intact member is enough to heal a majority. Without an intact one, the members refill each
+//! other's logs: see [`super::refill`].
 
 use std::sync::Arc;
 
+use zk_jute::damage::{Claim, Damage, Refill};
+
 use super::pending_act::{PendingAct, Step};
+use super::refill::Refilling;
 use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::Act;
 use crate::config::OnUnusable;
 use crate::effect::HaltReason;
-use crate::input::Damage;
+use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
 
@@ -38,9 +42,11 @@ impl Peer {
             self.base.found_fence(damage.fence.clone());
         }
         let diverged = damage.as_ref().is_some_and(|damage| damage.diverged);
-        let (promised, heals_at) =
-            (damage.and_then(|damage| damage.promised), may_heal.then_some(parts.now.mono));
-        self.role = RoleState::Unusable(Unusable { why: why.into(), promised, diverged, heals_at });
+        let claim = damage.map_or(Claim::Unknown, |damage| damage.claim);
+        let may_refill = claim != Claim::Unknown && !diverged && !mutant!("logs_not_refilled");
+        let refilling = may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim)));
+        let heals_at = may_heal.then_some(parts.now.mono);
+        self.role = RoleState::Unusable(Unusable { why: why.into(), claim, diverged, heals_at, refilling });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
         self.answer_fence(parts);
         self.begin_act(parts);
@@ -54,14 +60,59 @@ impl Peer {
         }
     }
 
+    pub(super) fn unusable_deadline(&self) -> Option<Instant> {
+        self.heal_deadline().into_iter().chain(self.refill_deadline()).min()
+    }
+
+    pub(super) fn unusable_tick(&mut self, parts: &mut CtxParts<'_>) {
+        let is_due = |deadline: Option<Instant>| deadline.is_some_and(|at| at <= parts.now.mono);
+        let (refills, heals) = (is_due(self.refill_deadline()), is_due(self.heal_deadline()));
+        if refills && let Some(refilling) = self.role.refilling() {
+            refilling.tick(&mut parts.ctx(&mut self.base));
+        }
+        if heals {
+            self.heal(parts);
+        }
+    }
+
+    fn refill_deadline(&self) -> Option<Instant> {
+        self.unusable()?
+            .refilling
+            .as_ref()
+            .filter(|_| self.offers_its_logs())
+            .map(|refilling| refilling.deadline())
+    }
+
+    /// See [`Refilling::hurry`].
+    pub(super) fn hurry_refill(&mut self, parts: &mut CtxParts<'_>) {
+        if let Some(refilling) = self.role.refilling() {
+            refilling.hurry(&parts.ctx(&mut self.base));
+        }
+    }
+
+    pub(super) fn close_refill(&mut self, parts: &mut CtxParts<'_>) {
+        if let Some(refilling) = self.role.refilling() {
+            refilling.close_all(&mut parts.ctx(&mut self.base));
+        }
+    }
+
+    pub(super) fn refill_stored(&mut self, parts: &mut CtxParts<'_>, result: Refill) {
+        let is_free = self.offers_its_logs();
+        let Some(refilling) = self.role.refilling().filter(|_| is_free) else { return };
+        if refilling.stored(&mut parts.ctx(&mut self.base), result) {
+            self.drop_own_act();
+            self.leave(parts, "the other members have refilled the logs");
+        }
+    }
+
     /// When [`Self::heal`] is due. A resync would remove a fence, so a fenced member waits.
-    pub(super) fn heal_deadline(&self) -> Option<Instant> {
+    fn heal_deadline(&self) -> Option<Instant> {
         let is_free = self.acting.is_none() && self.base.fence().is_none();
         if is_free { self.unusable()?.heals_at } else { None }
     }
 
     /// Asks for a resync as an operator would. The rules for that keep the data until another member has as much.
-    pub(super) fn heal(&mut self, parts: &mut CtxParts<'_>) {
+    fn heal(&mut self, parts: &mut CtxParts<'_>) {
         let RoleState::Unusable(unusable) = &mut self.role else { return };
         unusable.heals_at =
             Some(parts.now.mono.plus_ms(self.base.config.election_max_ms.min(self.base.config.tick_ms)));

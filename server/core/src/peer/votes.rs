@@ -30,6 +30,9 @@ impl Peer {
             return;
         }
         self.act_heard(parts, from, notification);
+        if notification.state == PeerState::Looking {
+            self.hurry_refill(parts);
+        }
         if let RoleState::Looking(election) = &mut self.role {
             let actions = election.receive(from, notification, self.base.quorum(), parts.now.mono);
             self.perform(parts, actions);

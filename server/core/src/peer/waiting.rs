@@ -1,5 +1,5 @@
 //! Links of learners that elected this member before its own election is decided. They are kept until it leads, and
-//! closed if another member does.
+//! closed if another member does. The links of damaged members wait here for their answers.
 
 use std::collections::BTreeMap;
 
@@ -18,29 +18,51 @@ pub(super) struct WaitingLinks {
     links: BTreeMap<LinkId, Held>,
 }
 
-/// One link, since when it waits, and what it said.
+/// One link, until when it waits, and what it said.
 #[derive(Debug)]
 struct Held {
-    since: Instant,
+    until: Instant,
     events: Vec<LinkEvent>,
 }
 
 impl WaitingLinks {
-    pub(super) fn hold(&mut self, now: Instant, link: LinkId, event: LinkEvent, out: &mut dyn Sink) {
+    /// A new link waits until `until`.
+    pub(super) fn hold(&mut self, until: Instant, link: LinkId, event: LinkEvent, out: &mut dyn Sink) {
         let full = self.links.len() >= LINKS_MAX;
         match (&event, self.links.get_mut(&link)) {
             (LinkEvent::Closed { .. }, _) => {
                 self.links.remove(&link);
             }
             (LinkEvent::Accepted, None) if !full => {
-                self.links.insert(link, Held { since: now, events: vec![event] });
+                self.links.insert(link, Held { until, events: vec![event] });
             }
-            (_, Some(held)) if held.events.len() < EVENTS_MAX => held.events.push(event),
-            _ => {
-                self.links.remove(&link);
-                out.emit(Effect::Close { link, reason: "not leading".into() });
+            (_, Some(held)) if held.events.len() < EVENTS_MAX => {
+                held.events.push(event);
             }
+            _ => self.refuse(link, out),
         }
+    }
+
+    /// Notes the first packet of a link, after which it waits until `until`.
+    pub(super) fn prolong(&mut self, link: LinkId, event: LinkEvent, until: Instant) {
+        if let Some(held) = self.links.get_mut(&link) {
+            held.events.push(event);
+            held.until = until;
+        }
+    }
+
+    pub(super) fn has(&self, link: LinkId) -> bool {
+        self.links.contains_key(&link)
+    }
+
+    /// True if the link waits, and has not brought a packet yet.
+    pub(super) fn is_silent(&self, link: LinkId) -> bool {
+        self.links.get(&link).is_some_and(|held| held.events.len() == 1)
+    }
+
+    pub(super) fn refuse(&mut self, link: LinkId, out: &mut dyn Sink) {
+        self.links.remove(&link);
+        out.emit(Effect::Close { link, reason: "not leading".into() });
     }
 
     /// Takes all events, for the leading role.
@@ -50,9 +72,9 @@ impl WaitingLinks {
     }
 
     /// Closes links that have waited too long: those learners go back to the election, where their votes may be needed.
-    pub(super) fn refuse_older(&mut self, than: Instant, out: &mut dyn Sink) {
+    pub(super) fn refuse_overdue(&mut self, now: Instant, out: &mut dyn Sink) {
         self.links.retain(|link, held| {
-            let keep = held.since > than;
+            let keep = held.until > now;
             if !keep {
                 out.emit(Effect::Close { link: *link, reason: "not leading".into() });
             }

@@ -47,6 +47,16 @@ pub(super) const SLOW: Flag = Flag("slow");
 pub(super) const WANTS_TO_LEAD: Flag = Flag("lead");
 /// PING of a learner: its tree has fit the leader's digests up to here.
 pub(super) const FITS_UNTIL: Figure<Zxid> = Figure::named("fits");
+/// SYNC as the first packet of a link, and its answer: the sender refills its logs, or helps with that.
+pub(super) const REFILL: Flag = Flag("refill");
+/// Both of these packets: the gap.
+pub(super) const GAP_AFTER: Figure<Zxid> = Figure::named("gap-after");
+pub(super) const GAP_UNTIL: Figure<Zxid> = Figure::named("gap-until");
+/// The answer: its transactions are the first of the gap.
+pub(super) const GAP_NEXT: Flag = Flag("gap-next");
+/// The answer: the current epoch and the last zxid of the sender.
+pub(super) const CLAIM_EPOCH: Figure<u64> = Figure::named("claim-epoch");
+pub(super) const CLAIM_ZXID: Figure<Zxid> = Figure::named("claim-zxid");
 
 const TREE_ZXID: Figure<Zxid> = Figure::named("tree-zxid");
 const TREE_DIGEST: Figure<u64> = Figure::named("tree-digest");

@@ -24,6 +24,7 @@ pub(crate) enum IoKind {
     AcceptedEpoch(Epoch),
     CurrentEpoch(Epoch),
     Keep,
+    Refill,
     Truncate,
     /// The image that becomes the tree, where the log that came with it ends, and the current epoch.
     Install {
@@ -105,6 +106,7 @@ impl IoStream {
         let kind = match &op {
             PersistOp::Load { .. } => IoKind::Load,
             PersistOp::Keep(_) => IoKind::Keep,
+            PersistOp::Refill(_) => IoKind::Refill,
             PersistOp::Append { zxid, .. } => IoKind::Append(*zxid),
             PersistOp::WriteAcceptedEpoch(epoch) => IoKind::AcceptedEpoch(*epoch),
             PersistOp::WriteCurrentEpoch(epoch) => IoKind::CurrentEpoch(*epoch),

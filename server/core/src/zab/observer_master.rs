@@ -113,6 +113,7 @@ impl ObserverMaster {
             | LinkEvent::Accepted
             | LinkEvent::Connected
             | LinkEvent::History(_)
+            | LinkEvent::Offer(_)
             | LinkEvent::Snapshot(_) => {
                 ctx.out.emit(Effect::Close { link, reason: "not for an observer master".into() });
                 None

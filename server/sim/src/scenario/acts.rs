@@ -5,9 +5,11 @@ use zk_core::input::Input;
 use zk_core::tree::DataTree;
 use zk_jute::ServerId;
 
+use super::expect::short;
 use super::player::{AFTER, Player, Step};
 use crate::clock::MS;
 use crate::disk::{Planned, Tear};
+use crate::log_records::records;
 
 /// Things let through by one `deliver` at most: far more than one synchronization.
 const DELIVERIES_MAX: usize = 200;
@@ -183,6 +185,18 @@ impl Player {
     /// `damage N PATH AT`: one bit of byte AT of the newest file whose path contains PATH is another one for good.
     pub(super) fn damage(&mut self, id: i64, path: &str, at: usize) -> Step {
         self.change_file(id, path, |bytes| bytes.get_mut(at).map(|byte| *byte ^= 1))
+    }
+
+    /// `damage-txn N E/C`: one bit of the last byte of that transaction flips.
+    pub(super) fn damage_txn(&mut self, id: i64, zxid: &str) -> Step {
+        let disk = &self.world.node(id).disk;
+        let find = |path: String| {
+            let (_, bytes) = records(&disk.durable_bytes(&path)?).find(|(found, _)| short(*found) == zxid)?;
+            Some((path, bytes.end - 2))
+        };
+        let found = disk.paths().into_iter().filter(|path| path.contains("/version-2/log.")).find_map(find);
+        let (path, at) = found.ok_or("no log has it")?;
+        self.damage(id, &path, at)
     }
 
     /// `shorten N PATH AT`: the file ends before that byte.

@@ -130,6 +130,6 @@ impl Player {
 }
 
 /// `epoch/counter`
-fn short(zxid: Zxid) -> String {
+pub(super) fn short(zxid: Zxid) -> String {
     format!("{}/{}", zxid.epoch(), zxid.counter())
 }

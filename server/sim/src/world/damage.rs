@@ -3,6 +3,8 @@
 //! The promise of the server is the oracle. If each acknowledged write has one intact copy, none is lost, and the ensemble
 //! serves again without an operator. So damage strikes only where such a copy remains, and no other oracle is relaxed.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 
 use zk_core::tree::{DataTree, TreeBuilder};
@@ -11,11 +13,14 @@ use zk_jute::Zxid;
 use super::World;
 use crate::clock::MS;
 use crate::event::Event;
+use crate::log_records::records;
 use crate::storage::{CURRENT_EPOCH, DATA_DIR};
 use crate::wrong_tree::{with_node, without_node};
 
 /// Bytes that a zeroed block takes. Files are small here.
 const BLOCK: usize = 64;
+/// Bytes that a read error takes.
+const SECTOR: usize = 512;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Harm {
@@ -44,6 +49,9 @@ impl World {
             return;
         }
         self.next_damage();
+        if self.options.all_logs {
+            return self.damage_all_logs();
+        }
         let id = self.damage_prng.between(1, self.nodes.len() as u64) as i64;
         if self.may_lose_a_copy() && self.is_at_rest(id) {
             if self.damage_prng.chance(500) {
@@ -59,6 +67,9 @@ impl World {
 
     /// All processes end, and any number of disks is damaged. The voter with the newest history stays intact, and starts last.
     pub(super) fn damage_many(&mut self) {
+        if self.options.damage && self.options.all_logs {
+            return self.damage_all_logs();
+        }
         if !self.options.damage || !self.may_lose_a_copy() || self.damage_prng.chance(400) {
             return;
         }
@@ -81,6 +92,51 @@ impl World {
         }
         self.node_mut(intact).late = self.now() + self.damage_prng.below(1_500) * MS;
         self.counters.outages += 1;
+    }
+
+    /// All processes end, and the logs of all voters are damaged. Each transaction keeps an intact record somewhere.
+    fn damage_all_logs(&mut self) {
+        let voters = self.oracles.committed.voters().to_vec();
+        if !self.may_lose_a_copy() || !voters.iter().all(|id| self.is_at_rest(*id)) {
+            return;
+        }
+        self.options.machines().for_each(|id| self.kill(id, 0));
+        let mut logs = Vec::new();
+        for id in voters {
+            let disk = &self.node(id).disk;
+            disk.write_back();
+            let paths = disk
+                .paths()
+                .into_iter()
+                .filter(|path| path.starts_with(&format!("{DATA_DIR}/version-2/log.")));
+            logs.extend(
+                paths
+                    .rev()
+                    .enumerate()
+                    .filter_map(|(age, path)| Some((age, id, disk.durable_bytes(&path)?, path))),
+            );
+        }
+        let mut copies = BTreeMap::<Zxid, usize>::new();
+        for (zxid, _) in logs.iter().flat_map(|(_, _, bytes, _)| records(bytes)) {
+            *copies.entry(zxid).or_default() += 1;
+        }
+        logs.sort();
+        for (_, id, intact, path) in logs.into_iter().filter(|(age, ..)| *age < 3) {
+            let (harm, at, bytes) = self.draw_harm(id, &path);
+            let is_hit = |record: &Range<usize>| match harm {
+                Harm::Deletion => true,
+                Harm::ReadError => {
+                    (record.start / SECTOR..record.end.div_ceil(SECTOR)).contains(&(at / SECTOR))
+                }
+                _ => bytes.get(record.clone()) != intact.get(record.clone()),
+            };
+            let hit: Vec<Zxid> =
+                records(&intact).filter(|(_, record)| is_hit(record)).map(|(zxid, _)| zxid).collect();
+            if harm != Harm::StaleCopy && hit.iter().all(|zxid| copies[zxid] > 1) {
+                hit.iter().for_each(|zxid| *copies.entry(*zxid).or_default() -= 1);
+                self.do_harm(id, &path, (harm, at, bytes));
+            }
+        }
     }
 
     /// True if the member runs with files that it has read, and that no damage has struck yet.
@@ -166,7 +222,13 @@ impl World {
             _ => None,
         };
         let Some(path) = needed.or_else(|| self.damage_prng.pick(&files)).cloned() else { return };
-        let mut bytes = disk.durable_bytes(&path).unwrap_or_default();
+        let harm = self.draw_harm(id, &path);
+        self.do_harm(id, &path, harm);
+    }
+
+    /// Returns a harm, its place, and the bytes of the file after it.
+    fn draw_harm(&mut self, id: i64, path: &str) -> (Harm, usize, Vec<u8>) {
+        let mut bytes = self.node(id).disk.durable_bytes(path).unwrap_or_default();
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let at = self.damage_prng.below(used.max(1) as u64) as usize;
         let harm = *self.damage_prng.pick(&HARMS).unwrap_or(&Harm::Cut);
@@ -178,15 +240,23 @@ impl World {
                 bytes.iter_mut().skip(at - at % BLOCK).take(BLOCK).for_each(|byte| *byte = 0)
             }
             Harm::Cut => bytes.truncate(at),
-            Harm::StaleCopy => bytes = self.node(id).damage.earlier.get(&path).cloned().unwrap_or_default(),
-            Harm::Deletion => disk.delete(&path),
-            Harm::ReadError => disk.make_unreadable(&path, at),
+            Harm::StaleCopy => bytes = self.node(id).damage.earlier.get(path).cloned().unwrap_or_default(),
+            Harm::Deletion | Harm::ReadError => {}
         }
-        disk.overwrite(&path, &bytes);
+        (harm, at, bytes)
+    }
+
+    fn do_harm(&mut self, id: i64, path: &str, (harm, at, bytes): (Harm, usize, Vec<u8>)) {
+        let disk = self.node(id).disk.clone();
+        match harm {
+            Harm::Deletion => disk.delete(path),
+            Harm::ReadError => disk.make_unreadable(path, at),
+            _ => disk.overwrite(path, &bytes),
+        }
         self.note(&format!("damage {harm:?} {id} {path} at {at}"));
         let damage = &mut self.node_mut(id).damage;
         (damage.struck, damage.is_open) = (true, true);
-        damage.file = Some((path.clone(), disk.durable_bytes(&path)));
+        damage.file = Some((path.to_owned(), disk.durable_bytes(path)));
         self.counters.damages += 1;
     }
 }

@@ -186,6 +186,7 @@ fn describe(input: &Input) -> String {
                 found.no_history
             ),
             Ok(zk_core::input::Persisted::Done) => format!("Persisted {io:?}"),
+            Ok(zk_core::input::Persisted::Refill(refill)) => format!("Persisted {io:?} {refill:?}"),
             Err(error) => format!("Persisted {io:?} {error}"),
         },
         other => format!("{other:?}"),

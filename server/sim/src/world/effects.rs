@@ -9,10 +9,11 @@ use zk_jute::{Epoch, Zxid};
 use super::World;
 use super::faults::Step;
 use crate::clock::MS;
-use crate::event::Event;
+use crate::event::{Event, LogsRead};
 use crate::net::Carried;
 use crate::oracle::ledger::Entry;
 use crate::oracle::{Process, Violation};
+use crate::storage::Storage;
 use crate::wire;
 
 impl World {
@@ -57,7 +58,12 @@ impl World {
             }
             Effect::Send { link, packet } => self.send(id, link, &packet),
             Effect::ReadHistory { link, from, until, most } => {
-                self.read_history(id, link, (from, until), most)
+                self.read_logs(id, link, |storage| {
+                    LogsRead::History(storage.read_history(from, until, most))
+                });
+            }
+            Effect::ReadOffer { link, gap, .. } => {
+                self.read_logs(id, link, |storage| LogsRead::Offer(storage.read_offer(gap)))
             }
             Effect::SendSnapshot { link, image } => {
                 let image = Carried::Image(wire::encode_image(&image));
@@ -72,11 +78,11 @@ impl World {
     }
 
     /// Reads the logs while the storage continues. The result has their content at the end of the read.
-    fn read_history(&mut self, id: i64, link: LinkId, (from, until): (Zxid, Zxid), most: usize) {
+    fn read_logs(&mut self, id: i64, link: LinkId, read: impl FnOnce(&Storage) -> LogsRead) {
         let (boot, delay) = (self.node(id).boot, self.disk_prng.between(MS / 10, 30 * MS));
         let Some(process) = &self.node(id).proc else { return };
-        let txns = process.storage.read_history(from, until, most);
-        self.agenda.after(delay, Event::History { node: id, boot, link, txns });
+        let read = read(&process.storage);
+        self.agenda.after(delay, Event::History { node: id, boot, link, read });
     }
 
     fn send(&mut self, id: i64, link: LinkId, packet: &QuorumPacket) {
@@ -95,7 +101,13 @@ impl World {
         if packet.kind == PacketType::Ack && self.oracle_prng.chance(10) {
             self.check_durable(id, packet.zxid);
         }
-        self.net.send(now, (id, boot), link, Carried::Packet(wire::encode_packet(packet)));
+        let is_plain = self
+            .options
+            .java_like
+            .is_some_and(|java| id == java || self.net.peer_of(id, boot, link) == Some(java));
+        let bytes =
+            if is_plain { wire::encode_packet(&wire::as_java(packet)) } else { wire::encode_packet(packet) };
+        self.net.send(now, (id, boot), link, Carried::Packet(bytes));
     }
 
     fn persist(&mut self, id: i64, io: zk_core::effect::IoId, op: zk_core::effect::PersistOp) {
@@ -229,7 +241,7 @@ impl World {
             LinkEvent::Packet(packet) if packet.kind == PacketType::Ping => return,
             LinkEvent::Packet(packet) => format!("{from}->{id} {:?} {}", packet.kind, packet.zxid),
             LinkEvent::Commits { first, last } => format!("{from}->{id} Commit {first} to {last}"),
-            LinkEvent::History(_) => return,
+            LinkEvent::History(_) | LinkEvent::Offer(_) => return,
             LinkEvent::Snapshot(tree) => format!("{from}->{id} image {}", tree.last_processed()),
             LinkEvent::Closed { reason } => format!("{id} link closed: {reason}"),
             LinkEvent::Accepted

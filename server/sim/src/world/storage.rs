@@ -4,6 +4,7 @@ use bytes::Bytes;
 use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Input, Persisted, Recovery};
 use zk_jute::Zxid;
+use zk_jute::damage::Refill;
 
 use super::World;
 use crate::event::Event;
@@ -93,7 +94,7 @@ impl World {
             PersistOp::InstallSnapshot { image, tail, .. } => {
                 ledger.doubt = Some(Doubt::Install(image.last_processed(), entries_of(tail)));
             }
-            PersistOp::Load { .. } => {}
+            PersistOp::Load { .. } | PersistOp::Refill(_) => {}
             _ => ledger.doubt = None,
         }
         let Some(process) = &mut self.node_mut(id).proc else { return };
@@ -136,6 +137,7 @@ impl World {
             (PersistOp::InstallSnapshot { image, tail, .. }, _) => {
                 ledger.install(image.last_processed(), entries_of(tail));
             }
+            (_, Persisted::Refill(Refill::Done)) => self.counters.refills += 1,
             (PersistOp::Load { .. }, Persisted::Loaded(found)) => self.recovered(id, found),
             _ => {}
         }
@@ -198,7 +200,7 @@ impl World {
         let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
         let found = match storage.carry_out(&PersistOp::Load { hold: None, readers: false }) {
             Ok(Persisted::Loaded(found)) => found.last_logged,
-            Ok(Persisted::Done) => return,
+            Ok(Persisted::Done | Persisted::Refill(_)) => return,
             Err(error) => {
                 let text = format!("{id} acknowledges {zxid} with a disk that cannot be read: {error}");
                 return self.oracles.check(Err(Violation::new("DurableBeforeAck", text)));

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "mutants")]
 mod mutants;
+mod patterns;
 mod scenarios;
 #[cfg(feature = "mutants")]
 mod scenarios_mutants;

@@ -52,6 +52,7 @@ fn the_core_passes_the_sweep() {
         ("wrong trees", counters.wrong_trees),
         ("outages with several damaged disks", counters.outages),
         ("refused loads", counters.refusals),
+        ("refills", counters.refills),
         ("expired sessions", counters.expired),
     ] {
         assert!(count * 50 >= seeds, "only {count} {what} in {seeds} seeds");

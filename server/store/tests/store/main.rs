@@ -14,6 +14,7 @@ mod member_files;
 mod operations;
 mod promises;
 mod recovery;
+mod refill;
 mod resync;
 mod self_check;
 mod space;

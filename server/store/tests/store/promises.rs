@@ -11,7 +11,7 @@ type Harm = fn(&MemDisk);
 fn damage_of(disk: &MemDisk) -> Option<Option<(Epoch, Zxid)>> {
     let mut store = Store::open(disk.clone(), config());
     store.recover(Image::default).expect_err("it is damaged");
-    store.damage().map(|damage| damage.promised)
+    store.damage().map(|damage| damage.claim.exact())
 }
 
 fn zero_the_first_record(disk: &MemDisk) {

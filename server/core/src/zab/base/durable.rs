@@ -48,6 +48,7 @@ impl Ctx<'_> {
             IoKind::Members(members) => base.configured(Arc::clone(members), self.out),
             IoKind::Load
             | IoKind::Keep
+            | IoKind::Refill
             | IoKind::Truncate
             | IoKind::RollLog
             | IoKind::SeenMembers

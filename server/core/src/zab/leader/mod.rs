@@ -181,6 +181,7 @@ impl Leader {
             | IoKind::CurrentEpoch(_)
             | IoKind::Load
             | IoKind::Keep
+            | IoKind::Refill
             | IoKind::Truncate
             | IoKind::Install { .. }
             | IoKind::RollLog

@@ -40,7 +40,10 @@ impl Leader {
             }
             LinkEvent::Progress => self.progress(ctx, link),
             LinkEvent::History(logged) => self.synchronize_with(ctx, link, logged.unwrap_or_default()),
-            LinkEvent::AcceptedObserver | LinkEvent::Connected | LinkEvent::Snapshot(_) => {
+            LinkEvent::AcceptedObserver
+            | LinkEvent::Connected
+            | LinkEvent::Snapshot(_)
+            | LinkEvent::Offer(_) => {
                 ctx.out.emit(Effect::Close { link, reason: "not for a leader".into() });
             }
         }

@@ -220,7 +220,8 @@ impl Learner {
             LinkEvent::Accepted
             | LinkEvent::AcceptedObserver
             | LinkEvent::Progress
-            | LinkEvent::History(_) => Ok(()),
+            | LinkEvent::History(_)
+            | LinkEvent::Offer(_) => Ok(()),
         }
     }
 
@@ -338,6 +339,7 @@ impl Learner {
             | IoKind::Append(_)
             | IoKind::Load
             | IoKind::Keep
+            | IoKind::Refill
             | IoKind::Truncate
             | IoKind::Install { .. }
             | IoKind::RollLog

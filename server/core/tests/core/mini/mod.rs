@@ -237,6 +237,7 @@ impl World {
                 Effect::Connect { link, to, port } => self.connect(id, link, to.0, port),
                 Effect::Send { link, packet } => self.deliver(id, link, LinkEvent::Packet(packet)),
                 Effect::SendSnapshot { link, image } => self.deliver(id, link, LinkEvent::Snapshot(image)),
+                Effect::ReadOffer { .. } => unreachable!("no disk is damaged here"),
                 Effect::ReadHistory { link, from, until, .. } => {
                     let log = &self.nodes[&id].disk.log;
                     let known = log.iter().any(|txn| txn.header.zxid == from);
@@ -476,6 +477,7 @@ impl Disk {
     /// Refuses what the store refuses.
     fn carry_out(&mut self, op: PersistOp) -> Persisted {
         match op {
+            PersistOp::Refill(_) => unreachable!("no disk is damaged here"),
             PersistOp::Load { .. } => return Persisted::Loaded(Box::new(self.recovery())),
             PersistOp::Append { bytes, .. } => {
                 let txn = LoggedTxn::decode(bytes).expect("a transaction");

@@ -1,0 +1,204 @@
+//! A member with damaged logs asks the others for the transactions that it lacks. It gets back exactly the history that it has
+//! promised, so the election needs no new rule.
+//!
+//! Only members without a leader answer. If the ensemble has one, a resync heals the member.
+
+use std::collections::BTreeMap;
+
+use zk_jute::ServerId;
+use zk_jute::damage::{Claim, Gap, Promised, Refill};
+
+use crate::effect::{Effect, Observation, PersistOp, Port};
+use crate::input::{LinkEvent, LinkId};
+use crate::mutants::mutant;
+use crate::time::Instant;
+use crate::zab::base::Ctx;
+use crate::zab::refill_packets::{Answer, Question};
+
+/// The longest pause between two rounds of questions, and between two attempts of the store.
+const PAUSE_TICKS_MAX: u64 = 16;
+
+/// A pause that doubles.
+#[derive(Clone, Copy, Debug)]
+struct Pause {
+    until: Instant,
+    ticks: u64,
+}
+
+impl Pause {
+    fn first(ctx: &Ctx<'_>) -> Self {
+        Self { until: ctx.now.mono.plus_ms(ctx.base.ticks_ms(1)), ticks: 1 }
+    }
+
+    fn next(self, ctx: &Ctx<'_>) -> Self {
+        let ticks = (2 * self.ticks).min(PAUSE_TICKS_MAX);
+        Self { until: ctx.now.mono.plus_ms(ctx.base.ticks_ms(self.ticks)), ticks }
+    }
+}
+
+/// The most that this member has acknowledged of the writes that have an intact copy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Bound {
+    /// At least this.
+    Open(Promised),
+    /// What its files show.
+    Own,
+    Raised(Promised),
+}
+
+/// A question that has no answer yet.
+#[derive(Debug)]
+struct Asked {
+    member: ServerId,
+    until: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Refilling {
+    bound: Bound,
+    /// `None` before the store has begun.
+    gap: Option<Gap>,
+    /// Bound: one for each member.
+    asked: BTreeMap<LinkId, Asked>,
+    claims: BTreeMap<ServerId, Promised>,
+    round: Pause,
+    /// Set after a failure of the store.
+    retry: Option<Pause>,
+}
+
+impl Refilling {
+    /// The first round waits for a tick, in which a resync can begin.
+    pub(super) fn new(ctx: &Ctx<'_>, claim: Claim) -> Self {
+        let (asked, claims) = (BTreeMap::new(), BTreeMap::new());
+        let bound = if let Claim::AtLeast(own) = claim { Bound::Open(own) } else { Bound::Own };
+        Self { bound, gap: None, asked, claims, round: Pause::first(ctx), retry: None }
+    }
+
+    pub(super) const fn deadline(&self) -> Instant {
+        self.round.until
+    }
+
+    /// A member without a leader has shown itself, so a question may get an answer.
+    pub(super) fn hurry(&mut self, ctx: &Ctx<'_>) {
+        let first = Pause::first(ctx);
+        self.round = Pause { until: self.round.until.min(first.until), ..first };
+    }
+
+    pub(super) fn tick(&mut self, ctx: &mut Ctx<'_>) {
+        self.round = self.round.next(ctx);
+        let now = ctx.now.mono;
+        self.close(ctx, |asked| asked.until <= now);
+        // Offers would gather behind a disk that hangs.
+        if ctx.base.io.is_drained() && self.raised_claim().is_none() {
+            self.ask(ctx, |_| true);
+        }
+    }
+
+    /// Opens a link to each `wanted` member that owes no answer.
+    fn ask(&mut self, ctx: &mut Ctx<'_>, wanted: impl Fn(ServerId) -> bool) {
+        let until = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
+        let mut members = ctx.base.quorum().voters();
+        members.extend(ctx.base.members().committed.members.keys());
+        members.remove(&ctx.base.my_id());
+        for member in members.into_iter().filter(|member| wanted(*member)) {
+            if !self.asked.values().any(|asked| asked.member == member) {
+                let link = ctx.base.next_link();
+                self.asked.insert(link, Asked { member, until });
+                ctx.out.emit(Effect::Connect { link, to: member, port: Port::Quorum });
+            }
+        }
+    }
+
+    pub(super) fn close_all(&mut self, ctx: &mut Ctx<'_>) {
+        self.close(ctx, |_| true);
+    }
+
+    fn close(&mut self, ctx: &mut Ctx<'_>, is_over: impl Fn(&Asked) -> bool) {
+        for (link, _) in self.asked.extract_if(.., |_, asked| is_over(asked)) {
+            ctx.out.emit(Effect::Close { link, reason: "no answer is needed any more".into() });
+        }
+    }
+
+    pub(super) fn has_link(&self, link: LinkId) -> bool {
+        self.asked.contains_key(&link)
+    }
+
+    pub(super) fn link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: &LinkEvent) {
+        let answer = match event {
+            LinkEvent::Connected => {
+                return ctx.out.emit(Effect::Send { link, packet: Question(self.gap).packet() });
+            }
+            LinkEvent::Progress => return,
+            LinkEvent::Packet(packet) => Answer::read(packet),
+            _ => None,
+        };
+        let Some(Asked { member, .. }) = self.asked.remove(&link) else { return };
+        if !matches!(event, LinkEvent::Closed { .. }) {
+            ctx.out.emit(Effect::Close { link, reason: "answered".into() });
+        }
+        if let Some(answer) = answer {
+            self.answered(ctx, member, answer);
+        }
+    }
+
+    fn answered(&mut self, ctx: &mut Ctx<'_>, member: ServerId, Answer { claim, offer }: Answer) {
+        self.claims.extend(claim.map(|claim| (member, claim)));
+        self.bound_claim(ctx);
+        if self.gap.is_none() {
+            let is_due = self.retry.is_none_or(|retry| retry.until <= ctx.now.mono);
+            if is_due && ctx.base.io.is_drained() && self.bound == Bound::Own {
+                ctx.base.io.submit(PersistOp::Refill(None), ctx.out);
+            }
+        } else if offer.as_ref().map(|offer| offer.gap) != self.gap {
+            self.ask(ctx, |other| other == member);
+        } else if offer.as_ref().is_some_and(|offer| !offer.txns.is_empty()) {
+            ctx.base.io.submit(PersistOp::Refill(offer), ctx.out);
+        }
+    }
+
+    /// A member that may have acknowledged more than it knows must not vote with less than an intact copy has. So it waits for
+    /// the claims of all other voters. If one has more, the member owes that much, and only a resync can heal it.
+    fn bound_claim(&mut self, ctx: &Ctx<'_>) {
+        let Bound::Open(own) = self.bound else { return };
+        let mut others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
+        self.bound = match others.try_fold(own, |most, voter| Some(most.max(*self.claims.get(&voter)?))) {
+            _ if mutant!("refills_below_its_claim") => Bound::Own,
+            None => return,
+            Some(most) if most == own => Bound::Own,
+            Some(_) if mutant!("claim_not_raised") => Bound::Raised(own),
+            Some((_, zxid)) => Bound::Raised((own.0, own.1.max(zxid))),
+        };
+    }
+
+    /// The claim that the member has learned from the others, if that is more than its own files show.
+    pub(super) const fn raised_claim(&self) -> Option<Promised> {
+        match self.bound {
+            Bound::Raised(promised) => Some(promised),
+            Bound::Open(_) | Bound::Own => None,
+        }
+    }
+
+    /// Takes the result of the store. Returns true if the logs are complete.
+    pub(super) fn stored(&mut self, ctx: &mut Ctx<'_>, result: Refill) -> bool {
+        match result {
+            Refill::Lacks(gap) if self.gap == Some(gap) => {}
+            Refill::Lacks(gap) => {
+                self.gap = Some(gap);
+                let text = format!(
+                    "asks the other members for the transactions after {} up to {}",
+                    gap.after, gap.until
+                );
+                ctx.observe(Observation::Note(text.into()));
+                self.ask(ctx, |_| true);
+            }
+            Refill::Failed(why) => {
+                if self.gap.take().is_some() || self.retry.is_none() {
+                    ctx.observe(Observation::Note(format!("cannot refill its logs: {why}").into()));
+                }
+                self.retry = Some(self.retry.unwrap_or_else(|| Pause::first(ctx)).next(ctx));
+            }
+            Refill::Done => return true,
+        }
+        false
+    }
+}

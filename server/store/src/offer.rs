@@ -1,0 +1,56 @@
+//! Reads transactions for a member that refills its logs. The own logs may be damaged too.
+
+use zk_jute::damage::{Gap, Offer};
+
+use crate::config::StoreConfig;
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::log_chain::needed_after;
+use crate::names::Layout;
+use crate::quarantine::moved_aside;
+use crate::salvage::Salvage;
+use crate::{files, promise_files};
+
+/// The first intact transactions of `gap`, up to the record that reaches `most` bytes. Any thread may call this.
+///
+/// # Errors
+/// A file cannot be opened.
+pub fn read_offer<D: Disk>(disk: &D, cfg: &StoreConfig, gap: Gap, most: usize) -> Result<Offer, StoreError> {
+    let layout = Layout::new(cfg);
+    // The member that allowed this one's resync may have those transactions only in a snapshot.
+    let layout = moved_aside(disk, &layout)?.unwrap_or(layout);
+    let promises = promise_files::read(disk, &layout).map(|found| found.promises).unwrap_or_default();
+    let logs = needed_after(&files::list_logs(disk, &layout)?, gap.after).to_vec();
+    let mut reaches_back = logs.first().is_some_and(|log| log.zxid <= gap.after)
+        || files::list_snapshots(disk, &layout)?.iter().any(|snapshot| snapshot.zxid <= gap.after);
+    // A zxid names one transaction, but an old epoch may have gone on here and not there. Two members have the same history
+    // before an epoch if both have synchronized with its leader.
+    let epoch = gap.until.epoch();
+    let mut is_shared = epoch == gap.after.epoch() || epoch == promises.current;
+    let mut salvage = Salvage::new(disk, logs, cfg.max_record);
+    let (mut offer, mut last, mut bytes, mut is_complete) = (Offer::empty(gap), gap.after, 0, false);
+    while !(is_complete && is_shared)
+        && let Some(found) = salvage.next()?
+    {
+        let zxid = found.txn.zxid();
+        is_shared |= zxid.epoch() == epoch;
+        if zxid > gap.until {
+            break;
+        }
+        if zxid <= gap.after || is_complete {
+            continue;
+        }
+        let is_next =
+            found.is_next(last, 0, &promises.epoch_ends) && (reaches_back || zxid.epoch() == last.epoch());
+        if offer.txns.is_empty() && zxid.follows(last) {
+            offer.is_next = is_next;
+        } else if !is_next {
+            is_complete = true;
+            continue;
+        }
+        (last, bytes, reaches_back) = (zxid, bytes + found.txn.bytes.len(), true);
+        offer.txns.push(found.txn);
+        is_complete = bytes >= most;
+    }
+    Ok(if is_shared { offer } else { Offer::empty(gap) })
+}

@@ -1,0 +1,71 @@
+"""Each member has damaged logs, and the members repair each other. No operator runs."""
+
+import itertools
+import random
+import time
+
+import pytest
+from zkharness import servers
+from zkharness.clients import assert_equal_trees, client
+from zkharness.records import flip
+from zkharness.servers import JAVA, OURS, wait_until
+from zkharness.variants import slow
+
+pytestmark = pytest.mark.skipif(servers.implementation() == JAVA, reason="the Java server does not start with a damaged log")
+SMALL_LOGS = {"preAllocSize": 64}
+# The members whose copy of a transaction is damaged. CTRL's 2,401 patterns give one of these to each of four transactions.
+REPAIRABLE = [members for count in range(3) for members in itertools.combinations((1, 2, 3), count)]
+
+
+def write_and_kill(ensemble, values):
+    """The session stays open, so the last of the `values` is the end of each log."""
+    with client(ensemble.leader().address) as zk:
+        for path, value in values.items():
+            zk.create(path, value)
+        zxid = f"Zxid: {zk.last_zxid:#x}"
+        wait_until(lambda: all(zxid in member.word("srvr") for member in ensemble.members), 10, "all have the last write")
+        for member in ensemble.members:
+            member.kill()
+
+
+def assert_serves(member, values):
+    member.wait_ready()
+    with client(member.address) as zk:
+        assert {path: zk.get(path)[0] for path in values} == values
+
+
+@pytest.mark.parametrize("count", (3, slow(120)))
+def test_an_intact_copy_of_each_transaction_is_enough(make_ensemble, count):
+    """Fault: of 120 such patterns, 81 left the ensemble without service and 14 lost writes."""
+    ensemble = make_ensemble([OURS] * 3, SMALL_LOGS).start()
+    for number, pattern in enumerate(random.Random(45).sample(list(itertools.product(REPAIRABLE, repeat=4)), count)):
+        values = {f"/{number}-{txn}": f"<value {number} {txn}>".encode() for txn in range(4)}
+        write_and_kill(ensemble, values)
+        for value, damaged in zip(values.values(), pattern, strict=True):
+            for sid in damaged:
+                flip(ensemble[sid], value)
+        ensemble.start()
+        for member in ensemble.members:
+            assert_serves(member, values)
+    assert_equal_trees(ensemble.members)
+
+
+def test_two_members_wait_for_the_last_intact_copy_and_keep_their_damaged_logs(make_ensemble):
+    """They have the settings of the operator. The gap of the first is longer than one answer."""
+    ensemble = make_ensemble([OURS] * 3, SMALL_LOGS | {"data.unusable": "wait"}).start()
+    values = {f"/{txn}": f"<value {txn}>".encode().ljust(1_000_000, b"x") for txn in range(7)}
+    write_and_kill(ensemble, values)
+    [log] = (ensemble[1].data / "version-2").glob("log.*")
+    log.write_bytes(log.read_bytes()[:1000])
+    flip(ensemble[2], b"<value 5>")
+    flip(ensemble[3], b"<value 2>")
+    for sid in (1, 2):
+        ensemble[sid].launch()
+    wait_until(lambda: all("asks the other members" in ensemble[sid].log_tail() for sid in (1, 2)), 30, "both ask")
+    time.sleep(1)
+    assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
+    ensemble[3].launch()
+    wait_until(lambda: sum(member.mode() is not None for member in ensemble.members) >= 2, 30, "a quorum serves")
+    for member in [member for member in ensemble.members if member.mode()]:
+        assert_serves(member, values)
+        assert len([*member.data.glob("version-2/damaged.*")]) == 1 and not [*member.data.glob("quarantine-*")]
