@@ -48,7 +48,7 @@ impl From<Exit> for ExitCode {
 
 const EXIT_CODES: &str = "Exit codes:
   0   stopped as asked, everything is durable (check: no error; a start repairs what it warns of)
-  1   any other failure (acts: no server, refused, or not done in time; check: errors were found; dump: the file is damaged)
+  1   any other failure (acts: no server, refused, or not done in time; check: errors were found; dump: the file is damaged; diff: znodes differ)
   2   the command line or the configuration is wrong
   3   the data on disk cannot be used; the log names the cause and the remedy
   4   the disk is full

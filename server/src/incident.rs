@@ -47,7 +47,10 @@ pub fn run(command: &Incident<MembersArgs>) -> Exit {
                 done
             },
         );
-    done.map_or_else(|error| fail(error, Exit::Other), |()| Exit::Clean)
+    done.map_or_else(
+        |error| fail(error, Exit::Other),
+        |is_success| if is_success { Exit::Clean } else { Exit::Other },
+    )
 }
 
 fn load(file: &Path) -> anyhow::Result<Config> {
@@ -183,6 +186,8 @@ fn read(folders: &[PathBuf], job: &Job, progress: &mut Progress<'_>) -> Reply<Fo
     match job {
         Job::Changes(asked) => Ok(Found::Answer(json!(files.changes(asked, progress)?))),
         Job::Past(asked) => Ok(Found::of(files.recall(asked, usize::MAX, progress)?, asked)),
-        Job::Sizes(_) | Job::Locks { .. } => Err(Unanswered::NotHere("files cannot answer that".to_owned())),
+        Job::Sizes(_) | Job::Locks { .. } | Job::Scan(_) => {
+            Err(Unanswered::NotHere("files cannot answer that".to_owned()))
+        }
     }
 }

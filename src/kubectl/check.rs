@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
-use zk_crd::ZkEnsemble;
+use zk_crd::{MemberState, MemberStatus, ZkEnsemble};
 use zk_plain::Plain;
 use zk_plan::template::objects::CONTAINER;
 use zk_plan::{MemberFacts, MemoryFacts, POD_ADMIN_PORT, pod_directories};
@@ -32,15 +32,30 @@ pub(super) async fn run(
     member: &str,
 ) -> anyhow::Result<ExitCode> {
     let ensemble = cluster.get(name).await?;
-    let pod = &edits::member(&ensemble, member)?.name;
+    let member = edits::member(&ensemble, member)?;
+    let pod = &member.name;
     ensure_room(cluster, &ensemble, pod).await?;
     let status = Command::new("kubectl")
         .args(scope.flags(cluster.namespace()))
         .args(words(&ensemble, pod, scope.output))
         .status()
         .context("kubectl cannot be run")?;
+    if let Some(verdict) = verdict(&ensemble, member) {
+        eprintln!("error: {}", Plain(&verdict));
+        return Ok(ExitCode::FAILURE);
+    }
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
+}
+
+/// Intact files can have wrong data, which only a comparison with other members shows.
+fn verdict(ensemble: &ZkEnsemble, member: &MemberStatus) -> Option<String> {
+    let is_suspect =
+        [MemberState::Divergent, MemberState::InDoubt].iter().any(|state| member.state == *state);
+    let diff = format!("{} diff {}", ensemble.plugin(), ensemble.name());
+    is_suspect.then(|| {
+        format!("the status calls {} {}: `{diff}` lists the znodes that differ", member.name, member.state)
+    })
 }
 
 /// The kubectl command line. kubectl exists, because it runs this program, and it can reach the pods of each cluster.
@@ -119,6 +134,26 @@ mod tests {
         assert_eq!(
             line("{ storage: { log: { size: 1Gi } }, config: { emulate353TTLNodes: 'true' } }", None),
             *format!("{start} --log-dir=/var/lib/zookeeper-log/log -Dzookeeper.emulate353TTLNodes=true")
+        );
+    }
+
+    /// Fault: the check of an idle member with wrong data ended with "no problem" and exit code 0.
+    #[test]
+    fn the_verdict_of_the_operator_counts_too() {
+        let said = |state: MemberState| {
+            verdict(
+                &ensemble("{}"),
+                &MemberStatus {
+                    name: "zoo-1".into(),
+                    state: state.to_string().into(),
+                    ..MemberStatus::default()
+                },
+            )
+        };
+        assert_eq!(said(MemberState::InSync), None);
+        assert!(
+            said(MemberState::Divergent)
+                .is_some_and(|text| text.starts_with("the status calls zoo-1 divergent: `"))
         );
     }
 

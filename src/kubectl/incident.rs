@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
+use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -60,7 +61,11 @@ impl Route {
 }
 
 /// Runs the command, and prints its result.
-pub(super) async fn run(cluster: &Cluster, scope: &Scope, command: &Incident<Named>) -> anyhow::Result<()> {
+pub(super) async fn run(
+    cluster: &Cluster,
+    scope: &Scope,
+    command: &Incident<Named>,
+) -> anyhow::Result<ExitCode> {
     let name = &command.target().name;
     let resource = cluster.get(name).await?;
     let status = resource.status.unwrap_or_default();
@@ -89,7 +94,11 @@ pub(super) async fn run(cluster: &Cluster, scope: &Scope, command: &Incident<Nam
         ensemble.backups = Some(member(agent.clone(), None, route(format!("deployment/{agent}"), PORT)));
     }
     open_all(&routes).await;
-    command.run(ensemble, scope.output.is_some()).await
+    Ok(if command.run(ensemble, scope.output.is_some()).await? {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
 /// Each command begins with a question to all members, which have a few seconds for it. A login of kubectl may take longer.

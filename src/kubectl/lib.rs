@@ -104,7 +104,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             println!("{} drains; it comes back by itself", Plain(&pod));
         }
         Command::Check { name, member } => return check::run(&cluster, &scope, &name, &member).await,
-        Command::Incident(command) => incident::run(&cluster, &scope, &command).await?,
+        Command::Incident(command) => return incident::run(&cluster, &scope, &command).await,
         Command::Cli { name, words } => return shell::run(&cluster, &scope, &name, &words).await,
         Command::Promote { name, cancel } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::promote(ensemble, cancel)).await?

@@ -43,6 +43,16 @@ pub enum Incident<T: Target> {
         #[command(flatten)]
         args: DuArgs,
     },
+    /// List the znodes that differ between the members, or between them and a kept directory.
+    ///
+    /// Exits with 0 only if all members have answered and no znode differs.
+    #[command(after_help = examples::<T>("diff", &["", "/app --kept"]))]
+    Diff {
+        #[command(flatten)]
+        target: T,
+        #[command(flatten)]
+        args: DiffArgs,
+    },
     /// Show which clients, identities and paths cause the load.
     ///
     /// In a terminal, it goes on until you press Ctrl-C.
@@ -120,6 +130,7 @@ impl<T: Target> Incident<T> {
     pub const fn target(&self) -> &T {
         let (Self::Why { target, .. }
         | Self::Du { target, .. }
+        | Self::Diff { target, .. }
         | Self::Top { target, .. }
         | Self::Limits { target }
         | Self::Locks { target, .. }
@@ -172,6 +183,20 @@ pub struct DuArgs {
     /// What makes a subtree large.
     #[arg(long, value_enum, default_value_t = Sort::Memory)]
     pub(crate) sort: Sort,
+}
+
+/// Arguments of `diff`.
+#[derive(Debug, Args)]
+pub struct DiffArgs {
+    /// The root of the subtree.
+    #[arg(default_value = "/", value_parser = path)]
+    pub(crate) path: String,
+    /// Compare this kept-* or quarantine-* directory too. Without a name, take the newest one of each member.
+    #[arg(long, value_name = "NAME", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    pub(crate) kept: Option<String>,
+    /// Znodes to show.
+    #[arg(long, default_value_t = 100, value_name = "N", value_parser = count(100_000))]
+    pub(crate) limit: usize,
 }
 
 /// The orders of `du`.

@@ -2,6 +2,8 @@
 //! members do the work, and the commands select and print.
 
 mod args;
+mod diff;
+mod difference;
 mod du;
 mod election;
 mod ensemble;
@@ -25,11 +27,11 @@ use self::args::Subject;
 use self::survey::Survey;
 
 impl<T: Target> Incident<T> {
-    /// Runs the command, and prints its result.
+    /// Runs the command, and prints its result. Returns false if `diff` has found a difference or left a member out.
     ///
     /// # Errors
     /// Why there is no result, for the user at the terminal.
-    pub async fn run(&self, ensemble: Ensemble, as_json: bool) -> anyhow::Result<()> {
+    pub async fn run(&self, ensemble: Ensemble, as_json: bool) -> anyhow::Result<bool> {
         let survey = Survey::of(&ensemble).await;
         let report = match self {
             Self::Why { subject: Subject::Election, id: Some(id), .. } => {
@@ -39,8 +41,9 @@ impl<T: Target> Incident<T> {
             Self::Why { subject: Subject::Session, id, limit, .. } => {
                 session::run(&survey, id.as_deref(), *limit).await
             }
+            Self::Diff { args, .. } => diff::run(&survey, args).await,
             Self::Du { args, .. } => du::run(&survey, args).await,
-            Self::Top { args, .. } => return top::run(survey, args, as_json).await,
+            Self::Top { args, .. } => return top::run(survey, args, as_json).await.map(|()| true),
             Self::Limits { .. } => top::limits(&survey).await,
             Self::Locks { path, .. } => locks::run(&survey, path).await,
             Self::History { args, .. } => history::run(&survey, args).await,
@@ -52,7 +55,9 @@ impl<T: Target> Incident<T> {
         if report.is_err() {
             survey.warnings().iter().for_each(|warning| show::note(&format!("warning: {warning}")));
         }
-        report?.print(&survey.warnings(), as_json);
-        Ok(())
+        let report = report?;
+        let is_success = report.is_success;
+        report.print(&survey.warnings(), as_json);
+        Ok(is_success)
     }
 }

@@ -89,11 +89,13 @@ pub(crate) fn note(text: &str) {
 pub(crate) struct Report {
     pub(crate) json: Value,
     text: Vec<u8>,
+    /// False gives the exit code 1.
+    pub(crate) is_success: bool,
 }
 
 impl Report {
     pub(crate) const fn new(json: Value) -> Self {
-        Self { json, text: Vec::new() }
+        Self { json, text: Vec::new(), is_success: true }
     }
 
     pub(crate) fn line(&mut self, text: &str) {

@@ -52,7 +52,7 @@ pub(crate) fn why(unanswered: Unanswered) -> String {
 }
 
 /// The error after all members have failed. `reasons` has the name of each. Neighbours with one reason share it.
-fn failure(reasons: &[(String, String)]) -> anyhow::Error {
+pub(crate) fn failure(reasons: &[(String, String)]) -> anyhow::Error {
     let told = |group: &[(String, String)]| {
         let names: Vec<&str> = group.iter().map(|(name, _)| name.as_str()).collect();
         format!("{}: {}", names.join(", "), group[0].1)

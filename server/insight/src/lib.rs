@@ -1,4 +1,4 @@
-//! Answers questions about a tree and its past: sizes, locks, changes, and a subtree as it was. Members and backup agents
+//! Answers questions about a tree and its past: sizes, locks, changes, sums, and a subtree as it was. Members and backup agents
 //! use it.
 //!
 //! Files are read through the `Disk` of `zk-store`. Only [`Desk`] has a thread and a clock.
@@ -12,6 +12,8 @@ mod model;
 mod mutants;
 mod progress;
 mod put_back;
+mod scan;
+mod scan_files;
 mod sizes;
 mod subtree;
 
@@ -21,5 +23,7 @@ pub use files::Files;
 pub use locks::locks;
 pub use progress::Progress;
 pub use put_back::{Plan, plan};
+pub use scan::scan;
+pub use scan_files::scan_files;
 pub use sizes::sizes;
 pub use subtree::{Recalled, Subtree};

@@ -55,8 +55,12 @@ impl Checked {
         }
         let of =
             |severity| self.report.problems.iter().filter(|problem| problem.severity == severity).count();
+        writeln!(out, "not compared: the data of other members; `zk-server diff` does that")?;
         match (of(Severity::Error), of(Severity::Warning)) {
-            (0, 0) => writeln!(out, "no problem"),
+            (0, 0) if self.tree.as_ref().is_some_and(|tree| tree.compared == 0) => {
+                writeln!(out, "the files are intact, but no digest in the log shows that their data is right")
+            }
+            (0, 0) => writeln!(out, "no problem in these files"),
             (errors, warnings) => writeln!(out, "{errors} errors, {warnings} warnings"),
         }
     }

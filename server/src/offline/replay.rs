@@ -15,7 +15,7 @@ use zk_jute::image::SnapshotSink;
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::dump::for_each_txn;
-use zk_store::{FileDisk, StoreConfig, StoreError, load_snapshot};
+use zk_store::{FileDisk, StoreConfig, StoreError, last_change_before, load_snapshot};
 
 use super::dump_log::summary;
 
@@ -138,12 +138,22 @@ impl Replay {
     /// # Errors
     /// The log ends early. The tree is then at the last transaction before the fault.
     pub(super) fn run(&mut self, config: &StoreConfig, limit: usize) -> Result<(), StoreError> {
-        let from = self.from;
+        let (from, digest, is_exact) = (self.from, self.tree.digest(), self.tree.fuzzy_until().is_none());
         let mut visit = |txn: LoggedTxn| {
             self.apply(&txn, limit);
             Ok(())
         };
-        for_each_txn(&FileDisk, config, from, &mut visit).map(drop)
+        for_each_txn(&FileDisk, config, from, &mut visit)?;
+        // On an idle member, only a transaction before the snapshot has the digest of a leader.
+        if self.compared == 0
+            && is_exact
+            && let Some(txn) = last_change_before(&FileDisk, config, from)?
+            && let Some(TxnDigest { version: DIGEST_VERSION, tree_digest }) = txn.digest
+        {
+            self.compared += 1;
+            self.note(&txn, (tree_digest != digest).then_some((tree_digest, digest)), limit);
+        }
+        Ok(())
     }
 
     fn apply(&mut self, txn: &LoggedTxn, limit: usize) {
@@ -152,9 +162,12 @@ impl Replay {
         let has_digest = matches!(txn.digest, Some(TxnDigest { version: DIGEST_VERSION, .. }));
         self.compared += u64::from(comparable && has_digest);
         self.replayed += 1;
-        let Some((expected, actual)) = self.tree.apply(txn, &mut self.watches).digest_mismatch else {
-            return;
-        };
+        let mismatch = self.tree.apply(txn, &mut self.watches).digest_mismatch;
+        self.note(txn, mismatch, limit);
+    }
+
+    fn note(&mut self, txn: &LoggedTxn, mismatch: Option<(i64, i64)>, limit: usize) {
+        let Some((expected, actual)) = mismatch else { return };
         self.mismatched += 1;
         if self.mismatches.len() < limit {
             self.mismatches.push(Mismatch { zxid: txn.zxid(), txn: summary(txn), expected, actual });

@@ -2,7 +2,7 @@
 
 use zk_jute::request::{CreateRequest, Request};
 use zk_member_api::insight::{
-    At, ChangesAsked, PastAsked, PutBackAsked, Session, SizeOrder, SizesAsked, Unanswered,
+    At, ChangesAsked, PastAsked, PutBackAsked, ScanAsked, Session, SizeOrder, SizesAsked, Unanswered,
 };
 use zk_store::Disk as _;
 
@@ -10,7 +10,7 @@ use super::history::{FOLDER, History};
 use super::leader::{create, create_request, delete};
 use super::oracle::within;
 use super::unwatched;
-use crate::{Files, Progress, locks, plan, sizes};
+use crate::{Files, Progress, locks, plan, scan, scan_files, sizes};
 
 fn files(history: &mut History) -> Files<'_, zk_store::MemDisk> {
     history.snapshot();
@@ -171,4 +171,35 @@ fn large_trees_come_in_pages_and_long_work_can_be_stopped() {
         };
         assert!(plan(&tree, &asked, 1000).is_err(), "{root}");
     }
+}
+
+#[test]
+fn the_files_give_the_sums_and_the_nodes_of_the_tree() {
+    let mut compared = 0;
+    for seed in 0..40 {
+        let history = History::random(seed);
+        let root = history.state().keys().nth(seed as usize % 3).cloned().unwrap_or_else(|| "/".to_owned());
+        for buckets in [Vec::new(), (0..u16::MAX).step_by(2).collect()] {
+            let asked = ScanAsked { path: root.clone(), kept: None, buckets };
+            let mut of_tree = unwatched(|progress| scan(&history.leader.tree, &asked, progress)).unwrap();
+            let read = |most| {
+                unwatched(|progress| scan_files(&history.disk, &[FOLDER.into()], &asked, most, progress))
+            };
+            let Some(mut of_files) = read(usize::MAX).ok().filter(|_| !history.is_damaged) else {
+                assert!(history.is_damaged, "seed {seed}");
+                continue;
+            };
+            [&mut of_tree, &mut of_files]
+                .into_iter()
+                .for_each(|scan| scan.nodes.sort_by(|a, b| a.0.cmp(&b.0)));
+            assert_eq!(
+                (&of_files.buckets, &of_files.nodes),
+                (&of_tree.buckets, &of_tree.nodes),
+                "seed {seed}"
+            );
+            assert!(matches!(read(0), Err(Unanswered::NotHere(why)) if why.contains("memory")));
+            compared += of_tree.buckets.len() + of_tree.nodes.len();
+        }
+    }
+    assert!(compared > 100, "only {compared} nodes");
 }

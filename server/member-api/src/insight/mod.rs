@@ -3,12 +3,14 @@
 //! A member also takes them on its control socket. A backup agent takes those about the past.
 
 mod clients;
+mod scan;
 mod tree;
 
 pub use clients::{
     Client, ClientLoad, Connection, ConnectionEnd, EndKind, Expiry, Load, PathLoad, Session, Sessions, State,
     TenantLoad, Trouble, TroubleKind, Usage,
 };
+pub use scan::{Bucket, NODES_MAX, NodeSums, Scan, ScanAsked};
 use serde::{Deserialize, Serialize};
 pub use tree::{
     AclItem, At, Change, ChangeKind, Changes, ChangesAsked, Data, Deletion, Lifetime, LockNode, Locks,
@@ -53,6 +55,8 @@ pub enum Job {
     Changes(ChangesAsked),
     /// Gives [`Past`].
     Past(PastAsked),
+    /// Gives [`Scan`].
+    Scan(ScanAsked),
 }
 
 impl Job {
@@ -61,6 +65,7 @@ impl Job {
     pub fn path(&self) -> &str {
         let (Self::Sizes(SizesAsked { path, .. })
         | Self::Locks { path }
+        | Self::Scan(ScanAsked { path, .. })
         | Self::Changes(ChangesAsked { path, .. })
         | Self::Past(PastAsked { path, .. })) = self;
         path

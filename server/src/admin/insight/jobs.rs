@@ -1,5 +1,7 @@
 //! The long jobs: walks of a clone of the tree, and readings of the files. Clients get the CPU before them.
 
+use std::fs::DirEntry;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -7,7 +9,7 @@ use serde_json::{Value, json};
 use zk_core::tree::DataTree;
 use zk_core::znode::path::validate_path;
 use zk_insight::{Files, Found, Progress};
-use zk_member_api::insight::{Job, Reply, Unanswered};
+use zk_member_api::insight::{Job, Reply, Scan, ScanAsked, Unanswered};
 use zk_store::FileDisk;
 
 use crate::admin::context::Admin;
@@ -40,11 +42,57 @@ pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: Job) -> Reply<Value> {
                 Ok(Found::Answer(json!(files(&admin)?.changes(asked, &mut Progress::new(&mut &polite))?)))
             }
             Job::Past(asked) => {
-                // The tree may grow meanwhile.
-                let most = admin.config.peer.memory.beside(admin.shared.tree.read().footprint()) / 2;
-                Ok(Found::of(files(&admin)?.recall(asked, most, &mut Progress::new(&mut &polite))?, asked))
+                let recalled =
+                    files(&admin)?.recall(asked, free_memory(&admin), &mut Progress::new(&mut &polite));
+                Ok(Found::of(recalled?, asked))
             }
+            Job::Scan(asked) => scan(&admin, asked, &polite),
         }
+    })
+}
+
+/// The tree may grow during a job, so the job gets half of what is free.
+fn free_memory(admin: &Admin) -> usize {
+    admin.config.peer.memory.beside(admin.shared.tree.read().footprint()) / 2
+}
+
+/// The tree of a member that does not serve may lack the end of the log, or be gone. So its files count.
+fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<Found> {
+    let storage = &admin.config.storage;
+    let directory = match &asked.kept {
+        Some(name) => kept_directory(&storage.data_dir, name)?,
+        None if admin.shared.is_serving() => {
+            return walk(admin, report, |tree, progress| Ok(json!(zk_insight::scan(tree, asked, progress)?)));
+        }
+        None => "version-2".to_owned(),
+    };
+    let mut folders = vec![storage.data_dir.join(&directory), storage.data_log_dir.join(&directory)];
+    folders.retain(|folder| folder.is_dir());
+    let scan = zk_insight::scan_files(
+        &FileDisk,
+        &folders,
+        asked,
+        free_memory(admin),
+        &mut Progress::new(&mut report),
+    )?;
+    Ok(Found::Answer(json!(Scan { directory: Some(directory), ..scan })))
+}
+
+/// The kept history or quarantine with this name, or the newest one if the name is empty.
+fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<String> {
+    let entries = std::fs::read_dir(data_dir).map_err(|error| Unanswered::NotHere(error.to_string()))?;
+    let named = |entry: DirEntry| {
+        Some((entry.metadata().ok()?.modified().ok()?, entry.file_name().into_string().ok()?))
+    };
+    let is_kept = |name: &str| name.starts_with("kept-") || name.starts_with("quarantine-");
+    let mut found: Vec<_> = entries.flatten().filter_map(named).filter(|(_, name)| is_kept(name)).collect();
+    found.sort();
+    let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
+    names.iter().rfind(|name| wanted.is_empty() || *name == wanted).cloned().ok_or_else(|| {
+        Unanswered::NotHere(match names.join(", ") {
+            none if none.is_empty() => "it has no kept-* or quarantine-* directory".to_owned(),
+            others => format!("it has only {others}"),
+        })
     })
 }
 

@@ -1,0 +1,246 @@
+//! `diff`. Memory holds the sums of the buckets, the nodes of one round of questions, and the differences that are shown.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+
+use anyhow::{anyhow, ensure};
+use futures::future::{join_all, try_join_all};
+use serde_json::{Value, json};
+use zk_member_api::Zxid;
+use zk_member_api::insight::{Job, NODES_MAX, NodeSums, Reply, Scan, ScanAsked};
+
+use crate::args::DiffArgs;
+use crate::difference::{Difference, NodeCopy};
+use crate::ensemble::Member;
+use crate::show::{self, Report};
+use crate::survey::{Survey, failure, why};
+
+/// The tree of a member, or one of its directories.
+struct Source<'a> {
+    member: &'a Member,
+    name: String,
+    kept: Option<String>,
+}
+
+impl Source<'_> {
+    async fn scan(&self, path: &str, buckets: &[u16]) -> Reply<Scan> {
+        let asked = ScanAsked { path: path.to_owned(), kept: self.kept.clone(), buckets: buckets.to_vec() };
+        self.member.job(RandomState::new().hash_one(0), &Job::Scan(asked)).await
+    }
+}
+
+/// The copies are in the order of the sources.
+type Differences = BTreeMap<String, (Difference, Vec<NodeCopy>)>;
+
+#[derive(Default)]
+struct Found {
+    differences: Differences,
+    /// Nodes that differ only by writes which some source does not have yet.
+    later: u64,
+    /// Some buckets that differ were not read.
+    has_more: bool,
+}
+
+pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<Report> {
+    let (mut sources, mut sums) = open(survey, &args.path, None).await?;
+    let is_whole = sources.len() == survey.ensemble.members.len();
+    if let Some(name) = &args.kept {
+        let (kept, of_kept) = open(survey, &args.path, Some(name)).await?;
+        sources.extend(kept);
+        sums.extend(of_kept);
+    }
+    ensure!(sources.len() > 1, "only {} answers, so there is nothing to compare", sources[0].name);
+    ensure!(sums.iter().any(|scan| !scan.buckets.is_empty()), "{} does not exist", args.path);
+    let mut found = Found::default();
+    for buckets in rounds(&sums) {
+        found.has_more = found.differences.len() >= args.limit;
+        if found.has_more {
+            break;
+        }
+        let mut differences = compare(&sources, &args.path, &buckets).await?;
+        // A member that was a moment behind has applied the deletion by now.
+        if differences.values().any(|(difference, _)| !difference.fields.is_empty() && !difference.is_certain)
+        {
+            let mut again = compare(&sources, &args.path, &buckets).await?;
+            again.retain(|path, (difference, _)| {
+                difference.is_certain
+                    || differences.get(path).is_some_and(|(first, _)| first.fields == difference.fields)
+            });
+            differences = again;
+        }
+        found.later +=
+            differences.extract_if(.., |_, (difference, _)| difference.fields.is_empty()).count() as u64;
+        found.differences.append(&mut differences);
+    }
+    let mut report = report(&sources, &sums, &found, args.limit);
+    report.is_success = found.differences.is_empty() && is_whole;
+    Ok(report)
+}
+
+/// The sources that answer, and their sums.
+async fn open<'a>(
+    survey: &Survey<'a>,
+    path: &str,
+    kept: Option<&String>,
+) -> anyhow::Result<(Vec<Source<'a>>, Vec<Scan>)> {
+    let source = |id, member| Source { member, name: survey.name(id), kept: kept.cloned() };
+    let all: Vec<Source<'a>> = survey.states.iter().map(|state| source(state.id, state.member)).collect();
+    let scans = join_all(all.iter().map(|source| source.scan(path, &[]))).await;
+    let (mut sources, mut sums, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
+    for (mut source, scan) in all.into_iter().zip(scans) {
+        match scan {
+            Ok(scan) => {
+                source.kept = source.kept.and(scan.directory.clone());
+                source.name.extend(source.kept.iter().flat_map(|directory| ["/", directory]));
+                if let Some(fault) = &scan.incomplete {
+                    survey.warn(format!("{} counts only up to {}: {fault}", source.name, scan.zxid));
+                }
+                sources.push(source);
+                sums.push(scan);
+            }
+            Err(unanswered) => reasons.push((source.name, why(unanswered))),
+        }
+    }
+    if sources.is_empty() {
+        return Err(failure(&reasons));
+    }
+    // Most members have no kept directory.
+    for (name, why) in reasons
+        .iter()
+        .filter(|(_, why)| kept.is_none() || !why.contains("quarantine-") && !why.contains("kept-"))
+    {
+        survey.warn(format!("{name} is left out: {why}"));
+    }
+    Ok((sources, sums))
+}
+
+/// The buckets that differ, in groups that one question can ask for.
+fn rounds(sums: &[Scan]) -> Vec<Vec<u16>> {
+    let mut all = BTreeMap::<u16, Vec<(u64, u32)>>::new();
+    for (bucket, count, sum) in sums.iter().flat_map(|scan| &scan.buckets) {
+        all.entry(*bucket).or_default().push((*count, *sum));
+    }
+    let (mut rounds, mut nodes) = (Vec::<Vec<u16>>::new(), u64::MAX);
+    for (bucket, seen) in all {
+        if seen.len() == sums.len() && seen.iter().all(|other| *other == seen[0]) {
+            continue;
+        }
+        let count = seen.iter().map(|(count, _)| *count).max().unwrap_or(0);
+        nodes = nodes.saturating_add(count);
+        match rounds.last_mut().filter(|_| nodes <= NODES_MAX) {
+            Some(round) => round.push(bucket),
+            None => {
+                rounds.push(vec![bucket]);
+                nodes = count;
+            }
+        }
+    }
+    rounds
+}
+
+async fn compare(sources: &[Source<'_>], path: &str, buckets: &[u16]) -> anyhow::Result<Differences> {
+    let scan = async |source: &Source<'_>| {
+        source.scan(path, buckets).await.map_err(|unanswered| anyhow!("{}: {}", source.name, why(unanswered)))
+    };
+    let scans = try_join_all(sources.iter().map(scan)).await?;
+    let absent = |(source, scan): (&Source<'_>, &Scan)| NodeCopy {
+        zxid: scan.zxid,
+        is_kept: source.kept.is_some(),
+        node: None,
+    };
+    let absent: Vec<NodeCopy> = sources.iter().zip(&scans).map(absent).collect();
+    let mut nodes = BTreeMap::<String, Vec<NodeCopy>>::new();
+    for (at, scan) in scans.into_iter().enumerate() {
+        for (path, node) in scan.nodes {
+            nodes.entry(path).or_insert_with(|| absent.clone())[at].node = Some(node);
+        }
+    }
+    Ok(nodes
+        .into_iter()
+        .filter_map(|(path, copies)| Some((path, (Difference::of(&copies)?, copies))))
+        .collect())
+}
+
+/// The sources that have equal copies, in the order of their first one.
+fn groups<'a>(sources: &'a [Source<'_>], copies: &[NodeCopy]) -> Vec<(Option<NodeSums>, Vec<&'a str>)> {
+    let mut groups: Vec<(_, Vec<&str>)> = Vec::new();
+    for (source, copy) in sources.iter().zip(copies) {
+        match groups.iter_mut().find(|(node, _)| *node == copy.node) {
+            Some((_, names)) => names.push(&source.name),
+            None => groups.push((copy.node, vec![&source.name])),
+        }
+    }
+    groups
+}
+
+fn node_text(node: Option<NodeSums>, is_certain: bool) -> String {
+    match node {
+        Some(node) => {
+            format!(
+                "version {}, {}, written at {}",
+                node.version,
+                show::bytes(node.bytes.cast_unsigned()),
+                Zxid(node.mzxid)
+            )
+        }
+        None if is_certain => "missing".to_owned(),
+        None => "missing, or deleted later".to_owned(),
+    }
+}
+
+fn node_json(node: NodeSums) -> Value {
+    json!({
+        "bytes": node.bytes,
+        "version": node.version,
+        "created": Zxid(node.czxid),
+        "modified": Zxid(node.mzxid),
+        "data_checksum": node.data,
+        "acl_checksum": node.acl,
+    })
+}
+
+fn report(sources: &[Source<'_>], sums: &[Scan], found: &Found, limit: usize) -> Report {
+    let Found { differences, later, has_more } = found;
+    let nodes = |scan: &Scan| scan.buckets.iter().map(|(_, count, _)| count).sum::<u64>();
+    let read = || sources.iter().zip(sums);
+    let listed = differences
+        .iter()
+        .take(limit)
+        .map(|(path, (difference, copies))| (path, difference, groups(sources, copies)));
+    let mut report = Report::new(json!({
+        "sources": read().map(|(source, scan)| json!({ "name": source.name, "zxid": scan.zxid, "nodes": nodes(scan) })).collect::<Value>(),
+        "differences": listed.clone().map(|(path, difference, groups)| {
+            let copies = groups.into_iter().map(|(node, names)| json!({ "sources": names, "node": node.map(node_json) }));
+            json!({ "path": path, "fields": difference.fields, "certain": difference.is_certain, "copies": copies.collect::<Value>() })
+        }).collect::<Value>(),
+        "complete": !has_more && differences.len() <= limit,
+        "changed_later": later,
+    }));
+    report.table(
+        ["SOURCE", "ZXID", "ZNODES"],
+        read().map(|(source, scan)| [source.name.clone(), scan.zxid.to_string(), show::count(nodes(scan))]),
+    );
+    report.line("");
+    let rows = listed.flat_map(|(path, difference, groups)| {
+        let mut head = Some([path.clone(), difference.fields.join(", ")]);
+        groups.into_iter().map(move |(node, names)| {
+            let [path, fields] = head.take().unwrap_or_default();
+            [path, names.join(", "), node_text(node, difference.is_certain), fields]
+        })
+    });
+    let count = show::counted(differences.len() as u64, "znode");
+    match differences.len() {
+        0 => report.line("No znode differs. This command does not compare sessions."),
+        _ => report.table(["PATH", "SOURCES", "STATE", "DIFFERS IN"], rows),
+    }
+    if *has_more || differences.len() > limit {
+        report.line(&format!("At least {count} differ. Raise --limit, or name a deeper path."));
+    }
+    if *later > 0 {
+        report.line(&format!(
+            "Not compared: {} with writes that a source does not have yet.",
+            show::counted(*later, "znode")
+        ));
+    }
+    report
+}

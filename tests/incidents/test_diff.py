@@ -1,0 +1,71 @@
+"""`diff`."""
+
+import itertools
+from collections.abc import Callable
+from pathlib import Path
+
+from scene import Scene, flooding
+from zkharness.clients import client
+from zkharness.records import rewrite
+from zkharness.servers import OURS, Ensemble, wait_until
+
+
+def differences(scene: Scene, *arguments: str) -> dict[str, tuple[list[str], list[list[str]]]]:
+    found = scene.json("diff", *arguments, code=1)["differences"]
+    return {one["path"]: (one["fields"], [copy["sources"] for copy in one["copies"]]) for one in found}
+
+
+def test_equal_members_do_not_differ_while_clients_write(zoo: Scene) -> None:
+    with client(zoo.ensemble.hosts) as zk:
+        zk.create("/busy/hot", makepath=True)
+        numbers = itertools.count()
+
+        def write(kind: int):
+            if kind % 2:
+                return zk.set_async("/busy/hot", b"%d" % kind)
+            number = next(numbers)
+            return zk.delete_async(f"/busy/{number - 5}") if number % 10 >= 5 else zk.create_async(f"/busy/{number}")
+
+        with flooding(write):
+            for _ in range(5):
+                assert "No znode differs" in zoo.text("diff")
+    assert "/nowhere does not exist" in zoo.error("diff", "/nowhere")
+    assert "no kept-* or quarantine-* directory" in zoo.error("diff", "--kept")
+
+
+def test_a_person_sees_what_differs_before_and_after_a_decision(stage: Callable[..., Scene], tmp_path: Path) -> None:
+    """Fault: the members waited for a person, and no command showed the evidence."""
+    scene = stage(Ensemble(tmp_path, [OURS] * 3, {"preAllocSize": 64}))
+    with client(scene.ensemble.hosts) as zk:
+        zk.create("/app/config", b"host=db-7", makepath=True)
+        zk.create("/app/quota", b"limit=100")
+    scene.settle()
+    scene.end()
+    rewrite(scene.ensemble[2], lambda record: record.replace(b"db-7", b"db-6"))
+    rewrite(scene.ensemble[3], lambda record: record.replace(b"/app/quota", b"/app/quotb"))
+    rewrite(scene.ensemble[1], lambda record: record.replace(b"limit=100", b"limit=900"))
+    for member in scene.members:
+        member.launch()
+    wait_until(lambda: all("takes no clients" in member.log_tail() for member in scene.members), 30, "all are in doubt")
+    assert differences(scene) == {
+        "/app/config": (["data"], [["server.1", "server.3"], ["server.2"]]),
+        "/app/quota": (["data", "existence"], [["server.1"], ["server.2"], ["server.3"]]),
+        "/app/quotb": (["existence"], [["server.1", "server.2"], ["server.3"]]),
+    }
+    assert "/app/quota" not in scene.text("diff", "/app/config", code=1)
+    assert "At least 3 znodes differ" in scene.text("diff", "--limit", "2", code=1)
+
+    scene.run("trust")
+    scene.ensemble.wait_ready()
+    with client(scene.ensemble.hosts) as zk:
+        zk.create("/app/later")
+    scene.settle()
+    assert "No znode differs" in scene.text("diff")
+    [kept] = [path.name for path in scene.ensemble[2].data.iterdir() if path.name.startswith(("kept-", "quarantine-"))]
+    assert "Not compared: 2 znodes" in scene.text("diff", "--kept", code=1)
+    groups = [["server.1", "server.2", "server.3"], [f"server.2/{kept}"]]
+    assert differences(scene, f"--kept={kept}") == {"/app/config": (["data"], groups), "/app/quota": (["data"], groups)}
+    assert f"it has only {kept}" in scene.error("diff", "--kept=../version-2")
+
+    scene.ensemble[3].kill()
+    assert "server.3 is left out" in scene.run("diff", code=1).stderr
