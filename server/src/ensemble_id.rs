@@ -26,7 +26,7 @@ impl EnsembleIds {
         Self(Vec::from_iter(ids).join(","))
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
+    const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

@@ -21,7 +21,7 @@ pub struct Members {
     initial_line: Option<ServerLine>,
     home: Option<Home>,
     /// Those of `ensemble.id`.
-    given_ids: EnsembleIds,
+    given_ids: Vec<String>,
     /// True while the core has the host names of another ensemble, which `known` replaces.
     is_copy: AtomicBool,
     /// `None` for a standalone server.
@@ -38,7 +38,7 @@ impl Members {
         let members = Self {
             initial_line: config.own_line.clone(),
             home: config.home.clone(),
-            given_ids: EnsembleIds::of(config.ensemble_ids.iter().cloned()),
+            given_ids: config.ensemble_ids.clone(),
             client: Mutex::new(config.client.address.clone()),
             ..Self::bare(config.my_id)
         };
@@ -67,11 +67,10 @@ impl Members {
         self.committed().filter(|_| self.is_copy.load(Ordering::Relaxed))
     }
 
-    /// Those of `ensemble.id`, or else those of the pods that are members.
+    /// Those of `ensemble.id`, and those of the pods that are members.
     pub(crate) fn ensemble_ids(&self) -> EnsembleIds {
-        let of_pods =
-            self.committed().filter(|_| self.given_ids.is_empty()).and_then(|members| Home::ids_of(&members));
-        of_pods.map_or_else(|| self.given_ids.clone(), EnsembleIds::of)
+        let of_pods = self.committed().and_then(|members| Home::ids_of(&members));
+        EnsembleIds::of(self.given_ids.iter().cloned().chain(of_pods.unwrap_or_default()))
     }
 
     /// A receiver that is notified when the configurations change.

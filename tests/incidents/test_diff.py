@@ -6,7 +6,7 @@ from pathlib import Path
 
 from scene import Scene, flooding
 from zkharness.clients import client
-from zkharness.records import rewrite
+from zkharness.records import flip, rewrite
 from zkharness.servers import OURS, Ensemble, wait_until
 
 
@@ -28,7 +28,7 @@ def test_equal_members_do_not_differ_while_clients_write(zoo: Scene) -> None:
 
         with flooding(write):
             for _ in range(5):
-                assert "No znode differs" in zoo.text("diff")
+                assert zoo.json("diff")["differences"] == []
     assert "/nowhere does not exist" in zoo.error("diff", "/nowhere")
     assert "no kept-* or quarantine-* directory" in zoo.error("diff", "--kept")
 
@@ -53,7 +53,7 @@ def test_a_person_sees_what_differs_before_and_after_a_decision(stage: Callable[
         "/app/quotb": (["existence"], [["server.1", "server.2"], ["server.3"]]),
     }
     assert "/app/quota" not in scene.text("diff", "/app/config", code=1)
-    assert "At least 3 znodes differ" in scene.text("diff", "--limit", "2", code=1)
+    assert "Different: 3 znodes.\nTo see more, raise --limit" in scene.text("diff", "--limit", "2", code=1)
 
     scene.run("trust")
     scene.ensemble.wait_ready()
@@ -69,3 +69,17 @@ def test_a_person_sees_what_differs_before_and_after_a_decision(stage: Callable[
 
     scene.ensemble[3].kill()
     assert "server.3 is left out" in scene.run("diff", code=1).stderr
+
+
+def test_a_member_whose_log_cannot_be_read_to_its_end_is_not_called_equal(stage: Callable[..., Scene], tmp_path: Path) -> None:
+    scene = stage(Ensemble(tmp_path, [OURS] * 3, {"preAllocSize": 64, "data.unusable": "wait"}))
+    with client(scene.ensemble.hosts) as zk:
+        zk.create("/first", b"the first value")
+        zk.create("/second")
+    scene.settle()
+    damaged = scene.followers()[0]
+    damaged.kill()
+    flip(damaged, b"the first value")
+    damaged.launch()
+    wait_until(lambda: "is corrupt" in damaged.log_tail(), 30, "it has found the damage")
+    assert f"server.{damaged.sid} counts only up to" in scene.run("diff", code=1).stderr

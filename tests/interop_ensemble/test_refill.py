@@ -7,7 +7,7 @@ import time
 import pytest
 from zkharness import servers
 from zkharness.clients import assert_equal_trees, client
-from zkharness.records import flip
+from zkharness.records import flip, rewrite
 from zkharness.servers import JAVA, OURS, wait_until
 from zkharness.variants import slow
 
@@ -69,3 +69,21 @@ def test_two_members_wait_for_the_last_intact_copy_and_keep_their_damaged_logs(m
     for member in [member for member in ensemble.members if member.mode()]:
         assert_serves(member, values)
         assert len([*member.data.glob("version-2/damaged.*")]) == 1 and not [*member.data.glob("quarantine-*")]
+
+
+def test_a_member_that_has_refilled_a_wrong_record_is_no_witness_for_it(make_ensemble):
+    """Fault: it agreed with the wrong member, and the two outvoted the right one."""
+    ensemble = make_ensemble([OURS] * 3, SMALL_LOGS | {"data.unusable": "wait"}).start()
+    values = {"/a": b"<value a>", "/b": b"<value b>"}
+    write_and_kill(ensemble, values)
+    flip(ensemble[1], values["/a"])
+    rewrite(ensemble[2], lambda record: record.replace(values["/a"], b"<wrong a>"))
+    for sid in (1, 2):
+        ensemble[sid].launch()
+    wait_until(lambda: "this member has diverged" in ensemble[1].log_tail(), 30, "it rejects its refill")
+    ensemble[1].kill()
+    ensemble[1].launch()
+    time.sleep(2)
+    assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
+    ensemble[3].launch()
+    assert_serves(ensemble[3], values)

@@ -1,9 +1,13 @@
 """Members have wrong data on their disks. The operator finds, reports and repairs that while clients write."""
 
+import contextlib
+import re
+import time
+
 import pytest
 from kazoo.exceptions import NoNodeError
 from zkharness.clients import client
-from zkharness.divergence import make_divergent
+from zkharness.divergence import a_write, make_divergent
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -40,6 +44,42 @@ def test_a_node_that_outlived_its_session_at_one_member_is_found(operator, names
     assert "MembersDivergent" in namespace.reasons("zoo")
     with pytest.raises(NoNodeError):
         zoo.served_by(volume.pod, "/held")
+
+
+def behind_the_service(zoo):
+    slices = zoo.namespace.list("endpointslices", "-l", f"kubernetes.io/service-name={zoo.name}").values()
+    return sorted({one["targetRef"]["name"] for part in slices for one in part["endpoints"] or [] if one["conditions"]["ready"]})
+
+
+def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_down(operator, namespace):
+    """Fault: it led and sent its tree to a member that lagged. The operator then resynced the last right member."""
+    zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()
+    first = a_write(zoo.address())
+    zoo.hand_over()
+    lagging, right, wrong = (Volume(namespace, pod) for pod in sorted(zoo.pods()))
+    with contextlib.ExitStack() as right_is_down:
+        with lagging.offline():
+            wait_until(lambda: behind_the_service(zoo) == [right.pod, wrong.pod], 60, "two members serve", pause_s=0.5)
+            with client(zoo.address()) as zk:
+                zk.create("/later", b"by two")
+            right_is_down.enter_context(right.offline())
+            with wrong.offline():
+                assert wrong.drop(first) > 0
+        zoo.wait_message("MembersConsistent", "take no clients")
+        wait_until(lambda: zoo.pods()[lagging.pod]["status"]["phase"] == "Running", 60, "the lagging member runs", pause_s=0.5)
+        # Several elections and passes of the operator.
+        for _ in range(15):
+            assert behind_the_service(zoo) == []
+            time.sleep(1)
+    zoo.wait_message("MembersConsistent", f"resync zoo {member_id(wrong.pod)}")
+    wait_until(lambda: behind_the_service(zoo) == [lagging.pod, right.pod], 60, "the right members serve", pause_s=0.5)
+    assert "error: the status calls" in namespace.zk("check", "zoo", wrong.pod, code=1)
+    assert re.search(rf"/lost .*\n +{wrong.pod} +missing", namespace.zk("diff", "zoo", code=1))
+
+    zoo.apply(resync={"policy": "Automatic"}).wait_resynced(wrong.pod)
+    assert {(zoo.served_by(pod, "/lost"), zoo.served_by(pod, "/later")) for pod in zoo.pods()} == {(b"by one", b"by two")}
+    assert "quarantine" not in right.shell("ls ..") and "kept" not in right.shell("ls ..")
+    assert re.search(rf"/lost .*\n +{wrong.pod}/quarantine-\S+ +missing", namespace.zk("diff", "zoo", "--kept", code=1))
 
 
 @pytest.mark.parametrize(

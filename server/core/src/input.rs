@@ -81,6 +81,8 @@ pub struct Recovery {
     pub no_history: bool,
     /// With `no_history`: what the member had promised before it set its damaged data aside.
     pub owed: Option<Promised>,
+    /// The logs may have records of other members, and the member has logged nothing since.
+    pub is_refilled: bool,
     /// An operator's fence, and why it is there: the member takes part in nothing.
     pub fence: Option<Arc<str>>,
     /// The data was set aside, and what replaces it is not proven yet: the quarantine's name, and since when

@@ -45,7 +45,7 @@ pub enum Incident<T: Target> {
     },
     /// List the znodes that differ between the members, or between them and a kept directory.
     ///
-    /// Exits with 0 only if all members have answered and no znode differs.
+    /// Exits with 0 only if it could read all members and no znode differs.
     #[command(after_help = examples::<T>("diff", &["", "/app --kept"]))]
     Diff {
         #[command(flatten)]

@@ -36,9 +36,58 @@ type Differences = BTreeMap<String, (Difference, Vec<NodeCopy>)>;
 struct Found {
     differences: Differences,
     /// Nodes that differ only by writes which some source does not have yet.
-    later: u64,
+    later: usize,
     /// Some buckets that differ were not read.
     has_more: bool,
+    /// Nodes that a source may have deleted later. `differences` has only the first of them.
+    uncertain: usize,
+}
+
+impl Found {
+    fn take(&mut self, differences: Differences, limit: usize) {
+        for (path, (difference, copies)) in differences {
+            if difference.fields.is_empty() {
+                self.later += 1;
+                continue;
+            }
+            self.uncertain += usize::from(!difference.is_certain);
+            if difference.is_certain || self.uncertain <= limit {
+                self.differences.insert(path, (difference, copies));
+            }
+        }
+    }
+
+    fn certain(&self) -> usize {
+        self.differences.values().filter(|(difference, _)| difference.is_certain).count()
+    }
+
+    /// The last lines of the report.
+    fn summary(&self, limit: usize) -> Vec<String> {
+        let znodes = |count: usize| show::counted(count as u64, "znode");
+        let (certain, least) = (self.certain(), if self.has_more { "at least " } else { "" });
+        let lines = [
+            (
+                self.differences.is_empty() && self.later == 0,
+                "No znode differs. This command does not compare sessions.".to_owned(),
+            ),
+            (
+                self.differences.is_empty() && self.later > 0,
+                "None of the compared znodes differs.".to_owned(),
+            ),
+            (certain > 0, format!("Different: {least}{}.", znodes(certain))),
+            (self.uncertain > 0, format!("Missing, or deleted later: {least}{}.", znodes(self.uncertain))),
+            (
+                self.later > 0,
+                format!("Not compared: {} with writes that a source does not have yet.", znodes(self.later)),
+            ),
+            (!self.is_complete(limit), "To see more, raise --limit, or name a deeper path.".to_owned()),
+        ];
+        lines.into_iter().filter(|(applies, _)| *applies).map(|(_, line)| line).collect()
+    }
+
+    fn is_complete(&self, limit: usize) -> bool {
+        !self.has_more && self.certain() + self.uncertain <= limit
+    }
 }
 
 pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<Report> {
@@ -53,7 +102,7 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<
     ensure!(sums.iter().any(|scan| !scan.buckets.is_empty()), "{} does not exist", args.path);
     let mut found = Found::default();
     for buckets in rounds(&sums) {
-        found.has_more = found.differences.len() >= args.limit;
+        found.has_more = found.certain() >= args.limit;
         if found.has_more {
             break;
         }
@@ -68,12 +117,11 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<
             });
             differences = again;
         }
-        found.later +=
-            differences.extract_if(.., |_, (difference, _)| difference.fields.is_empty()).count() as u64;
-        found.differences.append(&mut differences);
+        found.take(differences, args.limit);
     }
     let mut report = report(&sources, &sums, &found, args.limit);
-    report.is_success = found.differences.is_empty() && is_whole;
+    report.is_success =
+        found.differences.is_empty() && is_whole && sums.iter().all(|scan| scan.incomplete.is_none());
     Ok(report)
 }
 
@@ -200,11 +248,13 @@ fn node_json(node: NodeSums) -> Value {
 }
 
 fn report(sources: &[Source<'_>], sums: &[Scan], found: &Found, limit: usize) -> Report {
-    let Found { differences, later, has_more } = found;
+    let mut differences: Vec<_> = found.differences.iter().collect();
+    differences.sort_by_key(|(_, (difference, _))| !difference.is_certain);
     let nodes = |scan: &Scan| scan.buckets.iter().map(|(_, count, _)| count).sum::<u64>();
     let read = || sources.iter().zip(sums);
     let listed = differences
         .iter()
+        .copied()
         .take(limit)
         .map(|(path, (difference, copies))| (path, difference, groups(sources, copies)));
     let mut report = Report::new(json!({
@@ -213,8 +263,8 @@ fn report(sources: &[Source<'_>], sums: &[Scan], found: &Found, limit: usize) ->
             let copies = groups.into_iter().map(|(node, names)| json!({ "sources": names, "node": node.map(node_json) }));
             json!({ "path": path, "fields": difference.fields, "certain": difference.is_certain, "copies": copies.collect::<Value>() })
         }).collect::<Value>(),
-        "complete": !has_more && differences.len() <= limit,
-        "changed_later": later,
+        "complete": found.is_complete(limit),
+        "changed_later": found.later,
     }));
     report.table(
         ["SOURCE", "ZXID", "ZNODES"],
@@ -228,19 +278,9 @@ fn report(sources: &[Source<'_>], sums: &[Scan], found: &Found, limit: usize) ->
             [path, names.join(", "), node_text(node, difference.is_certain), fields]
         })
     });
-    let count = show::counted(differences.len() as u64, "znode");
-    match differences.len() {
-        0 => report.line("No znode differs. This command does not compare sessions."),
-        _ => report.table(["PATH", "SOURCES", "STATE", "DIFFERS IN"], rows),
+    if !differences.is_empty() {
+        report.table(["PATH", "SOURCES", "STATE", "DIFFERS IN"], rows);
     }
-    if *has_more || differences.len() > limit {
-        report.line(&format!("At least {count} differ. Raise --limit, or name a deeper path."));
-    }
-    if *later > 0 {
-        report.line(&format!(
-            "Not compared: {} with writes that a source does not have yet.",
-            show::counted(*later, "znode")
-        ));
-    }
+    found.summary(limit).iter().for_each(|line| report.line(line));
     report
 }

@@ -27,7 +27,7 @@ use self::args::Subject;
 use self::survey::Survey;
 
 impl<T: Target> Incident<T> {
-    /// Runs the command, and prints its result. Returns false if `diff` has found a difference or left a member out.
+    /// Runs the command, and prints its result. Returns false if `diff` has found a difference or could not read a member.
     ///
     /// # Errors
     /// Why there is no result, for the user at the terminal.

@@ -145,7 +145,7 @@ impl Storage {
 
     /// Reads a part of `gap` for a damaged member. Logs are small here, and so is an offer.
     pub fn read_offer(&self, gap: Gap) -> Offer {
-        zk_store::read_offer(&self.disk, &self.config, gap, 300).unwrap_or(Offer::empty(gap))
+        zk_store::read_offer(&self.disk, &self.config, gap, 300, &mut None).unwrap_or(Offer::empty(gap))
     }
 
     /// Adds an operation; dropped if an earlier one failed.
@@ -299,6 +299,7 @@ impl Storage {
             current: found.current,
             no_history: found.no_history,
             owed: found.owed,
+            is_refilled: found.is_refilled,
             fence: found.fence.map(Into::into),
             resync: found.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })))

@@ -88,6 +88,9 @@ mod tests {
             assert_eq!(adopted([own[0], &second], 1), None, "a migration");
             assert_eq!(Home::of(&members(&[own[0], &second])), None);
         }
+        let ids = |other: &str| Home::ids_of(&members(&[own[0], other])).map(|ids| ids.join(","));
+        assert_eq!(ids(&with("drill", "prod")[1]).as_deref(), Some("zoo.drill,zoo.prod"), "a migration");
+        assert_eq!(ids("10.0.0.2"), None);
         let [first, second] = with("cluster.local", "clusterset.local");
         for hosts in [own, [&first, &second], ["zk1.example.com", "10.0.0.2"]] {
             assert_eq!(adopted(hosts, 1), None, "{hosts:?}");

@@ -197,8 +197,8 @@ impl Storage {
             }
             Message::Scrub => {
                 self.commit();
-                self.protect_members();
-                self.protect_record();
+                self.scrub_members();
+                self.scrub_record();
             }
             Message::Claims(reply) => {
                 // The receiver is gone if the caller stopped waiting.
@@ -428,6 +428,7 @@ impl Storage {
             current: recovered.current,
             no_history: recovered.no_history,
             owed: recovered.owed,
+            is_refilled: recovered.is_refilled,
             fence: recovered.fence.map(Into::into),
             resync: recovered.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })

@@ -1,25 +1,44 @@
 //! Finds and repairs damage to the file of the members and to the record of promises.
 
 use tracing::{error, warn};
+use zk_store::{FileDisk, MemberFiles, MembersFile, StoreError};
 
 use super::Storage;
 
 impl Storage {
-    /// See [`zk_store::MemberFiles::protect`]. The member goes on if that fails.
+    /// Call it when the server has just read or written the file of the members. The member goes on if this fails.
     pub(super) fn protect_members(&self) {
         let Some(files) = &self.config.member_files else { return };
-        match files.protect(self.config.members_version) {
-            Ok(false) => {}
-            Ok(true) => {
-                let file = files.path_of(self.config.members_version);
-                error!(file = %file.display(), "scrub: the file of the members was damaged, and is written again from its copy");
-                self.status.count_scrub_fault();
-            }
-            Err(error) => warn!(%error, "the file of the members has no protection against damage"),
+        if let Err(error) =
+            self.restore_members(files).and_then(|_| files.protect(self.config.members_version))
+        {
+            warn!(%error, "the file of the members has no protection against damage");
         }
     }
 
-    pub(super) fn protect_record(&mut self) {
+    pub(super) fn scrub_members(&self) {
+        let Some(files) = &self.config.member_files else { return };
+        let file = files.path_of(self.config.members_version);
+        match self.restore_members(files) {
+            Ok(MembersFile::Unchanged | MembersFile::Restored) => {}
+            Ok(MembersFile::Changed) => {
+                warn!(file = %file.display(), "scrub: the file of the members has changed, and the next start will use it");
+            }
+            Err(error) => warn!(%error, "scrub: the file of the members cannot be checked"),
+        }
+    }
+
+    fn restore_members(&self, files: &MemberFiles<FileDisk>) -> Result<MembersFile, StoreError> {
+        let found = files.check(self.config.members_version)?;
+        if found == MembersFile::Restored {
+            let file = files.path_of(self.config.members_version);
+            error!(file = %file.display(), "scrub: the file of the members was damaged, and is written again from its copy");
+            self.status.count_scrub_fault();
+        }
+        Ok(found)
+    }
+
+    pub(super) fn scrub_record(&mut self) {
         match self.store.renew_damaged_record() {
             Ok(false) => {}
             Ok(true) => {

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -24,7 +25,7 @@ use zk_jute::image::SnapshotSink;
 use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
 use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
 use zk_jute::{ServerId, Zxid};
-use zk_store::FileDisk;
+use zk_store::{FileDisk, LogPlace};
 
 use super::link_writer::{self, Progress};
 use super::sasl;
@@ -64,6 +65,8 @@ pub struct QuorumPort {
     next_accepted: AtomicU64,
     accepted: AtomicUsize,
     offers: Semaphore,
+    /// Where the last offers ended, newest first.
+    offered: Mutex<Vec<LogPlace>>,
     /// Whether this member follows a leader, as an observer master must.
     pub follows: watch::Sender<bool>,
     runtime: tokio::runtime::Handle,
@@ -85,6 +88,7 @@ impl QuorumPort {
             next_accepted: AtomicU64::new(1),
             accepted: AtomicUsize::new(0),
             offers: Semaphore::new(OFFERS_MAX),
+            offered: Mutex::default(),
             follows: watch::Sender::new(false),
             runtime,
         })
@@ -192,8 +196,14 @@ impl QuorumPort {
         let this = self.clone();
         self.runtime.spawn_blocking(move || {
             let store = store_config(&this.config.storage);
-            let read =
-                this.offers.try_acquire().map(|_turn| zk_store::read_offer(&FileDisk, &store, gap, most));
+            let mut place = this.offered.lock().iter().copied().find(|place| place.zxid == gap.after);
+            let read = this
+                .offers
+                .try_acquire()
+                .map(|_turn| zk_store::read_offer(&FileDisk, &store, gap, most, &mut place));
+            let mut offered = this.offered.lock();
+            *offered = place.into_iter().chain(offered.iter().copied()).take(OFFERS_MAX).collect();
+            drop(offered);
             if let Ok(Err(error)) = &read {
                 warn!(%error, "the logs cannot be read for a damaged member");
             }

@@ -168,6 +168,15 @@ impl<F: DiskFile> LogReader<F> {
         Ok(Some(start - std::mem::replace(&mut self.offset, start)))
     }
 
+    /// True if nothing but zeros comes after the cursor.
+    pub(crate) fn is_blank(&mut self) -> Result<bool, StoreError> {
+        Ok(self.window.first_nonzero(self.offset)?.is_none())
+    }
+
+    pub(crate) const fn rewind(&mut self) {
+        self.offset = HEADER_LEN as u64;
+    }
+
     /// Offset of what comes next.
     pub(crate) const fn offset(&self) -> u64 {
         self.offset

@@ -37,22 +37,39 @@ pub fn check_members_file(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The last text of a file of members, after a line with its name and checksum. It is in the same directory.
-const COPY: &str = "members-copy";
+/// `zoo.cfg.members-copy` has the last text of a file of members, after a line with its name and checksum.
+fn copy_of(file: &Path) -> PathBuf {
+    file.with_extension("").with_extension("members-copy")
+}
 
 fn copy_head(file: &Path, text: &str) -> String {
     format!("# {} {:08x}\n", file.file_name().unwrap_or_default().display(), crc32fast::hash(text.as_bytes()))
 }
 
-/// The last text of a file of members, if the file is missing, unreadable, cut short or partly zeroed now. Any other change
-/// may be an edit.
+fn read_copy<D: Disk>(disk: &D, file: &Path) -> Option<String> {
+    let copy = String::from_utf8(read_bytes(disk, &copy_of(file)).ok()??).ok()?;
+    let (_, text) = copy.split_once('\n')?;
+    copy.starts_with(&copy_head(file, text)).then(|| text.to_owned())
+}
+
+/// The last text of a file of members, if the file is missing, unreadable, cut short, partly zeroed or no text any more. Any other
+/// change may be an edit.
 pub fn text_before_damage<D: Disk>(disk: &D, file: &Path) -> Option<String> {
-    let copy = String::from_utf8(read_bytes(disk, &file.with_file_name(COPY)).ok()??).ok()?;
-    let (_, text) = copy.split_once('\n').filter(|(_, text)| copy.starts_with(&copy_head(file, text)))?;
-    let now = read_bytes(disk, file).ok().flatten().unwrap_or_default();
+    let (text, now) = (read_copy(disk, file)?, read_bytes(disk, file).ok().flatten().unwrap_or_default());
     let is_left =
         now.len() <= text.len() && now.iter().zip(text.bytes()).all(|(now, was)| *now == was || *now == 0);
-    (is_left && now != text.as_bytes()).then(|| text.to_owned())
+    let is_noise = now.len() == text.len() && str::from_utf8(&now).is_err();
+    (is_left && now != text.as_bytes() || is_noise).then_some(text)
+}
+
+/// What has become of a file of members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MembersFile {
+    Unchanged,
+    /// It was damaged, and is written again from its copy.
+    Restored,
+    /// A user may have edited or removed it.
+    Changed,
 }
 
 fn read_bytes<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
@@ -149,26 +166,38 @@ impl<D: Disk> MemberFiles<D> {
         }
     }
 
-    /// Protects the file of `version`: adds the two comments if a Java server or an earlier release wrote it, and keeps a copy.
-    /// Returns true if the file was damaged, and is written again from that copy.
+    /// Compares the file of `version` with its copy, and writes it again if it is damaged.
     ///
     /// # Errors
     /// As [`Self::write_seen`].
-    pub fn protect(&self, version: i64) -> Result<bool, StoreError> {
+    pub fn check(&self, version: i64) -> Result<MembersFile, StoreError> {
         let path = self.path_of(version);
-        if let Some(text) = text_before_damage(&self.disk, &path) {
-            return files::write_small(&self.disk, &path, &text).map(|()| true);
+        let Some(copy) = read_copy(&self.disk, &path) else { return Ok(MembersFile::Unchanged) };
+        // Without that file in the data directory, the members of `zoo.cfg` count again.
+        let is_removed = !self.points && !files::exists(&self.disk, &path)?;
+        match text_before_damage(&self.disk, &path).filter(|_| !is_removed) {
+            Some(text) => files::write_small(&self.disk, &path, &text).map(|()| MembersFile::Restored),
+            None if self.read(&path)? == Some(copy) => Ok(MembersFile::Unchanged),
+            None => Ok(MembersFile::Changed),
         }
-        let Some(mut text) = self.read(&path)? else { return Ok(false) };
+    }
+
+    /// Keeps a copy of the file of `version`, which the server has just read or written. Adds the two comments first if a Java
+    /// server or an earlier release wrote it.
+    ///
+    /// # Errors
+    /// As [`Self::write_seen`].
+    pub fn protect(&self, version: i64) -> Result<(), StoreError> {
+        let path = self.path_of(version);
+        let Some(mut text) = self.read(&path)? else { return Ok(()) };
         if !text.starts_with(FIRST_LINE.trim_end()) {
             text = marked(&text);
             files::write_small(&self.disk, &path, &text)?;
         }
-        let (copy, content) = (path.with_file_name(COPY), copy_head(&path, &text) + &text);
-        if self.read(&copy).ok().flatten().as_ref() != Some(&content) {
-            files::write_small(&self.disk, &copy, &content)?;
+        if read_copy(&self.disk, &path).as_ref() == Some(&text) {
+            return Ok(());
         }
-        Ok(false)
+        files::write_small(&self.disk, &copy_of(&path), &(copy_head(&path, &text) + &text))
     }
 
     /// The original of a file that was written by a person is kept (upstream `backupOldConfig`).

@@ -8,18 +8,29 @@ use crate::error::StoreError;
 use crate::log_chain::needed_after;
 use crate::names::Layout;
 use crate::quarantine::moved_aside;
-use crate::salvage::Salvage;
+use crate::salvage::{LogPlace, Salvage};
 use crate::{files, promise_files};
 
 /// The first intact transactions of `gap`, up to the record that reaches `most` bytes. Any thread may call this.
 ///
+/// `place` is where an earlier offer ended, so that a long gap needs one pass through a log. It gets the end of this one.
+///
 /// # Errors
 /// A file cannot be opened.
-pub fn read_offer<D: Disk>(disk: &D, cfg: &StoreConfig, gap: Gap, most: usize) -> Result<Offer, StoreError> {
+pub fn read_offer<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    gap: Gap,
+    most: usize,
+    place: &mut Option<LogPlace>,
+) -> Result<Offer, StoreError> {
     let layout = Layout::new(cfg);
     // The member that allowed this one's resync may have those transactions only in a snapshot.
     let layout = moved_aside(disk, &layout)?.unwrap_or(layout);
     let promises = promise_files::read(disk, &layout).map(|found| found.promises).unwrap_or_default();
+    if promises.diverged {
+        return Ok(Offer::empty(gap));
+    }
     let logs = needed_after(&files::list_logs(disk, &layout)?, gap.after).to_vec();
     let mut reaches_back = logs.first().is_some_and(|log| log.zxid <= gap.after)
         || files::list_snapshots(disk, &layout)?.iter().any(|snapshot| snapshot.zxid <= gap.after);
@@ -28,6 +39,7 @@ pub fn read_offer<D: Disk>(disk: &D, cfg: &StoreConfig, gap: Gap, most: usize) -
     let epoch = gap.until.epoch();
     let mut is_shared = epoch == gap.after.epoch() || epoch == promises.current;
     let mut salvage = Salvage::new(disk, logs, cfg.max_record);
+    salvage.start = place.take().filter(|place| place.zxid == gap.after);
     let (mut offer, mut last, mut bytes, mut is_complete) = (Offer::empty(gap), gap.after, 0, false);
     while !(is_complete && is_shared)
         && let Some(found) = salvage.next()?
@@ -50,6 +62,7 @@ pub fn read_offer<D: Disk>(disk: &D, cfg: &StoreConfig, gap: Gap, most: usize) -
         }
         (last, bytes, reaches_back) = (zxid, bytes + found.txn.bytes.len(), true);
         offer.txns.push(found.txn);
+        *place = Some(found.place);
         is_complete = bytes >= most;
     }
     Ok(if is_shared { offer } else { Offer::empty(gap) })

@@ -94,7 +94,7 @@ impl<D: Disk> Store<D> {
         if promises.durable >= zxid {
             return Ok(());
         }
-        (promises.durable, promises.stage) = (zxid, Stage::Running);
+        (promises.durable, promises.stage, promises.refilled) = (zxid, Stage::Running, false);
         let Some((file, identity)) = first else { return Ok(()) };
         file.write_at(0, &promises.encode(*identity))
             .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))

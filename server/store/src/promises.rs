@@ -12,6 +12,7 @@ const MAGIC: i32 = 0x5a4b_5031;
 const EPOCH_ENDS_MAX: usize = 8;
 /// Beside the stage.
 const DIVERGED: u32 = 1 << 8;
+const REFILLED: u32 = 1 << 9;
 /// Every record has this length, so it is overwritten in place and needs no new space.
 pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 3 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 
@@ -33,6 +34,8 @@ pub(crate) struct Promises {
     pub(crate) stage: Stage,
     /// A comparison with other members has shown that the tree of these files is wrong.
     pub(crate) diverged: bool,
+    /// The logs may have records of other members, and the member has logged nothing since.
+    pub(crate) refilled: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
     /// The log was durable up to here. After a power cut it may have been durable further.
@@ -70,7 +73,9 @@ impl Promises {
         let body = Writer::build(|writer| {
             writer.i32(MAGIC);
             writer.i64(self.generation);
-            let stage = self.stage as u32 | if self.diverged { DIVERGED } else { 0 };
+            let stage = self.stage as u32
+                | (u32::from(self.diverged) * DIVERGED)
+                | (u32::from(self.refilled) * REFILLED);
             for number in [stage, self.accepted.get(), self.current.get()] {
                 writer.i32(number.cast_signed());
             }
@@ -92,13 +97,15 @@ impl Promises {
         let generation = reader.i64().ok()?;
         let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
         let number = reader.i32().ok()?.cast_unsigned();
-        let (stage, diverged) = (*stages.get((number & !DIVERGED) as usize)?, number & DIVERGED != 0);
+        let stage = *stages.get((number & !(DIVERGED | REFILLED)) as usize)?;
+        let (diverged, refilled) = (number & DIVERGED != 0, number & REFILLED != 0);
         let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
         let (accepted, current) = (epoch()?, epoch()?);
         let (durable, boot, file) = (Zxid(reader.i64().ok()?), reader.i64().ok()?, reader.i64().ok()?);
         let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
         let epoch_ends = ends.map(Zxid).collect();
-        let promises = Self { generation, stage, diverged, accepted, current, durable, epoch_ends, boot };
+        let promises =
+            Self { generation, stage, diverged, refilled, accepted, current, durable, epoch_ends, boot };
         (current <= accepted).then_some((promises, file))
     }
 }
@@ -126,6 +133,7 @@ mod tests {
             generation: 7,
             stage: Stage::Stopped,
             diverged: false,
+            refilled: false,
             accepted: Epoch::new(3),
             current: Epoch::new(2),
             durable: Zxid(0x2_0000_0009),
@@ -141,8 +149,8 @@ mod tests {
                     0000000000000022 0000000100000005";
         assert_eq!(hex, format!("{}{}add518e3", head.replace(' ', ""), "0".repeat(7 * 16)));
         assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
-        let diverged = Promises { diverged: true, ..sample() };
-        assert_eq!(diverged.encode(0)[12..16], [0, 0, 1, 1]);
+        let diverged = Promises { diverged: true, refilled: true, ..sample() };
+        assert_eq!(diverged.encode(0)[12..16], [0, 0, 3, 1]);
         assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
     }
 

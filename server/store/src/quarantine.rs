@@ -75,7 +75,7 @@ impl<D: Disk> Store<D> {
         let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
             if let Some((Damage { claim: Claim::Exactly(_), .. }, Some(owed))) = self.damage.clone() {
-                self.begin_promises(Promises { epoch_ends: Vec::new(), ..owed })?;
+                self.begin_promises(Promises { epoch_ends: Vec::new(), refilled: false, ..owed })?;
             }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;

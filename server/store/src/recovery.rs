@@ -56,6 +56,8 @@ pub struct Recovered<T> {
     /// With `no_history`: the current epoch and the last zxid of the damaged history that was set aside. The member may
     /// vote for a candidate that has as much.
     pub owed: Option<(Epoch, Zxid)>,
+    /// The logs may have records that [`Store::refill`] took from other members.
+    pub is_refilled: bool,
     /// Why an operator wants this member to take part in nothing, if so.
     pub fence: Option<String>,
     /// An operator had the data set aside, and the new data is not proven yet.
@@ -217,6 +219,7 @@ impl<D: Disk> Store<D> {
             current: self.current,
             no_history,
             owed,
+            is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
             fence,
             resync,
             clean,

@@ -7,6 +7,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Marker};
 use crate::names::{INSTALLING, ORIGIN};
+use crate::promises::Promises;
 use crate::refiller::Refiller;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
@@ -62,7 +63,7 @@ impl<D: Disk> Store<D> {
         };
         let (until, epoch_ends) = (owed.durable, owed.epoch_ends.clone());
         // A record that is older than all other files would count as one from before a restore.
-        self.begin_promises(owed)?;
+        self.begin_promises(Promises { refilled: true, ..owed })?;
         Refiller::new(&self.disk, &self.cfg, (base, until), epoch_ends)
     }
 }

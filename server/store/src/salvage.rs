@@ -9,11 +9,19 @@ use crate::log_reader::{LogReader, Next, Rest};
 use crate::mutants;
 use crate::names::Named;
 
+/// Where a record was in its log.
+#[derive(Clone, Copy, Debug)]
+pub struct LogPlace {
+    pub zxid: Zxid,
+    offset: u64,
+}
+
 /// An intact record.
 pub(crate) struct Salvaged {
     pub(crate) txn: LoggedTxn,
     /// The zxid in the name of its log.
     pub(crate) log: Zxid,
+    pub(crate) place: LogPlace,
     /// Damaged bytes since the previous intact record. `None` if that number is not known.
     pub(crate) skipped: Option<u64>,
 }
@@ -42,6 +50,8 @@ pub(crate) struct Salvage<D: Disk> {
     /// The last intact record.
     last: Zxid,
     skipped: Option<u64>,
+    /// If that record is still in the first log, the cursor begins behind it.
+    pub(crate) start: Option<LogPlace>,
     /// The logs in which the cursor has passed damage.
     pub(crate) damaged: Vec<Zxid>,
 }
@@ -50,7 +60,16 @@ impl<D: Disk> Salvage<D> {
     /// `logs` are in their order. Records longer than `limit` bytes are damage.
     pub(crate) fn new(disk: &D, logs: Vec<Named>, limit: usize) -> Self {
         let (disk, unread) = (disk.clone(), logs.into_iter());
-        Self { disk, limit, unread, open: None, last: Zxid::ZERO, skipped: Some(0), damaged: Vec::new() }
+        Self {
+            disk,
+            limit,
+            unread,
+            open: None,
+            last: Zxid::ZERO,
+            skipped: Some(0),
+            start: None,
+            damaged: Vec::new(),
+        }
     }
 
     /// The next record with a higher zxid.
@@ -66,10 +85,15 @@ impl<D: Disk> Salvage<D> {
                 Next::Txn { txn, .. } if txn.zxid() <= self.last || txn.borrows_zxid(Some(self.last)) => {
                     continue;
                 }
-                Next::Txn { txn, .. } => {
+                Next::Txn { offset, txn } => {
                     self.last = txn.zxid();
                     let skipped = self.skipped.replace(0);
-                    return Ok(Some(Salvaged { txn, log, skipped }));
+                    return Ok(Some(Salvaged {
+                        txn,
+                        log,
+                        place: LogPlace { zxid: self.last, offset },
+                        skipped,
+                    }));
                 }
                 Next::End(end) => end,
             };
@@ -90,10 +114,16 @@ impl<D: Disk> Salvage<D> {
     }
 
     fn enter(&mut self, log: &Named) -> Result<(), StoreError> {
-        let (reader, has_header) = LogReader::open_damaged(&self.disk, &log.path, self.limit)?;
+        let (mut reader, has_header) = LogReader::open_damaged(&self.disk, &log.path, self.limit)?;
         if !has_header {
-            self.skipped = None;
+            self.skipped = if reader.is_blank()? { None } else { self.skipped };
             self.note_damage(log.zxid);
+        }
+        if let Some(LogPlace { zxid, offset }) = self.start.take() {
+            match reader.read_at(offset)? {
+                Next::Txn { txn, .. } if txn.zxid() == zxid => (self.last, self.skipped) = (zxid, Some(0)),
+                Next::Txn { .. } | Next::End(_) => reader.rewind(),
+            }
         }
         self.open = Some((log.zxid, reader));
         Ok(())

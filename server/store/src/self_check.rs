@@ -74,7 +74,8 @@ impl Claims {
     }
 
     /// Reads the older snapshots that each purge keeps, and their logs. A start needs them if it finds the newest snapshot
-    /// damaged. Returns what is damaged. A missing file is no finding, because a user or a purge may remove old files.
+    /// damaged. Returns what is damaged. A file that is missing or ends early is no finding: a user may remove old
+    /// files, and a Java server that is killed leaves unfinished ones.
     pub fn scrub_older<D: Disk>(&self, disk: &D) -> Vec<String> {
         let Some(newest) = self.snapshot.as_deref().and_then(zxid_of) else { return Vec::new() };
         let mut snapshots = files::list_snapshots(disk, &self.layout).unwrap_or_default();
@@ -83,6 +84,7 @@ impl Claims {
         let logs = files::list_logs(disk, &self.layout).unwrap_or_default();
         let logs = log_chain::needed_after(&logs, snapshots.last().map_or(newest, |oldest| oldest.zxid));
         let logs = &logs[..logs.len() - log_chain::needed_after(logs, newest).len()];
+        snapshots.retain(|named| check_seal(disk, &named.path).is_ok());
         let load = |named: &Named| load_within(disk, &named.path, self.max_record, &mut NullSink).map(drop);
         let read =
             snapshots.iter().map(load).chain(logs.iter().map(|log| Self::read_closed(disk, &log.path)));
@@ -92,14 +94,12 @@ impl Claims {
         read.filter_map(Result::err).filter(is_damage).map(|error| error.to_string()).collect()
     }
 
-    /// A Java server may leave an unfinished append at the end of a log.
     fn read_closed<D: Disk>(disk: &D, log: &Path) -> Result<(), StoreError> {
         match dump_log(disk, log, &mut |_, _| {})? {
             LogFileEnd::Damaged { offset, what, cut_short: false, .. } => {
                 Err(StoreError::corrupt(log, offset, what))
             }
-            LogFileEnd::Headless => Err(StoreError::corrupt(log, 0, "the file has no header")),
-            LogFileEnd::Damaged { .. } | LogFileEnd::Clean { .. } => Ok(()),
+            LogFileEnd::Damaged { .. } | LogFileEnd::Clean { .. } | LogFileEnd::Headless => Ok(()),
         }
     }
 
@@ -147,7 +147,7 @@ impl Claims {
             self.epoch(disk, ACCEPTED_EPOCH, self.accepted),
             self.epoch(disk, CURRENT_EPOCH, self.current),
             self.tail(disk),
-            self.snapshot(disk),
+            self.snapshot.as_ref().map_or(Ok(()), |path| check_seal(disk, path)),
         ];
         checks.into_iter().filter_map(Result::err).collect()
     }
@@ -178,24 +178,23 @@ impl Claims {
         };
         Err(format!("{} at byte {offset}: {found}, and it should be {zxid}", file.display()))
     }
+}
 
-    fn snapshot<D: Disk>(&self, disk: &D) -> Result<(), String> {
-        let Some(path) = &self.snapshot else { return Ok(()) };
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if parse_snapshot(name).is_some_and(|(_, compression)| compression != Compression::None) {
-            return Ok(());
-        }
-        let read = || {
-            let mut file = disk.open(path, false)?;
-            let mut end = SEAL.map(|_| 0);
-            let at = file.size()?.saturating_sub(end.len() as u64);
-            file.read_at(at, &mut end)?;
-            Ok::<_, std::io::Error>(end)
-        };
-        match read() {
-            Ok(SEAL) => Ok(()),
-            Ok(end) => Err(format!("{} ends with {end:?}, not with a seal", path.display())),
-            Err(error) => Err(format!("{}: {error}", path.display())),
-        }
+fn check_seal<D: Disk>(disk: &D, path: &Path) -> Result<(), String> {
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if parse_snapshot(name).is_some_and(|(_, compression)| compression != Compression::None) {
+        return Ok(());
+    }
+    let read = || {
+        let mut file = disk.open(path, false)?;
+        let mut end = SEAL.map(|_| 0);
+        let at = file.size()?.saturating_sub(end.len() as u64);
+        file.read_at(at, &mut end)?;
+        Ok::<_, std::io::Error>(end)
+    };
+    match read() {
+        Ok(SEAL) => Ok(()),
+        Ok(end) => Err(format!("{} ends with {end:?}, not with a seal", path.display())),
+        Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }

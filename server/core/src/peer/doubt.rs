@@ -1,7 +1,9 @@
 //! What a doubt about its tree means for the role of a member and for its elections. `zab/base/doubt.rs` has the doubt.
 
-use super::{CtxParts, Peer};
+use super::{CtxParts, Peer, RoleState};
+use crate::acts::Mark;
 use crate::doubt::Doubt;
+use crate::effect::PersistOp;
 use crate::role::EndCause;
 use crate::zab::base::RoleEnd;
 
@@ -14,6 +16,18 @@ impl Peer {
         if let Some(doubt) = self.base.doubt().filter(|_| self.serves() == Some(true)) {
             self.conclude(parts, Err(RoleEnd::of(EndCause::WrongData, doubt.to_string())));
         }
+    }
+
+    /// A refilled log that contradicts its digests may have the wrong record of another member. That member and its copy would
+    /// outvote the right one, so this member counts as diverged before it votes. Returns true if so.
+    pub(super) fn rejects_refill(&mut self, parts: &mut CtxParts<'_>) -> bool {
+        let contradicts = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_)));
+        if contradicts {
+            self.base.io.submit(PersistOp::Mark(Mark::Diverged), parts.out);
+            self.base.journal.mark_dirty();
+            self.role = RoleState::AwaitingDisk;
+        }
+        contradicts
     }
 
     /// For how long after it has heard a quorum this member does not offer itself. It must do so in the end, because others

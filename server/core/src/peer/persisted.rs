@@ -88,7 +88,11 @@ impl Peer {
             self.base.journal.mark_dirty();
             return;
         }
+        let is_refilled = recovery.is_refilled;
         parts.ctx(&mut self.base).recover(recovery);
+        if is_refilled && self.rejects_refill(parts) {
+            return;
+        }
         if mutant!("apply_tail_at_load") && self.base.config.membership.is_some() {
             self.base.journal.commit_to(self.base.journal.durable());
             parts.ctx(&mut self.base).apply_committed();

@@ -183,12 +183,14 @@ impl Refilling {
         match result {
             Refill::Lacks(gap) if self.gap == Some(gap) => {}
             Refill::Lacks(gap) => {
-                self.gap = Some(gap);
+                let is_new = self.gap.replace(gap).is_none_or(|earlier| earlier.until != gap.until);
                 let text = format!(
                     "asks the other members for the transactions after {} up to {}",
                     gap.after, gap.until
                 );
-                ctx.observe(Observation::Note(text.into()));
+                if is_new {
+                    ctx.observe(Observation::Note(text.into()));
+                }
                 self.ask(ctx, |_| true);
             }
             Refill::Failed(why) => {

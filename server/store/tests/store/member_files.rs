@@ -5,7 +5,7 @@ use std::path::Path;
 
 use zk_store::disk::{Disk, DiskFile};
 use zk_store::mem_disk::Survival;
-use zk_store::{MemDisk, MemberFiles, check_members_file};
+use zk_store::{MemDisk, MemberFiles, MembersFile, check_members_file};
 
 const ZOO_CFG: &str = "/conf/zoo.cfg";
 
@@ -66,7 +66,7 @@ fn a_file_that_is_cut_is_refused_and_an_edited_one_is_not() {
     let (_, text) = files.newest().expect("readable").expect("a file");
     write(&disk, "/data/zoo.cfg.dynamic.2", "server.1=a\nserver.2=b");
     for _ in 0..2 {
-        assert!(!files.protect(2).expect("marked"));
+        files.protect(2).expect("marked");
         assert_eq!(files.newest().expect("readable"), Some((2, text.clone())), "the file of a Java server");
     }
     for cut in (0..text.len()).map(|end| &text[..end]) {
@@ -147,23 +147,28 @@ fn a_damaged_file_comes_back_from_its_copy_and_an_edit_stays() {
     let (disk, path) = (disk(), "/data/zoo.cfg.dynamic.1");
     let files = MemberFiles::in_data_dir(disk.clone(), Path::new(ZOO_CFG), Path::new("/data"));
     files.write_committed(1, "server.1=a\nserver.2=b", point, |_| true).expect("written");
-    assert!(!files.protect(1).expect("copied"));
-    let text = || files.newest().expect("readable").expect("a file").1;
+    files.protect(1).expect("copied");
+    let (text, check) =
+        (|| files.newest().expect("readable").expect("a file").1, || files.check(1).expect("readable"));
     let whole = text();
     for end in 0..whole.len() {
         for damaged in [whole[..end].to_owned(), "\0".repeat(end + 1) + &whole[end + 1..]] {
             write(&disk, path, &damaged);
             assert_eq!(
-                (text(), files.protect(1).ok(), files.protect(1).ok()),
-                (whole.clone(), Some(true), Some(false))
+                (text(), check(), check()),
+                (whole.clone(), MembersFile::Restored, MembersFile::Unchanged)
             );
         }
     }
     let edited = whole.replace("=b", "=c");
     write(&disk, path, &edited);
-    assert_eq!((text(), files.protect(1).ok()), (edited.clone(), Some(false)));
+    assert_eq!((check(), check(), text()), (MembersFile::Changed, MembersFile::Changed, edited.clone()));
+    files.protect(1).expect("copied");
     write(&disk, path, "");
     assert_eq!(text(), edited);
-    write(&disk, "/data/members-copy", &format!("# zoo.cfg.dynamic.1 00000000\n{edited}"));
+    disk.remove(Path::new(path)).expect("removed");
+    assert_eq!((check(), files.newest().ok()), (MembersFile::Changed, Some(None)));
+    write(&disk, path, "");
+    write(&disk, "/data/zoo.cfg.members-copy", &format!("# zoo.cfg.dynamic.1 00000000\n{edited}"));
     assert_eq!(text(), "", "a damaged copy does not count");
 }

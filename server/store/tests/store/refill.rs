@@ -15,12 +15,15 @@ fn refilled(disk: &MemDisk, others: &[&MemDisk]) -> Option<Vec<Zxid>> {
     if let Ok(found) = store.recover(Image::default) {
         return Some(zxids(&found));
     }
+    let mut place = None;
     let (mut state, mut before) = (store.refill(None).ok()?, None);
     while let Refill::Lacks(gap) = state
         && before.replace(gap) != Some(gap)
     {
         for other in others {
-            state = store.refill(Some(&read_offer(*other, &config(), gap, 1).expect("readable"))).ok()?;
+            state = store
+                .refill(Some(&read_offer(*other, &config(), gap, 1, &mut place).expect("readable")))
+                .ok()?;
             if state != Refill::Lacks(gap) {
                 break;
             }
@@ -128,4 +131,12 @@ fn an_offer_of_another_history_or_with_a_hole_is_not_taken() {
             "{counters:?}"
         );
     }
+}
+
+/// Fault: a damaged header hid that the first record begins the history, and no member started.
+#[test]
+fn a_damaged_header_needs_no_other_member() {
+    let disk = one_log();
+    flip(&disk, FIRST_LOG, 1);
+    assert_eq!(refilled(&disk, &[]), refilled(&one_log(), &[]));
 }

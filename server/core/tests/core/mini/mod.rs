@@ -527,6 +527,7 @@ impl Disk {
             current: self.current,
             no_history: false,
             owed: None,
+            is_refilled: false,
             fence: None,
             resync: None,
         }
