@@ -101,6 +101,16 @@ impl<D: Disk> Store<D> {
         files::list(&self.disk, dir)?.iter().try_for_each(|name| files::remove(&self.disk, &dir.join(name)))
     }
 
+    /// A sector that stays unreadable becomes zeros, so that the member keeps the rest and goes on.
+    fn copy_kept(&self, from: &Path, to: &Path) -> Result<(), StoreError> {
+        match copy_file(&self.disk, Window::open(&self.disk, from)?, to) {
+            Err(error) if self.read_errors.is_lasting(&error) => {
+                copy_file(&self.disk, Window::open_lenient(&self.disk, from)?, to)
+            }
+            copied => copied,
+        }
+    }
+
     fn copy_files(&self, from: &Path, to: &Path) -> Result<(), StoreError> {
         let all = files::list(&self.disk, from)?;
         // The history went on without the cuts of earlier epochs.
@@ -117,7 +127,7 @@ impl<D: Disk> Store<D> {
                 None if !is_history => continue,
                 Some(_) | None => name.clone(),
             };
-            copy_file(&self.disk, Window::open(&self.disk, &from.join(name))?, &to.join(copy))?;
+            self.copy_kept(&from.join(name), &to.join(copy))?;
         }
         files::sync_dir(&self.disk, to)
     }

@@ -9,6 +9,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log_chain::{self, Seen};
 use crate::names::{Layout, Named};
+use crate::promise_files;
 
 /// Each restart of an idle ensemble may add a log without a change.
 const LOGS_MAX: usize = 16;
@@ -27,15 +28,19 @@ pub fn last_change_before<D: Disk>(
     cfg: &StoreConfig,
     snapshot: Zxid,
 ) -> Result<Option<LoggedTxn>, StoreError> {
-    Ok(last_change(disk, &files::list_logs(disk, &Layout::new(cfg))?, cfg.max_record, snapshot))
+    let layout = Layout::new(cfg);
+    let record = promise_files::read(disk, &layout).map(|found| found.promises).unwrap_or_default();
+    Ok(last_change(disk, &files::list_logs(disk, &layout)?, cfg.max_record, snapshot, &record.epoch_ends))
 }
 
 /// The last transaction up to `snapshot` that changed the tree. `None` if no intact logs lead from one to the snapshot.
+/// Only `epoch_ends`, from the record of promises, show that the log of a whole epoch is missing.
 pub(crate) fn last_change<D: Disk>(
     disk: &D,
     logs: &[Named],
     limit: usize,
     snapshot: Zxid,
+    epoch_ends: &[Zxid],
 ) -> Option<LoggedTxn> {
     let mut next: Option<Zxid> = None;
     for log in logs.iter().rev().filter(|log| log.zxid <= snapshot).take(LOGS_MAX) {
@@ -50,7 +55,9 @@ pub(crate) fn last_change<D: Disk>(
             Ok(())
         };
         let walked = log_chain::walk(disk, std::slice::from_ref(log), limit, None, &mut visit).ok()?;
-        let is_whole = next.map_or(last == snapshot, |next| walked.torn.is_none() && next.follows(last));
+        let is_next =
+            |next: Zxid| next.follows(last) && !epoch_ends.iter().any(|end| last < *end && *end < next);
+        let is_whole = next.map_or(last == snapshot, |next| walked.torn.is_none() && is_next(next));
         if !is_whole || found.is_some() {
             return found.filter(|_| is_whole);
         }

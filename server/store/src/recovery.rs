@@ -330,10 +330,11 @@ impl<D: Disk> Store<D> {
             has_changed |= !changes_nothing(txn);
             sink.txn(txn);
         });
+        let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);
         if let (Ok((tail, _)), Some(snapshot)) = (&read, after)
             && !has_changed
             && tail.iter().all(changes_nothing)
-            && let Some(txn) = last_change(&self.disk, logs, self.cfg.max_record, snapshot)
+            && let Some(txn) = last_change(&self.disk, logs, self.cfg.max_record, snapshot, epoch_ends)
         {
             sink.last_change(&txn);
         }

@@ -74,6 +74,15 @@ fn a_resync_that_is_interrupted_keeps_the_promise() {
     }
 }
 
+/// Faults: after an old log was deleted, a member compared its tree with a digest from before that log. An unreadable sector in an
+/// old log ended a member that had to keep its history.
+#[test]
+fn damage_to_an_old_log_stops_no_member() {
+    for seed in [5_003_177, 5_006_822] {
+        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
+    }
+}
+
 /// Faults: a resumption overtook a forwarded write of the session's earlier connection. A standalone server called a session
 /// expired before its end was on disk.
 #[test]
