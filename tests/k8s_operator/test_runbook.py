@@ -181,7 +181,7 @@ def no_majority_agrees(site):
         page.expect("Runbook", "describe zke", "DataInDoubt", "Events:")
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
-        page.expect("DigestMismatch", "zk diff", "/dropped-too", "missing", right, code=1)
+        page.expect("DigestMismatch", "zk diff", "/kept", "missing", right, code=1)
         page.run("DigestMismatch", "zk lead", POD=right)
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
