@@ -137,6 +137,7 @@ impl World {
                 self.do_harm(id, &path, (harm, at, bytes));
             }
         }
+        self.counters.outages += u64::from(self.nodes.iter().filter(|node| node.damage.struck).count() > 1);
     }
 
     /// True if the member runs with files that it has read, and that no damage has struck yet.

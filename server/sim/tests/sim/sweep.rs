@@ -78,8 +78,8 @@ fn a_resync_that_is_interrupted_keeps_the_promise() {
 /// old log ended a member that had to keep its history.
 #[test]
 fn damage_to_an_old_log_stops_no_member() {
-    for seed in [5_003_177, 5_006_822] {
-        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
+    for (seed, all_logs) in [(5_003_177, false), (5_006_822, true)] {
+        assert!(run(Options { all_logs, ..Options::swarm(seed) }, false).violation.is_none(), "{seed}");
     }
 }
 
