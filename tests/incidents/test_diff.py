@@ -1,6 +1,7 @@
 """`diff`."""
 
 import itertools
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 
@@ -83,3 +84,15 @@ def test_a_member_whose_log_cannot_be_read_to_its_end_is_not_called_equal(stage:
     damaged.launch()
     wait_until(lambda: "is corrupt" in damaged.log_tail(), 30, "it has found the damage")
     assert f"server.{damaged.sid} counts only up to" in scene.run("diff", code=1).stderr
+
+
+def test_a_kept_directory_that_cannot_be_read_is_not_called_equal(stage: Callable[..., Scene], tmp_path: Path) -> None:
+    """Fault: beside a readable one, the command left it out without a word, and exited with 0."""
+    scene = stage(Ensemble(tmp_path, [OURS] * 3, {"preAllocSize": 64}))
+    for sid in (1, 2):
+        data = scene.ensemble[sid].data
+        shutil.copytree(data / "version-2", data / "kept-1")
+    assert "left out" not in scene.run("diff", "--kept").stderr
+    for snapshot in (scene.ensemble[2].data / "kept-1").glob("snapshot.*"):
+        snapshot.write_bytes(b"no snapshot")
+    assert "server.2 is left out" in scene.run("diff", "--kept", code=1).stderr

@@ -7,7 +7,7 @@ use anyhow::{anyhow, ensure};
 use futures::future::{join_all, try_join_all};
 use serde_json::{Value, json};
 use zk_member_api::Zxid;
-use zk_member_api::insight::{Job, NODES_MAX, NodeSums, Reply, Scan, ScanAsked};
+use zk_member_api::insight::{Job, NODES_MAX, NodeSums, Reply, Scan, ScanAsked, Unanswered};
 
 use crate::args::DiffArgs;
 use crate::difference::{Difference, NodeCopy};
@@ -91,13 +91,13 @@ impl Found {
 }
 
 pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<Report> {
-    let (mut sources, mut sums) = open(survey, &args.path, None).await?;
-    let is_whole = sources.len() == survey.ensemble.members.len();
+    let mut opened = Opened::default();
+    opened.add(survey, &args.path, None).await?;
+    opened.has_gaps |= opened.sources.len() < survey.ensemble.members.len();
     if let Some(name) = &args.kept {
-        let (kept, of_kept) = open(survey, &args.path, Some(name)).await?;
-        sources.extend(kept);
-        sums.extend(of_kept);
+        opened.add(survey, &args.path, Some(name)).await?;
     }
+    let Opened { sources, sums, has_gaps } = opened;
     ensure!(sources.len() > 1, "only {} answers, so there is nothing to compare", sources[0].name);
     ensure!(sums.iter().any(|scan| !scan.buckets.is_empty()), "{} does not exist", args.path);
     let mut found = Found::default();
@@ -120,46 +120,51 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<
         found.take(differences, args.limit);
     }
     let mut report = report(&sources, &sums, &found, args.limit);
-    report.is_success =
-        found.differences.is_empty() && is_whole && sums.iter().all(|scan| scan.incomplete.is_none());
+    report.is_success = found.differences.is_empty() && !has_gaps;
     Ok(report)
 }
 
 /// The sources that answer, and their sums.
-async fn open<'a>(
-    survey: &Survey<'a>,
-    path: &str,
-    kept: Option<&String>,
-) -> anyhow::Result<(Vec<Source<'a>>, Vec<Scan>)> {
-    let source = |id, member| Source { member, name: survey.name(id), kept: kept.cloned() };
-    let all: Vec<Source<'a>> = survey.states.iter().map(|state| source(state.id, state.member)).collect();
-    let scans = join_all(all.iter().map(|source| source.scan(path, &[]))).await;
-    let (mut sources, mut sums, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
-    for (mut source, scan) in all.into_iter().zip(scans) {
-        match scan {
-            Ok(scan) => {
-                source.kept = source.kept.and(scan.directory.clone());
-                source.name.extend(source.kept.iter().flat_map(|directory| ["/", directory]));
-                if let Some(fault) = &scan.incomplete {
-                    survey.warn(format!("{} counts only up to {}: {fault}", source.name, scan.zxid));
-                }
-                sources.push(source);
-                sums.push(scan);
-            }
-            Err(unanswered) => reasons.push((source.name, why(unanswered))),
+#[derive(Default)]
+struct Opened<'a> {
+    sources: Vec<Source<'a>>,
+    sums: Vec<Scan>,
+    /// Some source could not be read, or not to its end.
+    has_gaps: bool,
+}
+
+impl<'a> Opened<'a> {
+    /// Adds the tree of each member, or its directory `kept`. Fails if there is none.
+    async fn add(&mut self, survey: &Survey<'a>, path: &str, kept: Option<&String>) -> anyhow::Result<()> {
+        let source = |id, member| Source { member, name: survey.name(id), kept: kept.cloned() };
+        let all: Vec<Source<'a>> = survey.states.iter().map(|state| source(state.id, state.member)).collect();
+        let scans = join_all(all.iter().map(|source| source.scan(path, &[]))).await;
+        if scans.iter().all(Result::is_err) {
+            let reason = |(source, scan): (Source<'_>, Reply<Scan>)| Some((source.name, why(scan.err()?)));
+            return Err(failure(&all.into_iter().zip(scans).filter_map(reason).collect::<Vec<_>>()));
         }
+        for (mut source, scan) in all.into_iter().zip(scans) {
+            match scan {
+                Ok(scan) => {
+                    source.kept = source.kept.and(scan.directory.clone());
+                    source.name.extend(source.kept.iter().flat_map(|directory| ["/", directory]));
+                    if let Some(fault) = &scan.incomplete {
+                        self.has_gaps = true;
+                        survey.warn(format!("{} counts only up to {}: {fault}", source.name, scan.zxid));
+                    }
+                    self.sources.push(source);
+                    self.sums.push(scan);
+                }
+                // Most members have no kept directory.
+                Err(Unanswered::NotKept(_)) => {}
+                Err(unanswered) => {
+                    self.has_gaps = true;
+                    survey.warn(format!("{} is left out: {}", source.name, why(unanswered)));
+                }
+            }
+        }
+        Ok(())
     }
-    if sources.is_empty() {
-        return Err(failure(&reasons));
-    }
-    // Most members have no kept directory.
-    for (name, why) in reasons
-        .iter()
-        .filter(|(_, why)| kept.is_none() || !why.contains("quarantine-") && !why.contains("kept-"))
-    {
-        survey.warn(format!("{name} is left out: {why}"));
-    }
-    Ok((sources, sums))
 }
 
 /// The buckets that differ, in groups that one question can ask for.

@@ -47,7 +47,10 @@ pub(crate) struct Survey<'a> {
 }
 
 pub(crate) fn why(unanswered: Unanswered) -> String {
-    let (Unanswered::Working(why) | Unanswered::NotHere(why) | Unanswered::Refused(why)) = unanswered;
+    let (Unanswered::Working(why)
+    | Unanswered::NotHere(why)
+    | Unanswered::NotKept(why)
+    | Unanswered::Refused(why)) = unanswered;
     why
 }
 

@@ -195,10 +195,7 @@ impl<D: Disk> Store<D> {
         }
         self.remove_leftovers(&mut repairs)?;
         crate::padding::cut_closed(&self.disk, &self.layout)?;
-        for (named, why) in history.skipped {
-            self.rejected.insert(named.path.clone());
-            repairs.push(Repair::SnapshotSkipped { file: named.path, why });
-        }
+        self.reject_snapshots(history.skipped, &mut repairs);
         self.repair_epochs(epochs, &mut repairs)?;
         let no_history = self.check_initialize(resync.is_some())?;
         let owed = self.renew_promises(binding, &history.walked, no_history)?;
@@ -227,6 +224,13 @@ impl<D: Disk> Store<D> {
             snapshot_took: history.snapshot_took,
             log_took: history.log_took,
         })
+    }
+
+    fn reject_snapshots(&mut self, skipped: Vec<(Named, String)>, repairs: &mut Vec<Repair>) {
+        for (named, why) in skipped {
+            self.rejected.insert(named.path.clone());
+            repairs.push(Repair::SnapshotSkipped { file: named.path, why });
+        }
     }
 
     /// Creates missing directories and makes every name seen from now on durable. So are the directories' own names, once

@@ -183,12 +183,10 @@ impl Refilling {
         match result {
             Refill::Lacks(gap) if self.gap == Some(gap) => {}
             Refill::Lacks(gap) => {
-                let is_new = self.gap.replace(gap).is_none_or(|earlier| earlier.until != gap.until);
-                let text = format!(
-                    "asks the other members for the transactions after {} up to {}",
-                    gap.after, gap.until
-                );
-                if is_new {
+                if self.gap.replace(gap).is_none_or(|earlier| earlier.until != gap.until) {
+                    let Gap { after, until } = gap;
+                    let text =
+                        format!("asks the other members for the transactions after {after} up to {until}");
                     ctx.observe(Observation::Note(text.into()));
                 }
                 self.ask(ctx, |_| true);

@@ -80,6 +80,8 @@ pub enum Unanswered {
     Working(String),
     /// Another member or the backups may be able to answer.
     NotHere(String),
+    /// The member does not have the kept directory that a scan names.
+    NotKept(String),
     Refused(String),
 }
 

@@ -89,7 +89,7 @@ fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<String> {
     found.sort();
     let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
     names.iter().rfind(|name| wanted.is_empty() || *name == wanted).cloned().ok_or_else(|| {
-        Unanswered::NotHere(match names.join(", ") {
+        Unanswered::NotKept(match names.join(", ") {
             none if none.is_empty() => "it has no kept-* or quarantine-* directory".to_owned(),
             others => format!("it has only {others}"),
         })
