@@ -38,7 +38,7 @@ def metrics(query):
     """The names of metrics in a query: words that are neither functions, labels nor operators."""
     bare = re.sub(r'"[^"]*"|\{[^}]*\}|\[[^]]*\]|\b(?:by|on|without|ignoring)\s*\([^)]*\)', " ", query)
     words = re.findall(r"\b([a-z_][a-z0-9_]*)\b(?!\s*\()", bare)
-    return {word for word in words if word not in ("and", "or", "unless", "bool")}
+    return {word for word in words if word not in ("and", "or", "unless", "bool", "offset")}
 
 
 def test_each_alert_fires_when_it_should_and_not_before():

@@ -182,6 +182,11 @@ pub struct Options {
     pub rules: Rules,
 }
 
+/// These seeds have no other damage, so they displace none.
+const fn damages_all_logs(seed: u64) -> bool {
+    matches!(seed % 30, 11 | 16 | 18)
+}
+
 impl Options {
     /// The options for `seed`.
     pub fn swarm(seed: u64) -> Self {
@@ -208,9 +213,9 @@ impl Options {
             standalone,
             observer_master: prng.chance(700),
             on_unusable: OnUnusable::Resync,
-            damage: (seed % 5 == 2 || seed % 30 == 18) && voters >= 3 && !calm,
+            damage: (seed % 5 == 2 || damages_all_logs(seed)) && voters >= 3 && !calm,
             wrong_trees: seed % 10 == 7,
-            all_logs: seed % 30 == 18,
+            all_logs: damages_all_logs(seed),
             java_like: (seed % 30 == 22 && !standalone).then_some(1 + (seed / 30 % voters) as i64),
             tick_ms: 100,
             init_limit: 10,

@@ -25,9 +25,9 @@ pub struct Sweep {
     pub slow_images: bool,
     /// Plays only seeds in which disks damage files: one of six.
     pub damage: bool,
-    /// Plays only those of them in which snapshots get wrong trees: three sevenths.
+    /// Plays only those of them in which snapshots get wrong trees: a third.
     pub wrong_trees: bool,
-    /// Plays only those of them in which the logs of all voters are damaged: a seventh.
+    /// Plays only those of them in which the logs of all voters are damaged: a third.
     pub all_logs: bool,
     /// Failing seeds do not end the sweep.
     pub keep_going: bool,

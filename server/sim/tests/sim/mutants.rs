@@ -37,7 +37,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("first_witness_decides", None),
     ("promises_ignored", Some(12)),
     ("epoch_ends_ignored", None),
-    ("logs_not_refilled", Some(18)),
+    ("logs_not_refilled", Some(11)),
     ("refills_below_its_claim", None),
     ("claim_not_raised", None),
     ("any_epoch_may_follow", None),
