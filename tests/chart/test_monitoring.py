@@ -24,7 +24,8 @@ LABELS = ["Meaning.", "Diagnosis.", "Fix.", "Do not"]
 
 
 def promtool(*arguments):
-    run = subprocess.run([tools.promtool(), *map(str, arguments)], capture_output=True, text=True, timeout=60)
+    # The tests of the rules take 20 s of CPU, and share two cores with the compiler and a cluster.
+    run = subprocess.run([tools.promtool(), *map(str, arguments)], capture_output=True, text=True, timeout=300)
     assert run.returncode == 0, run.stdout + run.stderr
 
 
