@@ -7,10 +7,11 @@ use crate::common::process::{Member, eventually};
 
 const SETTINGS: &str = "selfCheck.intervalMs=20\npreAllocSize=64";
 
-/// Flips a bit in the newest file of this kind that has the znode.
-fn damage(member: &Member, kind: &str) {
+/// Flips a bit in the newest file of this kind that has the znode, and returns that file.
+fn damage(member: &Member, kind: &str) -> std::path::PathBuf {
     let files = std::fs::read_dir(member.data().join("version-2")).expect("its data").flatten();
-    let named = files.filter(|file| file.file_name().to_string_lossy().starts_with(kind));
+    let is_named = |name: &str| name.starts_with(kind) && !name.ends_with(".tmp");
+    let named = files.filter(|file| is_named(&file.file_name().to_string_lossy()));
     let with_znode = named.filter_map(|file| {
         let at = std::fs::read(file.path()).ok()?.windows(6).position(|bytes| bytes == b"/first")?;
         Some((file.path(), at as u64))
@@ -18,9 +19,10 @@ fn damage(member: &Member, kind: &str) {
     let (path, at) = with_znode.max().expect("a file with the znode");
     std::fs::File::options()
         .write(true)
-        .open(path)
+        .open(&path)
         .and_then(|file| file.write_all_at(b"g", at + 1))
         .expect("damage");
+    path
 }
 
 fn repairs(member: &Member) -> usize {
@@ -59,10 +61,15 @@ fn an_idle_standalone_server_repairs_its_log_and_its_snapshot() {
     let mut member = Member::new(dir.path(), SETTINGS);
     let mut client = member.start();
     client.create("/first", b"data").expect("create");
-    for (before, kind) in ["log.", "snapshot."].into_iter().enumerate() {
-        damage(&member, kind);
-        eventually("it has repaired its files", || repairs(&member) > before);
-    }
+    damage(&member, "log.");
+    eventually("it has repaired its log", || repairs(&member) == 1);
+    // That repair may still be writing a snapshot, which makes the damaged one an older file.
+    let is_repaired = (0..5).any(|_| {
+        let older = format!("a start does not need it fault=\"{}", damage(&member, "snapshot.").display());
+        eventually("it has found the damage", || repairs(&member) > 1 || member.log().contains(&older));
+        repairs(&member) > 1
+    });
+    assert!(is_repaired, "{}", member.log());
     member.kill();
     assert!(member.start().get("/first").is_ok(), "{}", member.log());
 }
