@@ -40,8 +40,28 @@ pub fn schema() -> Value {
     schema
 }
 
-/// The schema of `metadata`, which a CRD must not contain. Local mode needs it, because there is no API server.
-pub(super) fn metadata_schema() -> Value {
+/// The text of `fields.json`: what [`crate::strict`] needs of the schema. Making the schema takes far longer than reading that file.
+#[must_use]
+pub fn fields() -> String {
+    let mut schema = schema();
+    // A CRD must not describe `metadata`, but local mode has no API server that checks it.
     let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
-    settings.into_generator().into_root_schema_for::<ObjectMeta>().to_value()
+    schema["properties"]["metadata"] =
+        settings.into_generator().into_root_schema_for::<ObjectMeta>().to_value();
+    keep_types(&mut schema);
+    format!("{schema}\n")
+}
+
+fn keep_types(schema: &mut Value) {
+    let Some(keywords) = schema.as_object_mut() else { return };
+    keywords.retain(|keyword, value| {
+        match keyword.as_str() {
+            "properties" => {
+                value.as_object_mut().into_iter().flatten().for_each(|(_, field)| keep_types(field))
+            }
+            "items" | "additionalProperties" => keep_types(value),
+            other => return ["type", "nullable", "enum", "format", "minimum", "maximum"].contains(&other),
+        }
+        true
+    });
 }

@@ -3,11 +3,16 @@
 //! The API server does the same with strict field validation. The serde types do not, because an operator must be able
 //! to read resources with fields of a newer CRD.
 
+use std::sync::LazyLock;
+
 use serde_json::Value;
 
-use super::generate;
 use super::spec::ZkEnsemble;
 use super::validate::{Violation, validate};
+
+/// A test compares the file with [`crate::generate::fields`].
+static FIELDS: LazyLock<Value> =
+    LazyLock::new(|| serde_json::from_str(include_str!("fields.json")).expect("the file is generated"));
 
 /// Why a text is not a valid `ZkEnsemble`.
 #[derive(Debug, thiserror::Error)]
@@ -42,10 +47,8 @@ pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     if let Some(fields) = value["metadata"].as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
-    let mut schema = generate::schema();
-    schema["properties"]["metadata"] = generate::metadata_schema();
     let mut found = Vec::new();
-    walk(&schema, &value, "", &mut found);
+    walk(&FIELDS, &value, "", &mut found);
     if !found.is_empty() {
         return Err(ReadError::Invalid(found));
     }

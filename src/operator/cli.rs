@@ -25,6 +25,9 @@ enum Command {
         /// Print that of ZkNode instead.
         #[arg(long)]
         nodes: bool,
+        /// Print src/crd/fields.json instead.
+        #[arg(long, hide = true, conflicts_with = "nodes")]
+        fields: bool,
     },
     /// Write or restore the backups of one ensemble. The operator runs this in a pod.
     #[command(hide = true)]
@@ -48,7 +51,10 @@ impl Cli {
     /// The reason why the command failed, for the user at the terminal.
     pub fn run(self) -> anyhow::Result<()> {
         match self.command {
-            Command::Crdgen { nodes } => {
+            Command::Crdgen { fields: true, .. } => {
+                Ok(std::io::stdout().write_all(zk_crd::generate::fields().as_bytes())?)
+            }
+            Command::Crdgen { nodes, .. } => {
                 let yaml = if nodes { zk_crd::generate::node_yaml() } else { zk_crd::generate::yaml() };
                 Ok(std::io::stdout().write_all(yaml?.as_bytes())?)
             }

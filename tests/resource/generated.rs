@@ -16,6 +16,14 @@ fn crds_zkensembles_yaml_is_what_crdgen_prints() {
 }
 
 #[test]
+fn fields_json_is_what_crdgen_prints() {
+    assert!(
+        include_str!("../../src/crd/fields.json") == generate::fields(),
+        "it is out of date: zk-operator crdgen --fields > src/crd/fields.json"
+    );
+}
+
+#[test]
 fn crds_zknodes_yaml_is_what_crdgen_prints() {
     let kept = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("crds/zknodes.yaml")).ok();
     assert!(
