@@ -7,6 +7,8 @@ import tarfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
+GZIP_LEVEL = 6
+
 
 @dataclass
 class Tree:
@@ -43,10 +45,10 @@ class Tree:
         return buffer.getvalue()
 
 
-def compressed(content: bytes) -> bytes:
+def compressed(content: bytes, level: int = GZIP_LEVEL) -> bytes:
     buffer = io.BytesIO()
     # gzip.compress writes another header in some versions of Python.
-    with gzip.GzipFile(fileobj=buffer, mode="wb", compresslevel=6, mtime=0) as file:
+    with gzip.GzipFile(fileobj=buffer, mode="wb", compresslevel=level, mtime=0) as file:
         file.write(content)
     return buffer.getvalue()
 

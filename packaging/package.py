@@ -10,7 +10,7 @@ import re
 import tempfile
 from pathlib import Path
 
-from archives import Tree, compressed, write
+from archives import GZIP_LEVEL, Tree, compressed, write
 from programs import stripped
 from project import HERE, PROJECT, REPO, VERSION, Architecture, commit_time, main_of, run
 
@@ -27,12 +27,12 @@ def shared(home: str, docs: str, places: str, programs: Path, architecture: Arch
     return tree
 
 
-def archive(programs: Path, architecture: Architecture, version: str, output: Path) -> Path:
+def archive(programs: Path, architecture: Architecture, version: str, output: Path, level: int = GZIP_LEVEL) -> Path:
     home = f"zkensemble-{version}-bin"
     tree = shared(home, f"{home}/docs", f"{home}/bin", programs, architecture)
     tree.copy(REPO / "examples/standalone.cfg", f"{home}/conf/zoo_sample.cfg")
     tree.copy(REPO / "LICENSE", f"{home}/LICENSE.txt")
-    return write(output / f"{home}-{architecture.machine}.tar.gz", compressed(tree.tar(commit_time())))
+    return write(output / f"{home}-{architecture.machine}.tar.gz", compressed(tree.tar(commit_time()), level))
 
 
 def oldest_libc(programs: Path) -> str:
@@ -41,7 +41,7 @@ def oldest_libc(programs: Path) -> str:
     return ".".join(map(str, max(tuple(map(int, version.split("."))) for version in re.findall(r"Name: GLIBC_([\d.]+)", symbols))))
 
 
-def debian(programs: Path, architecture: Architecture, version: str, output: Path) -> Path:
+def debian(programs: Path, architecture: Architecture, version: str, output: Path, level: int = GZIP_LEVEL) -> Path:
     home, docs = "usr/share/zookeeper", "usr/share/doc/zookeeper"
     tree = shared(home, docs, "usr/bin", programs, architecture)
     tree.copy(REPO / "examples/standalone.cfg", f"{home}/zoo_sample.cfg")
@@ -60,7 +60,7 @@ def debian(programs: Path, architecture: Architecture, version: str, output: Pat
         root = Path(scratch, "root")
         root.mkdir()
         run("tar", "--no-same-owner", "-xf", write(Path(scratch, "root.tar"), tree.tar(time)), "-C", root)
-        run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", root, path, environment={"SOURCE_DATE_EPOCH": str(time)})
+        run("dpkg-deb", "--root-owner-group", "-Zgzip", f"-z{level}", "--build", root, path, environment={"SOURCE_DATE_EPOCH": str(time)})
     return path
 
 
@@ -68,9 +68,10 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Writes the tar archive and the Debian package for this machine.")
     parser.add_argument("--binaries", type=Path, required=True, help="folder of zk-server and zk-cli")
     parser.add_argument("--output", type=Path, required=True, help="folder for the packages")
+    parser.add_argument("--level", type=int, choices=range(10), default=GZIP_LEVEL, help="of gzip; 0 does not compress")
     options = parser.parse_args()
     for form in (archive, debian):
-        print(form(options.binaries, Architecture.native(), VERSION, options.output))
+        print(form(options.binaries, Architecture.native(), VERSION, options.output, options.level))
 
 
 if __name__ == "__main__":

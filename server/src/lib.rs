@@ -6,6 +6,10 @@
 //!
 //! Imports between the files and between the folders form no cycle. [`server`] puts the parts together, so no other folder imports it.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_server as _;
+
 pub mod acts;
 pub mod admin;
 mod audit;

@@ -3,6 +3,10 @@
 //! The crate `zk-backup` makes the decisions. This folder connects it to a store, the members and the clocks. An agent keeps
 //! no state, and does not connect to the API server: the operator reads its `/report`.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_agent as _;
+
 pub mod args;
 mod backup;
 mod bucket;

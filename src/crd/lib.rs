@@ -4,6 +4,10 @@
 //! local mode and the command line refuse the same files with the same messages. The exceptions are backups, bootstraps
 //! and `ZkNode`, which exist only on a cluster. The operator never writes to `spec`.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_crd as _;
+
 mod backup;
 mod bootstrap;
 mod conditions;

@@ -4,6 +4,10 @@
 //! no command does what the operator would refuse. The exceptions go through Kubernetes: an eviction, a program in a
 //! member's pod, the transfer of a file, and the commands for incidents, which ask the members.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_kubectl as _;
+
 mod backup;
 mod check;
 mod cli;

@@ -3,6 +3,10 @@
 //! The crate `zk-plan` decides. `kube` carries out its plans on a cluster, and `local` does so with child processes on this
 //! machine. `controller` starts the passes of `kube`.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_operator as _;
+
 pub mod admin;
 pub mod args;
 pub mod cli;

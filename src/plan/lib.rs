@@ -11,6 +11,10 @@
 //! down at the same time, and the leader is restarted last. `tests/planner/walk.rs` runs random ensembles through
 //! random failures to find a violation.
 
+// The unit tests reuse the generic code that the library has compiled.
+#[cfg(test)]
+extern crate zk_plan as _;
+
 pub mod admission;
 pub mod agent;
 pub mod chroot;

@@ -16,7 +16,8 @@ from zkharness.servers import server_binary
 @pytest.fixture(scope="session")
 def packages(tmp_path_factory):
     """The tar archive and the Debian package."""
-    command = [sys.executable, REPO / "packaging/package.py", "--binaries", Path(server_binary()).parent, "--output", tmp_path_factory.mktemp("packages")]
+    command = [sys.executable, REPO / "packaging/package.py", "--binaries", Path(server_binary()).parent, "--level=0"]
+    command += ["--output", tmp_path_factory.mktemp("packages")]
     return [Path(line) for line in subprocess.check_output(command, text=True).splitlines()]
 
 

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from runner import cargo
 from zkharness.places import CACHE, REPO, TARGET, VERSIONS
 
 # With an empty build folder, cargo first checks all dependencies.
@@ -38,6 +39,18 @@ def test_shellcheck() -> None:
 
 
 def test_clippy() -> None:
+    """Cargo repeats the warnings of a build that is up to date."""
+    built = subprocess.run(cargo.build("--all-targets", messages="json"), cwd=REPO, env=os.environ | cargo.WRAPPER, capture_output=True, text=True)
+    warnings = cargo.warnings(built.stdout) if built.returncode == 0 else None
+    if warnings is None:
+        test_clippy_by_itself()
+    elif warnings:
+        pytest.fail("".join(dict.fromkeys(warnings)), pytrace=False)
+
+
+@pytest.mark.full
+def test_clippy_by_itself() -> None:
+    """It also sees the lines under `cfg(not(test))`."""
     check("cargo", "clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--features", "zk-sim/mutants", "--", "-D", "warnings")
 
 

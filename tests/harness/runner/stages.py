@@ -8,12 +8,11 @@ from dataclasses import dataclass, field
 
 from zkharness.places import REPO, TARGET, VENV_PYTHON
 
-from .cargo import WORKSPACE
+from .cargo import WRAPPER, build
 from .suites import Level
 
 PROGRAMS = [f"--bin={name}" for name in ("zk-server", "zk-operator", "kubectl-zk", "zk-cli", "zk-load")]
 SANDBOX = str(REPO / "tests/harness/sandbox.sh")
-QUICK_TEST_PROGRAMS = {"RUSTC_WRAPPER": str(REPO / "tests/harness/rustc.sh")}
 # Where the kernel shares the cores between sessions, `nice` alone has no effect on another session.
 IN_BACKGROUND = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
 
@@ -31,10 +30,6 @@ class Stage:
     environment: dict[str, str] = field(default_factory=dict)
 
 
-def build(*targets: str) -> list[str]:
-    return ["cargo", "build", "--message-format=json-render-diagnostics", "--locked", *WORKSPACE.split(), *targets]
-
-
 def pytest(level: Level, stage: str, workers: int, limit_s: int) -> list[str]:
     """`limit_s` holds for each test that has no limit of its own."""
     shared = [f"--numprocesses={workers}", "--dist=worksteal", "--max-worker-restart=0"] if workers > 1 else []
@@ -49,12 +44,12 @@ def sweeps(level: Level) -> dict[str, str]:
 def stages(level: Level) -> list[Stage]:
     """Tests of processes mostly wait, and fail if they get no core in time. So all that only computes runs in the background."""
     cores, full = len(os.sched_getaffinity(0)), level == Level.FULL
-    programs = Stage("programs", build(*PROGRAMS, "--test=server", "--test=local", "--test=hostile"), has_tests=False)
+    programs = Stage("programs", build(*PROGRAMS, "--test=server", "--test=local", "--test=hostile"), has_tests=False, environment=WRAPPER)
     if level == Level.RELEASE:
         return [programs, Stage("release", pytest(level, "release", 1, 300), needs=("programs",))]
     table = [
         programs,
-        Stage("test_programs", [*IN_BACKGROUND, *build("--all-targets")], needs=("programs",), has_tests=False, environment=QUICK_TEST_PROGRAMS),
+        Stage("test_programs", [*IN_BACKGROUND, *build("--all-targets")], needs=("programs",), has_tests=False, environment=WRAPPER),
         Stage("lints", [*IN_BACKGROUND, *pytest(level, "lints", 1, 3600)], after=("test_programs",)),
         Stage("models", [*IN_BACKGROUND, SANDBOX, *pytest(level, "models", cores, 9000 if full else 1800)], needs=("test_programs",), environment=sweeps(level)),
     ]
