@@ -59,6 +59,26 @@ def test_a_backup_is_restored_in_place(two_days):
     assert "all snapshots and logs were replaced" in member.log.read_text()
 
 
+def test_a_copy_of_a_running_server_is_restored_in_place(tmp_path):
+    """Fault: its record was later than its log, and `cp` kept the identity of the file that it overwrote."""
+    member, backup = Member(tmp_path, OURS, settings={"preAllocSize": 8}).start(), tmp_path / "backup"
+    folder = member.data / "version-2"
+    create(member, "/day1")
+    wait_until(lambda: [*folder.glob("snapshot.*")], 30, "a snapshot")
+    shutil.copytree(folder, backup)
+    create(member, "/day2")
+    shutil.copy(folder / "promises", backup)
+    time.sleep(1)  # a directory that is as young as its marker counts as a copy
+    member.stop()
+    time.sleep(0.05)  # the times of files advance in steps
+    for file in [*folder.glob("log.*"), *folder.glob("snapshot.*")]:
+        file.unlink()
+    for file in sorted(backup.iterdir()):
+        shutil.copy(file, folder)
+    assert nodes(member.start()) == ["day1"]
+    member.stop()
+
+
 @pytest.mark.parametrize("copied", (False, True))
 def test_a_lost_log_is_no_restored_backup(two_days, copied):
     member, _ = two_days

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import shutil
 import time
 
 import pytest
@@ -50,6 +51,7 @@ def test_an_intact_copy_of_each_transaction_is_enough(make_ensemble, count):
     assert_equal_trees(ensemble.members)
 
 
+@pytest.mark.full
 def test_two_members_wait_for_the_last_intact_copy_and_keep_their_damaged_logs(make_ensemble):
     """They have the settings of the operator. The gap of the first is longer than one answer."""
     ensemble = make_ensemble([OURS] * 3, SMALL_LOGS | {"data.unusable": "wait"}).start()
@@ -87,3 +89,48 @@ def test_a_member_that_has_refilled_a_wrong_record_is_no_witness_for_it(make_ens
     assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
     ensemble[3].launch()
     assert_serves(ensemble[3], values)
+
+
+def move(member):
+    """Replaces the files with copies, as a move to another machine does."""
+    old = (member.data / "version-2").rename(member.data / "old")
+    shutil.copytree(old, member.data / "version-2")
+    shutil.rmtree(old)
+
+
+def cut_before(member, value):
+    [log] = member.data.glob("version-2/log.*")
+    log.write_bytes(log.read_bytes().partition(value)[0])
+
+
+def test_a_copy_that_has_lost_the_end_of_its_log_waits_for_the_intact_member(make_ensemble):
+    """Fault: each copy counted as a restore, so these two elected a leader without the write."""
+    ensemble = make_ensemble([OURS] * 3, SMALL_LOGS).start()
+    values = {"/a": b"<value a>", "/b": b"<value b>"}
+    write_and_kill(ensemble, values)
+    for sid in (1, 2):
+        move(ensemble[sid])
+        cut_before(ensemble[sid], values["/b"])
+        ensemble[sid].launch()
+    wait_until(lambda: all("copied while the server ran" in ensemble[sid].log_tail() for sid in (1, 2)), 30, "both wait")
+    time.sleep(1.5)
+    assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
+    ensemble[3].launch()
+    for member in ensemble.members:
+        assert_serves(member, values)
+
+
+@pytest.mark.parametrize("restored", ((1, 2, 3), (1,)), ids=("on-all", "beside-an-empty-member"))
+def test_a_copy_of_a_running_server_is_restored_without_a_further_step(make_ensemble, restored):
+    """The record of such a copy is from a later moment than its log."""
+    ensemble = make_ensemble([OURS] * 3, SMALL_LOGS).start()
+    write_and_kill(ensemble, {"/a": b"<value a>", "/b": b"<value b>"})
+    cut_before(ensemble[1], b"<value b>")
+    backup = (ensemble[1].data / "version-2").rename(ensemble[1].data / "backup")
+    for sid in (2, 3):
+        shutil.rmtree(ensemble[sid].data / "version-2")
+    for sid in restored:
+        shutil.copytree(backup, ensemble[sid].data / "version-2")
+    started = [ensemble[sid].launch() for sid in {*restored, 2}]
+    for member in started:
+        assert_serves(member, {"/a": b"<value a>"})

@@ -63,6 +63,11 @@ pub const ALL: &[(&str, &str)] = &[
     ("outvoted_member_serves", "a member serves although its tree differs from that of the others"),
     ("mismatch_only_counted", "a member serves on after a digest has not fit its tree"),
     ("first_witness_decides", "a leader replaces the data of the first member that differs from it"),
+    (
+        "copy_voids_record",
+        "a member takes a copied directory as it is, although its log has lost acknowledged writes",
+    ),
+    ("healed_image_sent", "a leader sends a wrong snapshot, because the end of its log makes its tree right"),
     ("promises_ignored", "a member takes a damaged or missing end of its log for a torn write"),
     (
         "epoch_ends_ignored",

@@ -42,6 +42,9 @@ pub struct Damage {
     pub fence: Option<Arc<str>>,
     /// The files are intact, and other members have shown their tree to be wrong.
     pub diverged: bool,
+    /// The files are a copy whose logs end before its record. A copy of a running server looks like that too, so the claim has
+    /// only what the logs show.
+    pub is_short_copy: bool,
 }
 
 /// Two zxids of a member's history. Its logs lack what comes right after the first.

@@ -116,6 +116,11 @@ impl SimDisk {
         self.model().write_back();
     }
 
+    /// Replaces all files with copies, as a move to another machine does.
+    pub fn copy_files(&self) {
+        self.model().copies += 1;
+    }
+
     /// Gives a file other bytes, durably. Open handles see them. Does nothing without such a file.
     pub fn overwrite(&self, path: &str, bytes: &[u8]) {
         self.model().overwrite(path, bytes);
@@ -205,6 +210,10 @@ impl Disk for SimDisk {
 
     fn boot(&self) -> Option<i64> {
         Some(self.model().boot)
+    }
+
+    fn identity(&self, _path: &Path) -> Option<i64> {
+        Some(self.model().copies)
     }
 
     fn usage(&self, _dir: &Path) -> io::Result<DiskUsage> {

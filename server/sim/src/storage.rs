@@ -121,6 +121,7 @@ impl Storage {
             autocreate,
             reserve_bytes: 512,
             replay_bytes,
+            asks_voters: true,
             ..StoreConfig::new(DATA_DIR)
         };
         Self {
@@ -264,8 +265,7 @@ impl Storage {
             PersistOp::Mark(Mark::Unfence) => self.store.unfence(),
             PersistOp::Mark(Mark::Initialize) => self.store.initialize(),
             PersistOp::Mark(Mark::Resync { since_ms, reason, owed }) => {
-                owed.iter().for_each(|zxid| self.store.settle_claim(*zxid));
-                self.store.begin_resync(*since_ms, reason)
+                self.store.begin_resync(*since_ms, reason, *owed)
             }
             PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
             PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),

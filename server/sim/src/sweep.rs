@@ -23,7 +23,7 @@ pub struct Sweep {
     /// Plays only seeds with slow images and at least four voters, where a voter can wait for the image of another: one
     /// of twenty-two.
     pub slow_images: bool,
-    /// Plays only seeds in which disks damage files: one of six.
+    /// Plays only seeds in which disks damage files: about a quarter.
     pub damage: bool,
     /// Plays only those of them in which snapshots get wrong trees: a third.
     pub wrong_trees: bool,

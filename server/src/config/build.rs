@@ -189,6 +189,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client);
     check_id(settings, my_id, &peer.rules);
+    storage.asks_voters = asks_voters(&peer, ensemble.as_ref(), my_id);
     settings.choice("electionAlg", 3, &[("3", 3)]);
     Some(Config {
         file: sources.file.clone(),
@@ -210,6 +211,11 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         live: Live::new(read_reloadable(settings, tick_ms, &initial_text)),
         initial_text,
     })
+}
+
+fn asks_voters(peer: &PeerConfig, ensemble: Option<&Membership>, my_id: ServerId) -> bool {
+    let has_others = |all: &Membership| all.members.keys().any(|id| *id != my_id && all.is_voter(*id));
+    peer.on_unusable != OnUnusable::Exit && ensemble.is_some_and(has_others)
 }
 
 fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
@@ -246,6 +252,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         last_processed: settings.flag("serializeLastProcessedZxid.enabled", true),
         my_id: None,
         in_ensemble: false,
+        asks_voters: false,
         member_files: None,
         members_version: 0,
         disk_low,

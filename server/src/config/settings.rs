@@ -101,6 +101,8 @@ pub struct StorageConfig {
     pub my_id: Option<ServerId>,
     /// False for a standalone server, which also serves without a history.
     pub in_ensemble: bool,
+    /// See [`zk_store::StoreConfig::asks_voters`].
+    pub asks_voters: bool,
     /// Present with `reconfigEnabled`.
     pub member_files: Option<MemberFiles<FileDisk>>,
     /// The version of the committed configuration in those files.

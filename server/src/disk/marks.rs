@@ -20,8 +20,7 @@ impl Storage {
                 if self.store.damage().is_some() {
                     warn!("the data is damaged: the member moves it into a quarantine and takes a leader's");
                 }
-                owed.iter().for_each(|zxid| self.store.settle_claim(*zxid));
-                self.store.begin_resync(*since_ms, reason)
+                self.store.begin_resync(*since_ms, reason, *owed)
             }
             Mark::Diverged => self.store.mark_diverged(),
             Mark::Resynced => {

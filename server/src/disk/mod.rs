@@ -199,6 +199,7 @@ impl Storage {
                 self.commit();
                 self.scrub_members();
                 self.scrub_record();
+                self.scrub_marks();
             }
             Message::Claims(reply) => {
                 // The receiver is gone if the caller stopped waiting.

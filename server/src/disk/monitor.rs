@@ -14,7 +14,7 @@ use zk_core::space::{Room, Space, Volume};
 use zk_store::{Disk, FileDisk, footprint};
 
 use super::handle::{Message, StorageHandle};
-use super::scrub::Scrub;
+use super::scrub::{Scrub, check_fallback};
 use super::status::{SelfCheck, StorageStatus};
 use super::store_config::store_config;
 use crate::config::{Live, StorageConfig};
@@ -126,6 +126,7 @@ impl DiskMonitor {
 
     fn run(&self) {
         let (mut purged, mut checked) = (None::<Instant>, None::<Instant>);
+        let mut fallback = zk_store::Fallback::default();
         loop {
             if !self.report().wants_purge() {
                 purged = None;
@@ -144,6 +145,7 @@ impl DiskMonitor {
             {
                 checked = Some(Instant::now());
                 self.conclude(faults);
+                fallback = check_fallback(fallback, &self.storage, &self.status);
             }
             let calm = self.status.room() == Room::Enough && checked.is_some() == interval.is_some();
             let pause = if calm { PAUSE } else { PAUSE_SHORT };

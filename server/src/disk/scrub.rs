@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 use tracing::{error, info};
-use zk_store::{Claims, Disk, DiskFile, DiskUsage, FileDisk};
+use zk_store::{Claims, Disk, DiskFile, DiskUsage, Fallback, FileDisk};
 
 use super::handle::{Message, StorageHandle};
 use super::status::StorageStatus;
@@ -91,12 +91,28 @@ impl Scrub {
     }
 }
 
+/// Reports the older files that are lost since `earlier`, and returns the present list. It reads no content.
+pub(super) fn check_fallback(earlier: Fallback, storage: &StorageHandle, status: &StorageStatus) -> Fallback {
+    let compare = || Some(earlier.compare(&FileDisk, &storage.claims()?));
+    let Some((now, lost)) = compare() else { return earlier };
+    // The member may have replaced its files during the comparison.
+    if !lost.is_empty() && compare().is_none_or(|(_, again)| again != lost) {
+        return earlier;
+    }
+    lost.iter().for_each(|fault| report_older(fault, status));
+    now
+}
+
+fn report_older(fault: &str, status: &StorageStatus) {
+    error!(fault, "scrub: an older file is damaged; a start does not need it");
+    status.count_scrub_fault();
+}
+
 /// Reports each finding that is not `known`, and returns all. The newest snapshot is intact, so there is nothing to repair.
 fn scrub_older(claims: &Claims, known: &[String], status: &StorageStatus) -> Vec<String> {
     let faults = claims.scrub_older(&SlowDisk);
     for fault in faults.iter().filter(|fault| !known.contains(fault)) {
-        error!(fault, "scrub: an older file is damaged; a start does not need it");
-        status.count_scrub_fault();
+        report_older(fault, status);
     }
     faults
 }

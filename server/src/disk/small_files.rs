@@ -1,4 +1,4 @@
-//! Finds and repairs damage to the file of the members and to the record of promises.
+//! Finds and repairs damage to the file of the members, to the record of promises and to the marks.
 
 use tracing::{error, warn};
 use zk_store::{FileDisk, MemberFiles, MembersFile, StoreError};
@@ -22,7 +22,9 @@ impl Storage {
         match self.restore_members(files) {
             Ok(MembersFile::Unchanged | MembersFile::Restored) => {}
             Ok(MembersFile::Changed) => {
-                warn!(file = %file.display(), "scrub: the file of the members has changed, and the next start will use it");
+                // A flipped bit looks like an edit, so only a person can say which text is right.
+                error!(file = %file.display(), "scrub: the file of the members has changed, and the next start will use it");
+                self.status.count_scrub_fault();
             }
             Err(error) => warn!(%error, "scrub: the file of the members cannot be checked"),
         }
@@ -36,6 +38,16 @@ impl Storage {
             self.status.count_scrub_fault();
         }
         Ok(found)
+    }
+
+    pub(super) fn scrub_marks(&mut self) {
+        match self.store.renew_damaged_marks() {
+            Ok(files) => files.iter().for_each(|file| {
+                error!(file = %file.display(), "scrub: a mark was damaged, and is written again");
+                self.status.count_scrub_fault();
+            }),
+            Err(error) => warn!(%error, "a damaged mark could not be written again"),
+        }
     }
 
     pub(super) fn scrub_record(&mut self) {

@@ -17,6 +17,7 @@ pub fn store_config(config: &StorageConfig) -> StoreConfig {
         last_processed: config.last_processed,
         max_record: max_record(config.max_record),
         my_id: config.my_id.map(|id| id.0),
+        asks_voters: config.asks_voters,
         ..StoreConfig::new(&config.data_dir)
     }
 }

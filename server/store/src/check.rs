@@ -176,7 +176,7 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     let LogWalk { last: logged, mut epoch_ends, .. } = check_logs(disk, &layout, snapshots, &mut report)?;
     let last = logged.max(snapshots);
     report.last_zxid = last.map(|zxid| zxid.to_string());
-    let binding = Binding::of(disk, &layout, last.unwrap_or_default())?;
+    let binding = Binding::of(disk, cfg, last.unwrap_or_default())?;
     match binding.as_ref().filter(|binding| binding.promises.accepted.get() > 0) {
         Some(binding) => compare_epochs(binding, &layout, &mut report),
         None => check_epochs(disk, &layout, last, &mut report)?,

@@ -42,6 +42,8 @@ pub struct StoreConfig {
     /// Id of the member that the data must belong to. A directory with another id in `myid` is refused, and belongs
     /// to this member when its data is set aside. `None`: the id is not checked.
     pub my_id: Option<i64>,
+    /// The member can ask other voters whether a copied directory has lost writes. Otherwise a copy is taken as it is.
+    pub asks_voters: bool,
     /// Bytes kept aside so that epoch files and markers can be written on a full disk. 0 keeps none.
     pub reserve_bytes: u64,
     /// Bytes of memory for the end of the log that a recovery returns unapplied. It applies the transactions before
@@ -64,6 +66,7 @@ impl StoreConfig {
             last_processed: true,
             max_record: DEFAULT_MAX_RECORD,
             my_id: None,
+            asks_voters: false,
             reserve_bytes: 64 << 10,
             replay_bytes: 512 << 10,
         }

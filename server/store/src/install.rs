@@ -135,6 +135,7 @@ impl<D: Disk> Store<D> {
             files::rename(&self.disk, &tmp, &path)?;
         }
         files::remove_durably(&self.disk, &self.layout.in_snap_dir(COMMITTED))?;
+        self.notes.remove(COMMITTED);
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
             if snapshot.path != path {

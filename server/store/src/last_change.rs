@@ -1,4 +1,4 @@
-//! Finds the transaction whose digest a snapshot must have, if no later one tests it.
+//! Finds the transaction whose digest a snapshot must have. A start needs it if it applies no later one.
 
 use zk_jute::Zxid;
 use zk_jute::txn::{LoggedTxn, Txn};

@@ -2,7 +2,8 @@
 //!
 //! Both are overwritten in place, one after the other, so a crash leaves at least one intact. After each fsync of the log,
 //! only the first gets the new zxid, without an fsync of its own. It is beside the logs, so that a snapshot of their volume
-//! never has it ahead of them.
+//! never has it ahead of them. Once a second, [`sync_promises`] repeats the first copy behind the second. That *echo* counts
+//! only if the first copy is damaged.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::names::{Layout, PROMISES, PROMISES_COPY};
-use crate::promises::{PromiseWriter, Promises, Stage};
+use crate::promises::{LEN, PromiseWriter, Promises, Stage};
 use crate::store::Store;
 
 pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
@@ -36,14 +37,30 @@ fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
     Promises::decode(&files::read_small_bytes(disk, path).ok()??)
 }
 
+/// An echo of an earlier generation may have a zxid that the member has taken back.
+fn read_echo<D: Disk>(disk: &D, second: &Found) -> Option<Promises> {
+    let (echo, _) = Promises::decode(files::read_small_bytes(disk, &second.path).ok()??.get(LEN..)?)?;
+    (echo.generation == second.promises.generation).then_some(echo)
+}
+
 /// A copy that cannot be read counts as absent.
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
-    let copies = paths(layout).into_iter().enumerate().filter_map(|(at, path)| {
+    let [first, second] = paths(layout);
+    let copies = [(first, true), (second, false)].map(|(path, is_first)| {
         let (promises, file) = read_copy(disk, &path)?;
         let is_copied = disk.identity(&path).is_some_and(|identity| identity != file);
-        Some(Found { promises, path, is_first: at == 0, is_copied })
+        Some(Found { promises, path, is_first, is_copied })
     });
-    copies.max_by_key(|found| (found.promises.generation, found.promises.durable, found.is_first))
+    match copies {
+        [None, Some(second)] => {
+            let echo = read_echo(disk, &second);
+            Some(Found { promises: echo.unwrap_or(second.promises), ..second })
+        }
+        copies => copies
+            .into_iter()
+            .flatten()
+            .max_by_key(|found| (found.promises.generation, found.promises.durable, found.is_first)),
+    }
 }
 
 /// Makes the zxid in the record durable. Call it about once a second while the log grows, from any thread: a power cut
@@ -52,10 +69,17 @@ pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
 /// # Errors
 /// The file cannot be opened or synced. The record is then older than it could be, which is safe.
 pub fn sync_promises<D: Disk>(disk: &D, cfg: &StoreConfig) -> io::Result<()> {
-    let [first, _] = paths(&Layout::new(cfg));
-    match disk.open(&first, true) {
+    let sync = |[first, second]: [PathBuf; 2]| {
+        let (mut first, mut record) = (disk.open(&first, true)?, [0; LEN]);
+        // The storage thread may write meanwhile, and then it has caused another call.
+        let is_whole = first.read_at(0, &mut record).is_ok() && Promises::decode(&record).is_some();
+        first.sync()?;
+        let mut second = disk.open(&second, true)?;
+        if is_whole { second.write_at(LEN as u64, &record).and_then(|()| second.sync()) } else { Ok(()) }
+    };
+    match sync(paths(&Layout::new(cfg))) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        opened => opened?.sync(),
+        synced => synced,
     }
 }
 
@@ -68,8 +92,8 @@ impl<D: Disk> Store<D> {
         next.boot = self.disk.boot().unwrap_or(0);
         let [first, second] = paths(&self.layout);
         // Only the first copy has the last zxid, so it must not be torn before the second has it too.
-        self.write_copy(&second, &next)?;
-        self.record.first = self.write_copy(&first, &next)?;
+        self.write_copy(&second, &next, 2)?;
+        self.record.first = self.write_copy(&first, &next, 1)?;
         self.record.promises = Some(next);
         Ok(())
     }
@@ -118,10 +142,17 @@ impl<D: Disk> Store<D> {
     }
 
     /// Returns `None` if the disk has no room for a copy that does not exist: a member must start on a full disk.
-    fn write_copy(&self, path: &Path, promises: &Promises) -> Result<Option<(D::File, i64)>, StoreError> {
+    /// The file has the record so many `times`.
+    fn write_copy(
+        &self,
+        path: &Path,
+        promises: &Promises,
+        times: usize,
+    ) -> Result<Option<(D::File, i64)>, StoreError> {
         let write = |mut file: D::File| {
             let identity = self.disk.identity(path).unwrap_or(0);
-            file.write_at(0, &promises.encode(identity)).map_err(StoreError::io(path, "write"))?;
+            file.write_at(0, &promises.encode(identity).repeat(times))
+                .map_err(StoreError::io(path, "write"))?;
             file.sync().map_err(StoreError::sync(path))?;
             Ok(Some((file, identity)))
         };

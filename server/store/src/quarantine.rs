@@ -19,7 +19,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use zk_jute::Epoch;
 use zk_jute::Zxid;
-use zk_jute::damage::{Claim, Damage};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
@@ -61,21 +60,35 @@ fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, Sto
 /// Where the files are that a member has set aside because of damage, while it still owes their history.
 pub(crate) fn moved_aside<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Layout>, StoreError> {
     let owes = promise_files::read(disk, layout).is_some_and(|found| found.promises.stage == Stage::Owing);
-    let moved = read_resync(disk, layout)?.filter(|resync| owes && resync.moved);
+    let moved = if owes { read_resync(disk, layout)?.filter(|resync| resync.moved) } else { None };
     Ok(moved.map(|resync| layout.in_quarantine(&resync.quarantine)))
 }
 
 impl<D: Disk> Store<D> {
-    /// Writes the mark durably. The next recovery sets the data aside; until then it stays as it is.
+    /// Writes the mark durably. The next recovery sets the data aside; until then it stays as it is. After a
+    /// recovery that has found damage, the member goes on owing the history up to `owed`.
     ///
     /// # Errors
     /// As [`Store::write_accepted_epoch`].
-    pub fn begin_resync(&mut self, since_ms: i64, reason: &str) -> Result<(), StoreError> {
+    pub fn begin_resync(
+        &mut self,
+        since_ms: i64,
+        reason: &str,
+        owed: Option<Zxid>,
+    ) -> Result<(), StoreError> {
         self.ready_for_marks()?;
         let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
-            if let Some((Damage { claim: Claim::Exactly(_), .. }, Some(owed))) = self.damage.clone() {
-                self.begin_promises(Promises { epoch_ends: Vec::new(), refilled: false, ..owed })?;
+            if let Some((damage, Some(promises))) = self.damage.clone()
+                && let Some(owed) = owed.or(damage.claim.exact().map(|(_, zxid)| zxid))
+            {
+                let durable = promises.durable.max(owed);
+                self.begin_promises(Promises {
+                    durable,
+                    epoch_ends: Vec::new(),
+                    refilled: false,
+                    ..promises
+                })?;
             }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;

@@ -143,7 +143,7 @@ impl<D: Disk> Store<D> {
         self.verified.clear();
         self.rejected.clear();
         (self.record, self.damage) = (PromiseWriter::of(None), None);
-        (self.refiller, self.is_refilled) = (None, false);
+        (self.refiller, self.is_mended) = (None, false);
         let recovered = self.recover_closed(hold, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
@@ -176,7 +176,7 @@ impl<D: Disk> Store<D> {
         let last_logged = history.walked.last;
         self.check_nothing_lost(last_logged)?;
         self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
-        let binding = Binding::of(&self.disk, &self.layout, last_logged)?;
+        let binding = Binding::of(&self.disk, &self.cfg, last_logged)?;
         let record = binding.as_ref().map(|binding| (&binding.promises, &binding.epoch_files));
         let epochs = self.judge_epochs(last_logged, record)?;
         let clean = self.judge_stop(&history.walked, &mut repairs)?;
@@ -200,6 +200,7 @@ impl<D: Disk> Store<D> {
         let no_history = self.check_initialize(resync.is_some())?;
         let owed = self.renew_promises(binding, &history.walked, no_history)?;
         let fence = self.read_fence()?;
+        self.read_notes();
         self.ensure_reserve();
         log_volume::mark(&self.disk, &self.layout)?;
         (self.last_appended, self.last_durable) = (last_logged, last_logged);
@@ -335,9 +336,8 @@ impl<D: Disk> Store<D> {
             sink.txn(txn);
         });
         let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);
-        if let (Ok((tail, _)), Some(snapshot)) = (&read, after)
+        if let (Ok(_), Some(snapshot)) = (&read, after)
             && !has_changed
-            && tail.iter().all(changes_nothing)
             && let Some(txn) = last_change(&self.disk, logs, self.cfg.max_record, snapshot, epoch_ends)
         {
             sink.last_change(&txn);

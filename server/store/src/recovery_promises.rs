@@ -3,10 +3,14 @@
 //! Files that contradict the record are damaged, with three exceptions. Another server, which does not know the record,
 //! has gone on with the directory. A user has replaced the files with a backup. Or a user has removed the mark that a
 //! refusal named.
+//!
+//! A copy of a running server's directory can have a record from a later moment than its logs. Only other voters can tell that
+//! from a lost end of the log.
 
 use zk_jute::damage::{Claim, Damage};
 use zk_jute::{Epoch, Zxid};
 
+use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files::{self, Marker};
@@ -16,7 +20,7 @@ use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
 use crate::promise_files::{self, Found};
 use crate::promises::{Promises, Stage};
 use crate::recovery_epochs::{EpochFile, read_epoch};
-use crate::recovery_stop::is_replaced_since;
+use crate::recovery_stop::{is_replaced_since, is_restored};
 use crate::store::Store;
 use crate::{log_volume, mutants};
 
@@ -32,11 +36,14 @@ pub(crate) struct Binding {
     /// No later zxid can have been acknowledged.
     is_exact: bool,
     is_first: bool,
+    /// A tool has copied the files of a server that had not stopped in good order.
+    is_live_copy: bool,
 }
 
 impl Binding {
     /// `last` is the end of the history. Returns `None` if the record does not hold any more.
-    pub(crate) fn of<D: Disk>(disk: &D, layout: &Layout, last: Zxid) -> Result<Option<Self>, StoreError> {
+    pub(crate) fn of<D: Disk>(disk: &D, cfg: &StoreConfig, last: Zxid) -> Result<Option<Self>, StoreError> {
+        let layout = &Layout::new(cfg);
         let Some(Found { mut promises, path, is_first, is_copied }) = promise_files::read(disk, layout)
         else {
             return Ok(None);
@@ -49,7 +56,12 @@ impl Binding {
         // One damaged file cannot show either sign.
         let went_on = last.epoch() > promises.accepted || accepted > promises.accepted && current == accepted;
         let differs = last < promises.durable || (accepted, current) != (promises.accepted, promises.current);
-        if went_on || differs && (is_copied || is_replaced_since(disk, layout, &path)?) {
+        let trusts_copy = is_copied && (!cfg.asks_voters || mutants::is_active("copy_voids_record"));
+        // A restore in place may have overwritten the record too. A copy of a running server has no mark `clean`.
+        if went_on
+            || differs
+                && (trusts_copy || is_replaced_since(disk, layout, &path)? || is_restored(disk, layout)?)
+        {
             return Ok(None);
         }
         // A higher accepted epoch only costs an election. A log with a transaction of an epoch has the history of its leader.
@@ -71,6 +83,7 @@ impl Binding {
             Stage::Owing => true,
         };
         Ok(Some(Self {
+            is_live_copy: is_copied && promises.stage == Stage::Running,
             promises,
             epoch_files,
             waived: unmarked || new_volume || is_aside,
@@ -101,8 +114,13 @@ impl Binding {
             _ => format!("the history ends at {last}, and this member has logged {durable}"),
         };
         let [first, second] = promise_files::paths(layout);
+        let cause = if self.is_live_copy {
+            "so a log is damaged or missing, or the files were copied while the server ran. Start all other voters: the member asks them"
+        } else {
+            "so a log is damaged or missing. Put it back"
+        };
         let what = format!(
-            "{lost}, so a log is damaged or missing. Put it back. To start without these writes, remove {} and {}. \
+            "{lost}, {cause}. To start without these writes, remove {} and {}. \
              {NOT_ON_A_MEMBER}",
             first.display(),
             second.display()
@@ -148,15 +166,6 @@ impl<D: Disk> Store<D> {
         self.damage.as_ref().map(|(damage, _)| damage.clone())
     }
 
-    /// After a recovery that has found damage: the member owes the history up to `zxid`. The next [`Store::begin_resync`] stores
-    /// that.
-    pub fn settle_claim(&mut self, zxid: Zxid) {
-        if let Some((damage, Some(promises))) = &mut self.damage {
-            promises.durable = promises.durable.max(zxid);
-            damage.claim = Claim::Exactly((promises.current, promises.durable));
-        }
-    }
-
     /// Writes the record of a directory that is recovered. Returns what the member owes if it has no history.
     pub(crate) fn renew_promises(
         &mut self,
@@ -187,18 +196,21 @@ impl<D: Disk> Store<D> {
         log_volume::check(&self.disk, &self.layout).ok()?;
         let seen = self.last_intact().ok();
         let fence = self.read_fence().ok()?.map(Into::into);
-        let Some(binding) = Binding::of(&self.disk, &self.layout, seen.unwrap_or_default()).ok()? else {
-            return self.diverged.then_some((Damage { claim: Claim::Unknown, fence, diverged: true }, None));
+        let Some(binding) = Binding::of(&self.disk, &self.cfg, seen.unwrap_or_default()).ok()? else {
+            let damage = Damage { claim: Claim::Unknown, fence, diverged: true, is_short_copy: false };
+            return self.diverged.then_some((damage, None));
         };
-        let Binding { mut promises, is_exact, is_first, .. } = binding;
+        let Binding { mut promises, is_exact, is_first, is_live_copy, .. } = binding;
+        let short_copy = seen.filter(|seen| is_live_copy && *seen < promises.durable);
         // If the log reaches the record, its end is as certain as that of an intact log.
-        let is_known = is_exact || is_first && seen >= Some(promises.durable);
+        let is_known = short_copy.is_none() && (is_exact || is_first && seen >= Some(promises.durable));
+        short_copy.into_iter().for_each(|seen| promises.lower_to(seen));
         promises.durable = promises.durable.max(seen.unwrap_or_default());
         promises.stage = Stage::Owing;
         let diverged = self.diverged || promises.diverged;
         let promised = (promises.current, promises.durable);
         let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
-        Some((Damage { claim, fence, diverged }, Some(promises)))
+        Some((Damage { claim, fence, diverged, is_short_copy: short_copy.is_some() }, Some(promises)))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.

@@ -1,6 +1,6 @@
 //! Compares the end of the history with the marks of the last orderly stop. Earlier releases leave only these marks.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zk_jute::Zxid;
 
@@ -9,7 +9,7 @@ use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
 use crate::files::{self, Marker};
 use crate::log_chain::Walked;
 use crate::log_volume;
-use crate::names::{self, CLEAN, COMMITTED, Layout};
+use crate::names::{self, CLEAN, COMMITTED, Layout, ORIGIN};
 use crate::repair::Repair;
 use crate::store::Store;
 
@@ -62,6 +62,27 @@ impl<D: Disk> Store<D> {
                 None
             }
         })
+    }
+
+    pub(crate) fn read_notes(&mut self) {
+        let read = |name| Some((name, files::read_small(&self.disk, &self.layout.in_snap_dir(name)).ok()??));
+        self.notes = [COMMITTED, ORIGIN].into_iter().filter_map(read).collect();
+    }
+
+    /// Writes the marks `committed` and `origin` again if they have changed or are gone. Returns those files.
+    ///
+    /// # Errors
+    /// As [`Store::write_accepted_epoch`].
+    pub fn renew_damaged_marks(&mut self) -> Result<Vec<PathBuf>, StoreError> {
+        let mut renewed = Vec::new();
+        for (name, text) in self.ready().map(|()| self.notes.clone()).unwrap_or_default() {
+            let path = self.layout.in_snap_dir(name);
+            if files::read_small(&self.disk, &path).ok().flatten().as_ref() != Some(&text) {
+                self.write_mark(&path, &text)?;
+                renewed.push(path);
+            }
+        }
+        Ok(renewed)
     }
 
     /// A note beyond the end of the log belongs to files that a user has replaced.

@@ -22,7 +22,7 @@ impl<D: Disk> Store<D> {
     pub fn refill(&mut self, offer: Option<&Offer>) -> Result<Refill, StoreError> {
         match self.advance_refill(offer) {
             Ok(Some(gap)) => Ok(Refill::Lacks(gap)),
-            Ok(None) if self.is_refilled => Ok(Refill::Done),
+            Ok(None) if self.is_mended => Ok(Refill::Done),
             Ok(None) => Ok(Refill::Failed("the logs lack nothing".to_owned())),
             Err(error @ StoreError::SyncFailed { .. }) => self.fail_on_error(Err(error)),
             Err(error) => {
@@ -39,7 +39,7 @@ impl<D: Disk> Store<D> {
             None => self.begin_refill()?,
         };
         let gap = offer.map_or(Ok(()), |offer| refiller.take(offer)).and_then(|()| refiller.advance());
-        self.is_refilled |= refiller.has_replaced;
+        self.is_mended |= refiller.has_replaced;
         self.refiller = matches!(gap, Ok(Some(_))).then_some(refiller);
         gap
     }
@@ -64,6 +64,7 @@ impl<D: Disk> Store<D> {
         let (until, epoch_ends) = (owed.durable, owed.epoch_ends.clone());
         // A record that is older than all other files would count as one from before a restore.
         self.begin_promises(Promises { refilled: true, ..owed })?;
+        self.is_mended |= self.damage.as_ref().is_some_and(|(damage, _)| damage.is_short_copy);
         Refiller::new(&self.disk, &self.cfg, (base, until), epoch_ends)
     }
 }

@@ -27,8 +27,8 @@ const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
 /// What should be on disk. A check is valid only if the list is the same before and after it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claims {
-    layout: Layout,
-    generation: u64,
+    pub(crate) layout: Layout,
+    pub(crate) generation: u64,
     durable: Zxid,
     /// See [`crate::promises::Promises::epoch_ends`].
     epoch_ends: Vec<Zxid>,
@@ -74,8 +74,7 @@ impl Claims {
     }
 
     /// Reads the older snapshots that each purge keeps, and their logs. A start needs them if it finds the newest snapshot
-    /// damaged. Returns what is damaged. A file that is missing or ends early is no finding: a user may remove old
-    /// files, and a Java server that is killed leaves unfinished ones.
+    /// damaged. Returns what is damaged. [`crate::Fallback`] finds a file that is missing or ends early.
     pub fn scrub_older<D: Disk>(&self, disk: &D) -> Vec<String> {
         let Some(newest) = self.snapshot.as_deref().and_then(zxid_of) else { return Vec::new() };
         let mut snapshots = files::list_snapshots(disk, &self.layout).unwrap_or_default();

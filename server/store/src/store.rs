@@ -54,8 +54,8 @@ pub struct Store<D: Disk> {
     /// Set by a recovery that has found damage: see [`Store::assess_damage`].
     pub(crate) damage: Option<(Damage, Option<Promises>)>,
     pub(crate) refiller: Option<Refiller<D>>,
-    /// A refill has replaced a log since the last recovery.
-    pub(crate) is_refilled: bool,
+    /// A refill has changed a log or the claim since the last recovery, so the next one may succeed.
+    pub(crate) is_mended: bool,
     /// This process has called [`Store::mark_diverged`]. With `forceSync=no`, no record says so.
     pub(crate) diverged: bool,
     pub(crate) read_errors: ReadErrors,
@@ -80,6 +80,8 @@ pub struct Store<D: Disk> {
     pub(crate) clean_marker: bool,
     /// The `initialize` file is on disk and goes once there is history.
     pub(crate) initialize: bool,
+    /// The content of the marks `committed` and `origin`, as this process has read or written them.
+    pub(crate) notes: std::collections::BTreeMap<&'static str, String>,
     /// Snapshots that this process wrote or read completely, by name.
     pub(crate) verified: std::collections::BTreeSet<std::path::PathBuf>,
     /// Snapshots whose checksums fit, and which are not what they claim to be.
@@ -100,7 +102,7 @@ impl<D: Disk> Store<D> {
             record: PromiseWriter::of(None),
             damage: None,
             refiller: None,
-            is_refilled: false,
+            is_mended: false,
             diverged: false,
             read_errors: ReadErrors::default(),
             last_appended: Zxid::ZERO,
@@ -115,6 +117,7 @@ impl<D: Disk> Store<D> {
             has_history: false,
             clean_marker: false,
             initialize: false,
+            notes: std::collections::BTreeMap::new(),
             verified: std::collections::BTreeSet::new(),
             rejected: std::collections::BTreeSet::new(),
         }
@@ -193,7 +196,10 @@ impl<D: Disk> Store<D> {
 
     /// History begins with `first`, without any snapshot before it.
     pub(crate) fn note_origin(&mut self, first: Zxid) -> Result<(), StoreError> {
-        self.write_reserved(&self.layout.in_snap_dir(ORIGIN), &format!("{:x}", first.0))
+        let text = format!("{:x}", first.0);
+        self.write_reserved(&self.layout.in_snap_dir(ORIGIN), &text)?;
+        self.notes.insert(ORIGIN, text);
+        Ok(())
     }
 
     /// Makes every appended transaction durable.
@@ -254,7 +260,7 @@ impl<D: Disk> Store<D> {
         let twice = format!("{0:x} {0:x}", zxid.0);
         match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &twice) {
             Err(StoreError::NoSpace { .. }) => Ok(()),
-            written => self.fail_on_error(written),
+            written => self.fail_on_error(written).map(|()| _ = self.notes.insert(COMMITTED, twice)),
         }
     }
 

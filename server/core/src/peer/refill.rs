@@ -56,6 +56,8 @@ struct Asked {
 #[derive(Debug)]
 pub(super) struct Refilling {
     bound: Bound,
+    /// See [`zk_jute::damage::Damage::is_short_copy`].
+    pub(super) is_short_copy: bool,
     /// `None` before the store has begun.
     gap: Option<Gap>,
     /// Bound: one for each member.
@@ -68,10 +70,10 @@ pub(super) struct Refilling {
 
 impl Refilling {
     /// The first round waits for a tick, in which a resync can begin.
-    pub(super) fn new(ctx: &Ctx<'_>, claim: Claim) -> Self {
+    pub(super) fn new(ctx: &Ctx<'_>, claim: Claim, is_short_copy: bool) -> Self {
         let (asked, claims) = (BTreeMap::new(), BTreeMap::new());
         let bound = if let Claim::AtLeast(own) = claim { Bound::Open(own) } else { Bound::Own };
-        Self { bound, gap: None, asked, claims, round: Pause::first(ctx), retry: None }
+        Self { bound, is_short_copy, gap: None, asked, claims, round: Pause::first(ctx), retry: None }
     }
 
     pub(super) const fn deadline(&self) -> Instant {
@@ -142,6 +144,7 @@ impl Refilling {
     }
 
     fn answered(&mut self, ctx: &mut Ctx<'_>, member: ServerId, Answer { claim, offer }: Answer) {
+        let claim = claim.or(self.is_short_copy.then(Promised::default));
         self.claims.extend(claim.map(|claim| (member, claim)));
         self.bound_claim(ctx);
         if self.gap.is_none() {
@@ -160,9 +163,13 @@ impl Refilling {
     /// the claims of all other voters. If one has more, the member owes that much, and only a resync can heal it.
     fn bound_claim(&mut self, ctx: &Ctx<'_>) {
         let Bound::Open(own) = self.bound else { return };
+        // A user has restored the copy on this member only, and starts empty members beside it.
+        let empty = self.claims.iter().filter(|(_, claim)| **claim == Promised::default()).map(|(id, _)| *id);
+        let is_alone = self.is_short_copy && ctx.base.quorum().is_quorum(empty.chain([ctx.base.my_id()]));
         let mut others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
         self.bound = match others.try_fold(own, |most, voter| Some(most.max(*self.claims.get(&voter)?))) {
             _ if mutant!("refills_below_its_claim") => Bound::Own,
+            None if is_alone && self.claims.values().all(|claim| *claim <= own) => Bound::Own,
             None => return,
             Some(most) if most == own => Bound::Own,
             Some(_) if mutant!("claim_not_raised") => Bound::Raised(own),

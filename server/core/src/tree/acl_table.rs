@@ -49,8 +49,6 @@ pub(super) struct AclTable {
     by_acl: Map<Arc<[Acl]>, AclId>,
     last: u32,
     footprint: usize,
-    /// Of the checksum of each use.
-    sum: u64,
 }
 
 impl AclTable {
@@ -68,7 +66,6 @@ impl AclTable {
         let acl: Arc<[Acl]> = acl.into();
         self.by_acl.insert(acl.clone(), id);
         let checksum = acl_checksum(&acl);
-        self.sum = self.sum.wrapping_add(checksum);
         self.by_id.insert(id, Entry { acl, uses: 1, checksum });
         id
     }
@@ -76,9 +73,7 @@ impl AclTable {
     /// One use more of a number already given out.
     pub(super) fn reuse(&mut self, id: AclId) {
         if id != AclId::OPEN {
-            let entry = self.entry(id);
-            entry.uses += 1;
-            self.sum = entry.checksum.wrapping_add(self.sum);
+            self.entry(id).uses += 1;
         }
     }
 
@@ -90,9 +85,7 @@ impl AclTable {
         let entry = self.entry(id);
         assert!(entry.uses > 0, "ACL {id:?} released more often than acquired");
         entry.uses -= 1;
-        let (unused, checksum) = ((entry.uses == 0).then(|| entry.acl.clone()), entry.checksum);
-        self.sum = self.sum.wrapping_sub(checksum);
-        if let Some(acl) = unused {
+        if let Some(acl) = (entry.uses == 0).then(|| entry.acl.clone()) {
             self.footprint -= acl_footprint(&acl);
             self.by_acl.remove(&acl);
             self.by_id.remove(&id);
@@ -117,12 +110,7 @@ impl AclTable {
         self.footprint
     }
 
-    /// The part of the ACLs in [`super::Fingerprint::rest`].
-    pub(super) const fn sum(&self) -> u64 {
-        self.sum
-    }
-
-    /// What one use of `id` adds to [`Self::sum`].
+    /// 0 for the open list.
     pub(super) fn checksum(&self, id: AclId) -> u64 {
         self.by_id.get(&id).map_or(0, |entry| entry.checksum)
     }

@@ -114,8 +114,8 @@ impl NodeBatch {
         (&self.paths[path.clone()], data.clone().map(|data| &self.data[data]))
     }
 
-    /// The number of the ACL of each node in `nodes`.
-    pub(super) fn acls(&self, nodes: Range<usize>) -> impl Iterator<Item = i64> {
-        self.entries[nodes].iter().map(|entry| entry.acl)
+    /// The path of each node in `nodes`, and the number of its ACL.
+    pub(super) fn acls(&self, nodes: Range<usize>) -> impl Iterator<Item = (&str, i64)> {
+        self.entries[nodes].iter().map(|entry| (&self.paths[entry.path.clone()], entry.acl))
     }
 }

@@ -39,7 +39,9 @@ impl DataTree {
             Ok(parent_acl) => parent_acl,
             Err(code) => {
                 // As upstream, a replay gives its ACL to the node that it finds.
+                let new = acl;
                 self.nodes.change(path, |existing| std::mem::swap(&mut existing.acl, &mut acl));
+                self.note_acl(path, acl, new);
                 self.release(acl);
                 return Err(code);
             }
@@ -47,6 +49,7 @@ impl DataTree {
         let data_len = data.map_or(0, <[u8]>::len);
         self.note_owner(|| path.clone(), EphemeralType::of(owner));
         self.add_record(path);
+        self.note_acl(path, AclId::OPEN, acl);
         self.quota_after_create(path, data_len);
         self.report(EventKind::Created, path, (acl, Some(parent_acl)), outcome);
         Ok(client_stat(&stat, data_len, 0))
@@ -78,6 +81,7 @@ impl DataTree {
         self.forget_owner(path, EphemeralType::of(node.meta.stat.ephemeral_owner));
         self.quota_after_delete(path, node.data_len_before);
         self.report(EventKind::Deleted, path, (node.meta.acl, Some(parent_acl)), outcome);
+        self.note_acl(path, node.meta.acl, AclId::OPEN);
         self.release(node.meta.acl);
         Ok(())
     }
@@ -114,11 +118,13 @@ impl DataTree {
 
     /// Replaces the ACL of `path`; `version` is the new ACL version.
     pub(super) fn set_acl(&mut self, path: &str, acl: &[Acl], version: i32) -> Result<Stat, ErrorCode> {
-        let mut unused = self.acquire(acl);
+        let new = self.acquire(acl);
+        let mut unused = new;
         let node = self.nodes.change(key(path), |meta| {
             std::mem::swap(&mut meta.acl, &mut unused);
             meta.stat.aversion = version;
         });
+        self.note_acl(path, unused, new);
         self.release(unused);
         let node = node.ok_or(ErrorCode::NoNode)?;
         Ok(client_stat(&node.meta.stat, node.data_len_before, node.children))

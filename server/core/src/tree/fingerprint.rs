@@ -3,6 +3,7 @@
 use zk_jute::SessionId;
 use zk_jute::txn::LoggedTxn;
 
+use super::acl_table::AclId;
 use super::digest::{DIGEST_VERSION, Mismatch, content_checksum};
 use super::quota::STAT_NODE;
 use super::{CHROOTS_NODE, CONFIG_NODE, DataTree, QUOTA_NODE};
@@ -14,7 +15,7 @@ const RECORDS: [&str; 2] = [QUOTA_NODE, CHROOTS_NODE];
 pub struct Fingerprint {
     /// Upstream's digest.
     pub digest: i64,
-    /// A sum over what that digest leaves out: each ACL times its nodes, the ids of the sessions, the limits of quotas and
+    /// A sum over what that digest leaves out: each ACL with the path of its node, the ids of the sessions, the limits of quotas and
     /// the records of chroots.
     pub rest: u64,
 }
@@ -25,10 +26,7 @@ impl DataTree {
         if self.awaited_digest.is_some() {
             return None;
         }
-        // A member adds the node of the configuration by itself if its snapshot lacks one.
-        let own = self.node(CONFIG_NODE).map_or(0, |node| self.acls.checksum(node.meta().acl));
-        let rest = self.acls.sum().wrapping_sub(own).wrapping_add(self.other_sum);
-        Some(Fingerprint { digest: self.digest(), rest })
+        Some(Fingerprint { digest: self.digest(), rest: self.other_sum })
     }
 
     /// Set if the last digest in the log does not fit this tree: the first of the mismatches since one did. A digest covers the
@@ -83,6 +81,16 @@ impl DataTree {
             return 0;
         }
         self.node(path).map_or(0, |node| content_checksum(path, node.data()).into())
+    }
+
+    /// The node `path` has given up the ACL `old` for `new`. A node that does not exist counts as open.
+    pub(super) fn note_acl(&mut self, path: &str, old: AclId, new: AclId) {
+        // A member adds the node of the configuration by itself if its snapshot lacks one.
+        if old != new && path != CONFIG_NODE {
+            let change = self.acls.checksum(new).wrapping_sub(self.acls.checksum(old));
+            let weight = u64::from(content_checksum(path, None)) + 1;
+            self.other_sum = self.other_sum.wrapping_add(change.wrapping_mul(weight));
+        }
     }
 
     pub(super) fn add_session(&mut self, session: SessionId, timeout_ms: i32) {

@@ -134,7 +134,7 @@ impl TreeBuilder {
             next = nodes.start;
             if batch.place(next).is_some_and(|(parent, ..)| self.tree.nodes.append(parent, run)) {
                 next = nodes.end;
-                batch.acls(nodes).for_each(|number| _ = self.acl(number));
+                batch.acls(nodes).for_each(|(path, number)| _ = self.acl(path, number));
             }
         }
         (next..batch.len()).try_for_each(|at| self.node(batch.node(at)))
@@ -145,8 +145,8 @@ impl TreeBuilder {
         self.tree.footprint()
     }
 
-    /// Our number for the image's, with a use of its own.
-    fn acl(&mut self, number: i64) -> AclId {
+    /// Our number for the image's, with a use by the node `path`.
+    fn acl(&mut self, path: &str, number: i64) -> AclId {
         if number == -1 {
             return AclId::OPEN;
         }
@@ -160,6 +160,7 @@ impl TreeBuilder {
             }
         };
         Arc::make_mut(&mut self.tree.acls).reuse(id);
+        self.tree.note_acl(path, AclId::OPEN, id);
         id
     }
 }
@@ -179,7 +180,7 @@ impl SnapshotSink for TreeBuilder {
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
-        let (path, acl) = (key(&node.path), self.acl(node.acl));
+        let (path, acl) = (key(&node.path), self.acl(&node.path, node.acl));
         // These errors reach `/commands/member`, which needs no login, so they name no path.
         let number = self.tree.nodes.sums().nodes + 1;
         // The counters of the parent come from the image.

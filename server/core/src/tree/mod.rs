@@ -86,7 +86,7 @@ pub struct DataTree {
     acls: Arc<AclTable>,
     /// Open sessions and their timeouts, milliseconds.
     sessions: OrdMap<SessionId, i32>,
-    /// The part of the sessions, quotas and chroots in [`Fingerprint::rest`].
+    /// [`Fingerprint::rest`].
     other_sum: u64,
     /// Ephemeral nodes by owner; no empty sets.
     ephemerals: OrdMap<SessionId, PathSet>,

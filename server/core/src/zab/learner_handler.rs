@@ -241,7 +241,8 @@ impl LearnerHandler {
             }
             SyncPlan::Log | SyncPlan::Snap => {
                 // The committed tree; what is logged and not applied follows as proposals (invariants 6, 20).
-                let image = Box::new(ctx.base.applied_tree());
+                let image =
+                    Box::new(ctx.base.healed_tree(committed).unwrap_or_else(|| ctx.base.applied_tree()));
                 let zxid = image.last_processed();
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
                 let lacks_after = journal.last_before_missing(self.last_logged);

@@ -24,7 +24,7 @@ impl Question {
     }
 
     pub(crate) fn is_in(event: &LinkEvent) -> bool {
-        matches!(event, LinkEvent::Packet(packet) if packet.kind == PacketType::Sync && REFILL.is_set(packet))
+        matches!(event, LinkEvent::Packet(packet) if Self::read(packet).is_some())
     }
 
     pub(crate) fn read(packet: &QuorumPacket) -> Option<Self> {

@@ -190,6 +190,21 @@ fn the_fingerprint_covers_what_the_digest_leaves_out_and_outlives_an_image() {
     }
 }
 
+/// Fault: the sum counted how many nodes had each list, and not which.
+#[test]
+fn the_fingerprint_sees_two_nodes_that_have_swapped_their_acls() {
+    let [first, second] = [[1, 2], [2, 1]].map(|users| {
+        let mut tree = grown();
+        for ((zxid, path), user) in (402..).zip(["/one", "/other"]).zip(users) {
+            assert_eq!(apply(&mut tree, &create(zxid, path, acl(user), false)), 0);
+        }
+        assert_eq!(read_in(&read_out(&tree), 403).unwrap().fingerprint(), tree.fingerprint());
+        tree.fingerprint().unwrap()
+    });
+    assert_eq!(first.digest, second.digest);
+    assert_ne!(first.rest, second.rest);
+}
+
 #[test]
 fn an_image_with_another_digest_than_its_nodes_is_refused() {
     let mut image = read_out(&grown());

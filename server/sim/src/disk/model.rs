@@ -61,6 +61,8 @@ pub(super) struct Model {
     pub(super) operations: u64,
     /// Counts the starts of the machine.
     pub(super) boot: i64,
+    /// How often a tool has replaced all files with copies.
+    pub(super) copies: i64,
     /// A file, and the byte of it that cannot be read.
     unreadable: Option<(u64, usize)>,
 }
@@ -82,6 +84,7 @@ impl Model {
             dark: false,
             prng,
             operations: 0,
+            copies: 0,
             boot: 1,
             unreadable: None,
         }

@@ -11,7 +11,8 @@
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
 //!   `cut-power N OP PATH [after COUNT]`, `damage N PATH AT` (one bit of a byte), `shorten N PATH AT`,
-//!   `damage-txn N E/C..` (one bit of each of these records), `write-back N` (all that it wrote is durable); an OP is the beginning of create, write, sync, rename, syncdir,
+//!   `damage-txn N E/C..` (one bit of each of these records), `copy-files N`, `write-back N` (all that it wrote is durable);
+//!   an OP is the beginning of create, write, sync, rename, syncdir,
 //!   remove, resize or allocate
 //! - time: `run MS`, `settle`, `await LINE` (a line that begins so, packets as `3->1 NewLeader`)
 //! - assertions: `expect-leader N`, `expect-no-leader`, `expect-role N ROLE [serving]`, `expect-halt N REASON`,
@@ -49,7 +50,9 @@ impl Player {
             | "change-acl" | "accept-loss" | "ask" => self.member_verb(verb, rest, later),
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
-            | "cut-power" | "damage" | "damage-txn" | "write-back" | "shorten" => self.disk_verb(verb, rest),
+            | "cut-power" | "damage" | "damage-txn" | "copy-files" | "write-back" | "shorten" => {
+                self.disk_verb(verb, rest)
+            }
             "run" => {
                 self.pass(number(rest.first().copied())? * MS, |_| false);
                 Ok(())
@@ -131,6 +134,10 @@ impl Player {
             }
             ("damage", [path, at]) => self.damage(id, path, number(Some(at))? as usize),
             ("damage-txn", zxids) => zxids.iter().try_for_each(|zxid| self.damage_txn(id, zxid)),
+            ("copy-files", []) => {
+                self.world.node(id).disk.copy_files();
+                Ok(())
+            }
             ("write-back", []) => {
                 self.world.node(id).disk.write_back();
                 Ok(())

@@ -14,6 +14,7 @@ use super::World;
 use crate::clock::MS;
 use crate::event::Event;
 use crate::log_records::records;
+use crate::oracle::ledger::Ledger;
 use crate::storage::{CURRENT_EPOCH, DATA_DIR};
 use crate::wrong_tree::{with_node, without_node};
 
@@ -103,8 +104,10 @@ impl World {
         self.options.machines().for_each(|id| self.kill(id, 0));
         let mut logs = Vec::new();
         for id in voters {
+            if !self.let_a_second_pass(id) {
+                return;
+            }
             let disk = &self.node(id).disk;
-            disk.write_back();
             let paths = disk
                 .paths()
                 .into_iter()
@@ -138,6 +141,27 @@ impl World {
             }
         }
         self.counters.outages += u64::from(self.nodes.iter().filter(|node| node.damage.struck).count() > 1);
+    }
+
+    /// The damage comes more than a second after the last write, so the record of promises is durable. Now and then the files of a
+    /// stopped member are copied meanwhile. A copy need not keep a write that was never committed, so only members without one move.
+    /// Returns false if another fault has kept the record from the disk.
+    fn let_a_second_pass(&mut self, id: i64) -> bool {
+        let synced = zk_store::sync_promises(&self.node(id).disk, &zk_store::StoreConfig::new(DATA_DIR));
+        if self.power_cut_if_dark(id) || synced.is_err() {
+            return false;
+        }
+        let disk = &self.node(id).disk;
+        disk.write_back();
+        let committed = self.oracles.committed.last();
+        let is_committed =
+            |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
+        let may_move = !self.node(id).is_up() && self.oracles.ledgers.get(&id).is_some_and(is_committed);
+        if may_move && (self.now() / MS + id.unsigned_abs()).is_multiple_of(2) {
+            disk.copy_files();
+            self.note(&format!("the files of {id} are copied"));
+        }
+        true
     }
 
     /// True if the member runs with files that it has read, and that no damage has struck yet.
@@ -207,8 +231,9 @@ impl World {
 
     fn damage(&mut self, id: i64) {
         let disk = self.node(id).disk.clone();
-        // The damage comes more than a second after the last write, so the record of promises is durable.
-        disk.write_back();
+        if !self.let_a_second_pass(id) {
+            return;
+        }
         if self.options.wrong_trees && self.damage_prng.chance(800) {
             return self.make_tree_wrong(id);
         }

@@ -35,6 +35,8 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("outvoted_member_serves", Some(7)),
     ("mismatch_only_counted", None),
     ("first_witness_decides", None),
+    ("copy_voids_record", Some(12)),
+    ("healed_image_sent", Some(5_003_347)),
     ("promises_ignored", Some(12)),
     ("epoch_ends_ignored", None),
     ("logs_not_refilled", Some(11)),

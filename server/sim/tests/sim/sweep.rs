@@ -65,6 +65,15 @@ fn a_fence_that_is_written_during_a_drain_is_removed() {
     assert!(run(Options::swarm(1_500_046_849), false).violation.is_none());
 }
 
+/// Faults: a power cut tore the first copy of the record, and the second had the zxid of the last start. A leader sent a wrong
+/// snapshot, because the end of its log made its tree right.
+#[test]
+fn a_second_fault_hides_no_damage() {
+    for seed in [5_021_992, 5_003_347] {
+        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
+    }
+}
+
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
 /// damaged log.
 #[test]

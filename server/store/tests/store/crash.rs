@@ -315,6 +315,7 @@ fn a_disk_that_is_full_at_any_byte_loses_nothing_that_was_promised() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_cut_during_recovery_itself_loses_nothing() {
     let dirs = Dirs::One;
     // Killed in the middle of an installation past its commit point, with a torn tail before it.

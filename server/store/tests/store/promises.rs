@@ -68,7 +68,7 @@ fn the_record_restores_the_epoch_files_and_one_copy_restores_the_other() {
                 (read(&disk, "acceptedEpoch"), read(&disk, "currentEpoch")),
                 (b"5".into(), b"2".into())
             );
-            assert_eq!(read(&disk, "promises"), read(&disk, "promises-copy"));
+            assert_eq!(read(&disk, "promises").repeat(2), read(&disk, "promises-copy"));
         }
     }
 }
@@ -101,6 +101,33 @@ fn after_a_power_cut_a_member_knows_what_it_owes_only_if_the_end_of_its_log_is_i
     assert_eq!(cut(|disk| remove(disk, "log.100000007")), Some(None));
 }
 
+/// Fault: the second copy had the zxid of the last start, so the loss of the log went unseen.
+#[test]
+fn the_second_copy_shows_a_lost_log_when_the_first_is_damaged() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    log(&mut store, 1, 7..=8);
+    sync_promises(&disk, &config()).expect("sync");
+    disk.power_cut(Survival::Nothing);
+    flip(&disk, "promises", 30);
+    remove(&disk, "log.100000007");
+    assert!(refused(&disk).to_string().contains("this member has logged 0x100000008"));
+}
+
+#[test]
+fn the_second_copy_does_not_keep_a_zxid_that_was_taken_back() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    log(&mut store, 1, 7..=8);
+    sync_promises(&disk, &config()).expect("sync");
+    let echo = read(&disk, "promises");
+    store.truncate(zxid(1, 7)).expect("truncate");
+    // The thread that syncs has read the first copy before the cut, and writes after it.
+    write(&disk, "promises-copy", &[read(&disk, "promises"), echo].concat());
+    flip(&disk, "promises", 30);
+    assert_eq!(recovered(&disk).1.last_logged, zxid(1, 7));
+}
+
 #[test]
 fn a_directory_without_a_record_is_not_known_to_be_damaged() {
     let disk = two_logs();
@@ -118,7 +145,7 @@ fn what_a_member_owes_outlives_its_data_and_each_power_cut() {
         let heal = |disk: &MemDisk| {
             let mut store = Store::open(disk.clone(), config());
             store.recover(Image::default).or_else(|_| {
-                store.begin_resync(0, "")?;
+                store.begin_resync(0, "", None)?;
                 store.recover(Image::default)
             })
         };

@@ -29,7 +29,7 @@ fn member(disk: &MemDisk, split: bool) -> Store<MemDisk> {
 
 /// From the decision to the proof, with everything that comes in between.
 fn begin_again(store: &mut Store<MemDisk>) -> Result<(), StoreError> {
-    store.begin_resync(TIME, "it differs")?;
+    store.begin_resync(TIME, "it differs", None)?;
     let found = store.recover(Image::default)?;
     assert!(found.no_history && found.fence.is_none() && found.last_logged == Zxid::ZERO, "{found:?}");
     store.write_accepted_epoch(Epoch::new(5))?;
@@ -46,7 +46,7 @@ fn the_data_is_aside_whole_and_what_it_promised_still_holds() {
     for split in [false, true] {
         let disk = MemDisk::new();
         let mut store = member(&disk, split);
-        store.begin_resync(TIME, "it differs").expect("begin");
+        store.begin_resync(TIME, "it differs", None).expect("begin");
         let found = store.recover(Image::default).expect("recover");
         // Autocreate would let an empty directory vote.
         assert!(cfg(split).autocreate && found.no_history);
@@ -104,7 +104,7 @@ fn a_quarantine_is_removed_by_name_once_the_member_is_proven() {
 fn epoch_files_that_cannot_be_read_do_not_keep_a_member_from_beginning_again() {
     let disk = MemDisk::new();
     let mut store = member(&disk, false);
-    store.begin_resync(TIME, "").expect("begin");
+    store.begin_resync(TIME, "", None).expect("begin");
     for name in ["acceptedEpoch", "currentEpoch"] {
         let mut file = disk.create(&std::path::Path::new("/data/version-2").join(name)).expect("create");
         zk_store::DiskFile::write_at(&mut file, 0, b"rubbish").expect("write");

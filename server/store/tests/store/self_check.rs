@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
-use zk_store::{Disk, DiskFile, MemDisk, Store};
+use zk_store::{Disk, DiskFile, Fallback, MemDisk, Store};
 
 fn faults(disk: &MemDisk, store: &Store<MemDisk>) -> Vec<String> {
     store.claims().expect("recovered").faults(disk)
@@ -121,4 +121,58 @@ fn a_damaged_log_counts_until_no_start_reads_it() {
     snapshot(&mut store, zxid(3, 1));
     assert_eq!(scrub(&store), None);
     assert_eq!(recovered(&disk).1.last_logged, zxid(3, 1));
+}
+
+/// Five snapshots, each with the log after it.
+fn five_snapshots() -> (MemDisk, Store<MemDisk>) {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    for counter in 1..=5 {
+        log(&mut store, 1, 2 * counter - 1..=2 * counter);
+        store.roll().expect("roll");
+        snapshot(&mut store, zxid(1, 2 * counter));
+    }
+    log(&mut store, 1, 11..=11);
+    (disk, store)
+}
+
+#[test]
+fn an_older_file_that_is_gone_or_cut_is_named_once_if_a_purge_would_keep_it() {
+    let harms: [fn(&MemDisk, &str); 2] = [remove, |disk, name| write(disk, name, &read(disk, name)[..40])];
+    let kept = ["snapshot.100000006", "snapshot.100000008", "log.100000005", "log.100000007"];
+    for name in kept.into_iter().chain(["snapshot.100000004", "log.100000003"]) {
+        for harm in harms {
+            let (disk, store) = five_snapshots();
+            let claims = store.claims().expect("recovered");
+            let (before, _) = Fallback::default().compare(&disk, &claims);
+            harm(&disk, name);
+            let (after, lost) = before.compare(&disk, &claims);
+            assert_eq!(lost.len(), usize::from(kept.contains(&name)), "{name}: {lost:?}");
+            assert!(lost.iter().all(|text| text.contains(name)), "{lost:?}");
+            assert_eq!(after.compare(&disk, &claims).1, [""; 0]);
+        }
+    }
+}
+
+#[test]
+fn what_the_store_removes_itself_is_no_lost_file() {
+    let changes: [fn(&mut Store<MemDisk>); 3] = [
+        |store| {
+            store.roll().expect("roll");
+            snapshot(store, zxid(1, 11));
+            assert_eq!(store.purge(3).expect("purge").len(), 6);
+        },
+        |store| store.truncate(zxid(1, 7)).expect("truncate"),
+        |store| {
+            store
+                .install_snapshot(&image("leader", zxid(1, 20)), zxid(1, 20), &[], Epoch::new(1))
+                .expect("install")
+        },
+    ];
+    for change in changes {
+        let (disk, mut store) = five_snapshots();
+        let (before, _) = Fallback::default().compare(&disk, &store.claims().expect("recovered"));
+        change(&mut store);
+        assert_eq!(before.compare(&disk, &store.claims().expect("recovered")).1, [""; 0]);
+    }
 }

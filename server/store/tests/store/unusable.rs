@@ -51,7 +51,7 @@ fn data_that_cannot_be_used_takes_marks_and_nothing_else() {
     assert!(matches!(store.initialize(), Err(StoreError::OutOfUse { .. })), "it has data");
     store.fence("it cannot be used").expect("a fence");
     store.recover(Image::default).expect_err("as before");
-    store.begin_resync(TIME, "it cannot be used").expect("the way out");
+    store.begin_resync(TIME, "it cannot be used", None).expect("the way out");
     let found = store.recover(Image::default).expect("nothing is left to be refused");
     assert!(found.no_history && found.fence.is_none(), "{found:?}");
     // No lower than what the names of the logs tell.
@@ -66,7 +66,7 @@ fn take_over(disk: &MemDisk) -> Result<(), StoreError> {
         return Err(refused);
     }
     assert!(refused.to_string().contains("this is the data of server 2"), "{refused}");
-    store.begin_resync(TIME, "")?;
+    store.begin_resync(TIME, "", None)?;
     store.recover(Image::default).map(drop)
 }
 
@@ -112,7 +112,7 @@ fn a_resync_that_another_member_began_is_not_gone_on_with() {
     let disk = member_two();
     let mut store = Store::open(disk.clone(), of_member(2));
     store.recover(Image::default).expect("its own");
-    store.begin_resync(TIME, "").expect("begin");
+    store.begin_resync(TIME, "", None).expect("begin");
     let refused = Store::open(disk, of_member(1)).recover(Image::default).expect_err("another one's");
     assert!(refused.to_string().contains("the data of server 2"), "{refused}");
 }

@@ -6,6 +6,7 @@ use zk_jute::Zxid;
 use super::{Base, Ctx};
 use crate::doubt::Doubt;
 use crate::effect::Observation;
+use crate::mutants::mutant;
 use crate::tree::{DataTree, Mismatch};
 use crate::watch::WatchManager;
 use crate::zab::additions::TreeReport;
@@ -40,6 +41,13 @@ impl Base {
             tree.apply(txn, &mut watches);
         }
         Some(tree)
+    }
+
+    /// The tree at `end`, if that fits the log and the applied one does not. A later transaction can delete or overwrite a wrong
+    /// node. Only this tree may go to a learner then.
+    pub(crate) fn healed_tree(&self, end: Zxid) -> Option<DataTree> {
+        self.applied_tree().contradiction().filter(|_| !mutant!("healed_image_sent"))?;
+        self.tree_at(end).filter(|tree| tree.contradiction().is_none())
     }
 
     /// What this member tells others of its tree at `zxid`.

@@ -6,7 +6,7 @@
 use zk_jute::ServerId;
 use zk_jute::txn::LoggedTxn;
 
-use super::Leader;
+use super::{Leader, Phase};
 use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::zab::base::Ctx;
@@ -16,7 +16,9 @@ impl Leader {
     /// True if the learner at `link` needs a snapshot and may not get one yet. `logged` is what the logs had for it.
     pub(super) fn withholds_image(&mut self, ctx: &Ctx<'_>, link: LinkId, logged: &[LoggedTxn]) -> bool {
         let is_doubted = self.doubted_since().is_some();
-        let Some(handler) = self.handlers.get(&link).filter(|_| ctx.base.is_tentative() || is_doubted) else {
+        let is_healed = self.phase != Phase::Broadcast && ctx.base.healed_tree(self.initial_end).is_some();
+        let is_tentative = ctx.base.is_tentative() || is_healed;
+        let Some(handler) = self.handlers.get(&link).filter(|_| is_tentative || is_doubted) else {
             return false;
         };
         let (sid, last_logged) = (handler.sid, handler.last_logged);
