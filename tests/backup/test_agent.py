@@ -20,6 +20,7 @@ from zkharness.variants import slow
 from zkharness.writers import assert_nothing_lost, writing
 
 
+@pytest.mark.full
 def test_two_agents_lose_nothing_while_each_member_is_killed(zoo, tmp_path):
     with zoo.backups() as agent:
         first = agent.wait("firstRecoverabilityPoint")
@@ -76,6 +77,7 @@ def test_a_restore_has_the_digest_of_its_zxid_and_no_old_session(zoo, tmp_path):
         assert zk.last_zxid > int(write(zoo)[0], 16), "clients of the old ensemble can connect"
 
 
+@pytest.mark.full
 def test_a_backup_without_pieces_is_restored_with_those_of_the_last_one(zoo, tmp_path):
     """Fault: between its manifest and its first log, a restore lacked transactions that the status had shown."""
     with writing(zoo.hosts, 4), zoo.backups(VOLUME | {"schedule": "* * * * * *"}):
@@ -160,6 +162,7 @@ def test_members_need_the_token_and_keep_their_data(zoo):
             urlopen(Request(f"http://127.0.0.1:{zoo.admin_ports[0]}/operator/{path}", body, {"Authorization": f"Bearer {token}"}), timeout=10)
 
 
+@pytest.mark.full
 def test_the_two_volumes_of_a_killed_java_server_are_read(tmp_path):
     java = Member(tmp_path / "java", JAVA, settings={"dataLogDir": tmp_path / "logs", "snapCount": 50, "preAllocSize": 64}).start()
     with writing(java.address, 2):

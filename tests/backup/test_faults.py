@@ -51,6 +51,7 @@ def test_each_time_of_a_quiet_ensemble_is_restored_up_to_the_last_copy(single, t
     assert datetime.fromisoformat(before) < datetime.fromisoformat(tree["lastWriteTime"]) < datetime.fromisoformat(after)
 
 
+@pytest.mark.full
 def test_retention_needs_both_clocks_and_leaves_the_minimum(tmp_path, monkeypatch):
     """Fault: one start with a clock a year ahead deleted the backups of the last days."""
     members, own = Clock(tmp_path, "members"), Clock(tmp_path, "agent")
@@ -134,6 +135,7 @@ def test_the_history_after_a_recovery_is_not_appended_to_the_lost_one(zoo, tmp_p
     assert restored(tmp_path) == digest
 
 
+@pytest.mark.full
 def test_the_status_gives_up_what_is_deleted(single, tmp_path):
     """Faults: it promised the times of a deleted backup. In an emptied store, the agent wrote pieces without a snapshot."""
     for name in "abc":

@@ -54,6 +54,7 @@ def test_it_renders_as_it_did(case):
     assert rendered == kept.read_text(), "if it should be so: CHART_SNAPSHOTS=write, and look at the difference"
 
 
+@pytest.mark.full
 def test_the_definition_is_part_of_the_release_and_outlives_it():
     """An upgrade brings the new definition; to delete it would be to delete every ensemble."""
     rendered = [found for found in objects() if found["kind"] == "CustomResourceDefinition"]
@@ -124,6 +125,7 @@ def test_several_replicas_without_a_lease_are_refused():
     assert run.returncode != 0 and "leaderElection" in run.stderr, run.stderr
 
 
+@pytest.mark.full
 def test_no_argument_is_empty_with_the_values_of_the_first_release():
     """Fault: after `helm upgrade --reuse-values`, the operator got `--max-concurrent-rollouts=` and did not start."""
     (deployment,) = (found for found in objects("--set", "maxConcurrentRollouts=null,metrics.authentication=null") if found["kind"] == "Deployment")

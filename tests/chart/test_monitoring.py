@@ -10,6 +10,7 @@ import pytest
 import yaml
 from zkharness import servers, tools
 from zkharness.ports import free_port
+from zkharness.variants import slow
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
@@ -42,9 +43,16 @@ def metrics(query):
     return {word for word in words if word not in ("and", "or", "unless", "bool", "offset")}
 
 
-def test_each_alert_fires_when_it_should_and_not_before():
+@pytest.mark.parametrize("takes_hours", (False, slow(True)))
+def test_each_alert_fires_when_it_should_and_not_before(tmp_path, takes_hours):
+    """promtool evaluates all rules for each minute of a case."""
     promtool("check", "rules", FILES / "alerts.yaml")
-    promtool("test", "rules", HERE / "alerts.test.yaml")
+    cases = yaml.safe_load((HERE / "alerts.test.yaml").read_text())
+    hours = re.compile(r"\d+h|\d{3}m|[6-9]\dm")
+    cases["tests"] = [test for test in cases["tests"] if any(hours.fullmatch(step["eval_time"]) for step in test["alert_rule_test"]) == takes_hours]
+    assert cases["tests"]
+    (tmp_path / "cases.yaml").write_text(yaml.safe_dump(cases | {"rule_files": [str(FILES / "alerts.yaml")]}))
+    promtool("test", "rules", tmp_path / "cases.yaml")
 
 
 def test_each_alert_is_seen_firing_and_silent():

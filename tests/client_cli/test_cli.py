@@ -210,12 +210,14 @@ def test_watches_give_the_same_events(addresses):
 
 
 @pytest.mark.parametrize("words", [["ls", "/"], ["get", "/none"], ["nonsense"], ["ls", "-z", "/"], ["set", "/"], ["create", "/a", "b c"]], ids=" ".join)
+@pytest.mark.full
 def test_one_command_exits_with_the_same_code(addresses, words):
     expected, found = run([*upstream(addresses[0]), *words]), run([*ours(addresses[1]), *words])
     assert (found.returncode, shown(found.stdout)) == (expected.returncode, shown(expected.stdout))
 
 
 @pytest.mark.parametrize("script", ("get /nope\nquit\n", "nonsense\nquit\n", "get /nope\nls /\nquit\n"))
+@pytest.mark.full
 def test_a_script_exits_with_the_same_code(addresses, script):
     """Fault: `quit` made the exit code 0."""
     assert run(ours(addresses[1]), script).returncode == run(upstream(addresses[0]), script).returncode

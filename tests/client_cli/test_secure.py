@@ -65,6 +65,7 @@ def test_a_configuration_file_makes_both_shells_speak_tls(tmp_path, secure_port,
     assert found.returncode == expected.returncode == 0
 
 
+@pytest.mark.full
 def test_properties_do_the_same_on_the_command_line_and_in_the_environment(secure_port, properties):
     shell = ours(f"localhost:{secure_port}")
     assert "x509: CN=client,O=Zoo" in run([*shell, *defined(properties)], "whoami\n").stdout
@@ -76,6 +77,7 @@ def listed(address, properties):
     return done.returncode, done.stderr
 
 
+@pytest.mark.full
 def test_why_there_is_no_connection_is_told(tmp_path, secure_port, properties):
     address = f"localhost:{secure_port}"
     stranger = Authority(tmp_path).trust.settings("zookeeper.ssl.trustStore", "p12")

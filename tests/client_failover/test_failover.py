@@ -46,6 +46,7 @@ def test_no_write_is_lost_or_doubled_when_leaders_are_killed(make_ensemble):
     run_through(ensemble, kill_and_restart)
 
 
+@pytest.mark.full
 def test_no_write_is_lost_or_doubled_when_leaders_are_stopped_and_the_stop_is_clean(make_ensemble):
     def stop_and_restart(leader):
         code = leader.stop()

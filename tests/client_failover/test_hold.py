@@ -14,7 +14,6 @@ from zkharness.clients import assert_no_digest_mismatch, client
 from zkharness.disks import HANGS, hanging_disk
 from zkharness.ports import free_port
 from zkharness.servers import JAVA, OURS, member_facts, server_binary, wait_until
-from zkharness.variants import slow
 from zkharness.writers import PAUSE_S
 
 # A hold lasts 8 s with these, so that a busy machine finds a leader in time.
@@ -97,7 +96,8 @@ def test_the_clients_of_followers_outlive_the_leader(make_ensemble, number):
         wait_until(lambda: "leader" in {member.mode() for member in followers}, 30, "another leader, before syncLimit")
 
 
-@pytest.mark.parametrize("role", ["leader", slow("follower")])
+@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.full
 def test_a_member_whose_disk_hangs_sends_its_clients_away_until_the_disk_works(make_ensemble, tmp_path, monkeypatch, role):
     monkeypatch.setenv("LD_PRELOAD", hanging_disk(tmp_path))
     ensemble = make_ensemble([OURS] * 3, PATIENT | {"syncLimit": 10})
@@ -129,6 +129,7 @@ def test_with_holding_off_a_handover_closes_connections(make_ensemble):
         wait_until(lambda: states == ["SUSPENDED", "CONNECTED"], 30, "the client reconnects")
 
 
+@pytest.mark.full
 def test_connections_are_held_when_a_java_member_takes_over(make_ensemble):
     ensemble = make_ensemble([JAVA, OURS, OURS], PATIENT)
     for member in ensemble.members[1:]:

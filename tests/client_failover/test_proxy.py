@@ -135,6 +135,7 @@ def test_a_client_connects_again_if_a_move_would_change_its_password_or_its_time
         assert any("cannot move here" in member.log.read_text() for member in ensemble.members)
 
 
+@pytest.mark.full
 def test_a_farewell_does_not_overtake_the_reply_to_a_read(make_ensemble, tmp_path):
     """Fault: the proxy repeated a `setWatches` whose reply had waited for a slow client, and the client got its events twice."""
     ensemble = make_ensemble([OURS] * 3, PATIENT).start()
@@ -155,6 +156,7 @@ def test_a_farewell_does_not_overtake_the_reply_to_a_read(make_ensemble, tmp_pat
         assert 0 < len(slow.events) == len({event.path for event in slow.events})
 
 
+@pytest.mark.full
 def test_a_connection_with_many_watches_outlives_the_restart_of_a_standalone_server(tmp_path):
     member = Member(tmp_path, OURS, settings=PATIENT).start()
     with Proxy(tmp_path, member.address) as proxy, connect(proxy) as watcher:
@@ -173,6 +175,7 @@ def test_a_connection_with_many_watches_outlives_the_restart_of_a_standalone_ser
     member.stop()
 
 
+@pytest.mark.full
 def test_a_java_server_serves_through_the_proxy(tmp_path):
     member = Member(tmp_path, JAVA).start()
     with Proxy(tmp_path, f"127.0.0.1:{free_port()}, {member.address}") as proxy, client(proxy.address, auth_data=[("digest", "a:b")]) as zk:

@@ -56,5 +56,6 @@ def test_watches(classes, quick_containers, case):
 
 
 @pytest.mark.parametrize("case", java.cases("RecipeCases"))
+@pytest.mark.full
 def test_curator_recipes(classes, ensemble, case):
     assert_passed(outcomes("RecipeCases", classes, ensemble.hosts), case)

@@ -9,6 +9,7 @@ from zkharness import certificates, java, servers
 from zkharness.certificates import KINDS
 from zkharness.clients import client
 from zkharness.ports import free_port
+from zkharness.variants import slow
 
 RUN_TIMEOUT_S = 280
 
@@ -41,7 +42,7 @@ def secure_client(address, authority, store):
     return client(address, **certificates.options(authority, store))
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", [kind if kind == "p12" else slow(kind) for kind in KINDS])
 def test_kazoo_is_who_its_certificate_says(secured, authority, client_store, kind):
     address = secured(kind)
     with secure_client(address, authority, client_store) as zk:

@@ -111,6 +111,7 @@ def test_the_pods_of_bitnamis_chart_form_an_ensemble_with_logins_tls_and_metrics
     assert "[a, zookeeper]" in pod("zoo3").until(cli("ls /", "localhost:2182", login="bob")), "a restart takes the new password"
 
 
+@pytest.mark.full
 def test_a_single_server_of_bitnami_with_tls_has_no_plain_port(engine, secrets):
     stores = bitnami_stores("CLIENT") | {"ZOO_TLS_CLIENT_KEYSTORE_FILE": "/secrets/zoo.p12"}
     one = Container(engine, mounts=secrets, user="0:0", ZOO_4LW_COMMANDS_WHITELIST="ruok", **stores)
@@ -118,6 +119,7 @@ def test_a_single_server_of_bitnami_with_tls_has_no_plain_port(engine, secrets):
     assert one.until(cli("ls /", "localhost:3181", tls=True)) and one.exec("nc -z localhost 2181") is None
 
 
+@pytest.mark.full
 def test_confluents_variables_form_an_ensemble_with_logins_and_tls(engine, secrets):
     stores = {"KEYSTORE_LOCATION": "/secrets/zoo.jks", "KEYSTORE_PASSWORD": PASSWORD, "TRUSTSTORE_LOCATION": "/secrets/trust.p12", "TRUSTSTORE_PASSWORD": PASSWORD}
     variables = {f"ZOOKEEPER_SSL_{side}{name}": value for side in ("", "QUORUM_") for name, value in stores.items()} | {
@@ -227,6 +229,7 @@ def test_a_server_of_confluent_that_never_got_a_write_starts_with_its_volumes(en
     assert "[zookeeper]" in serves(engine, mounts=mounts)
 
 
+@pytest.mark.full
 def test_confluents_log_volume_is_not_ignored_after_a_start_without_it(engine):
     mounts = engine.volumes("zoo1", *CONFLUENT)
     data, log = mounts.values()
@@ -238,6 +241,7 @@ def test_confluents_log_volume_is_not_ignored_after_a_start_without_it(engine):
     assert "kept" in serves(engine, mounts=mounts)
 
 
+@pytest.mark.full
 def test_the_id_of_the_official_image_decides_against_other_variables(engine, tmp_path):
     config = tmp_path / "zoo.cfg"
     config.write_text("dataDir=/data\nclientPort=2181\n")
@@ -250,6 +254,7 @@ def test_the_id_of_the_official_image_decides_against_other_variables(engine, tm
         kill(one)
 
 
+@pytest.mark.full
 def test_data_in_the_official_volume_keeps_the_image_that_wrote_it(engine):
     official, confluent = engine.volumes("official", "/data", "/datalog"), engine.volumes("confluent", "/data", "/datalog")
     write_data(engine, *official.values())
@@ -279,6 +284,7 @@ def test_an_empty_volume_that_the_server_does_not_use_is_named(engine):
         assert f"not the volume of {path}" in serves(engine, mounts=engine.volumes("zoo1", path), ZOO_MY_ID="1")
 
 
+@pytest.mark.full
 def test_the_remedy_of_a_refused_login_works(engine, secrets):
     variables = LOGIN | {"ZOO_MY_ID": "1", "ALLOW_ANONYMOUS_LOGIN": "no"}
     message = refusal(Container(engine, **variables))

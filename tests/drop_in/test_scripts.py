@@ -61,6 +61,7 @@ def test_a_server_is_started_asked_restarted_and_stopped(home):
     assert "zk-server start --config /other/z.cfg >> " in home.run("zkServer.sh", "print-cmd", "/other/z.cfg")
 
 
+@pytest.mark.full
 def test_restart_replaces_a_java_server_and_stop_spares_a_stranger(home, tmp_path):
     java = Member(tmp_path, JAVA, port=home.port).start()
     home.run("zkCli.sh", "-server", home.address, "create", "/a", "by-java")
@@ -93,6 +94,7 @@ def test_a_failed_start_shows_the_cause(home):
     assert "java.env:1: the file has a byte order mark" in home.run("zkServer.sh", "start", code=1)
 
 
+@pytest.mark.full
 def test_the_files_with_flags_count_in_upstreams_order(home, tmp_path):
     module = "org.apache.zookeeper.server.auth.DigestLoginModule required"
     (tmp_path / "jaas").write_text(f'Server {{ {module} user_bob="${{secret}}"; }};\nClient {{ {module} username="bob" password="pw"; }};')
@@ -107,6 +109,7 @@ def test_the_files_with_flags_count_in_upstreams_order(home, tmp_path):
         assert zk.create("/large", bytes(2_000_000)) == "/large"
 
 
+@pytest.mark.full
 def test_status_needs_neither_myid_nor_secrets(home):
     """A monitoring user may not read them."""
     home.start()
@@ -129,6 +132,7 @@ def test_status_uses_tls_if_there_is_no_plain_port(home, tmp_path):
     assert "Mode: standalone" in home.run("zkServer.sh", "status", CLIENT_JVMFLAGS=" ".join(f"-Dzookeeper.{line}" for line in lines))
 
 
+@pytest.mark.full
 def test_initialize_deletes_data_only_by_force_and_never_under_a_server(home):
     assert "zkServer-initialize.sh" in home.run("zkServer.sh", "start", code=1, ZOO_DATADIR_AUTOCREATE_DISABLE="1")
     home.run("zkServer-initialize.sh", "--myid=7")

@@ -123,6 +123,7 @@ def audited(member):
     return [same(line) for line in AUDITED.findall(member.log.read_text(errors="replace"))]
 
 
+@pytest.mark.full
 def test_the_audit_log_says_the_same(pair):
     for member in pair:
         connection = history(member)

@@ -41,6 +41,7 @@ def named(ensemble: Ensemble, name: str) -> Ensemble:
     return ensemble
 
 
+@pytest.mark.full
 def test_java_members_and_ours_reach_each_other_by_names_with_both_families(make_ensemble: Callable[..., Ensemble]) -> None:
     ensemble = named(make_ensemble([OURS, OURS, JAVA]), "both")
     ensemble[1].launch()

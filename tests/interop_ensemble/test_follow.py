@@ -16,6 +16,7 @@ def server_lines(member):
     return [line for line in member.config.read_text().splitlines() if line.startswith("server.")]
 
 
+@pytest.mark.full
 def test_it_finds_a_late_leader_at_once_and_ignores_logged_reconfigurations(make_ensemble, tmp_path):
     old = make_ensemble([JAVA] * 2, {"reconfigEnabled": "true", "skipACL": "yes"})
     lines = [f"{line};{member.address}" for line, member in zip(server_lines(old[1]), old.members, strict=True)]

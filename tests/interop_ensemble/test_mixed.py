@@ -81,7 +81,7 @@ def lead_with(ensemble, sid):
 MIXES = {
     "two-of-ours-java-leads": [OURS, OURS, JAVA],
     "one-of-ours-java-leads": slow([OURS, JAVA, JAVA]),
-    "two-of-ours-leads": [JAVA, OURS, OURS],
+    "two-of-ours-leads": slow([JAVA, OURS, OURS]),
     "one-of-ours-leads": slow([JAVA, JAVA, OURS]),
 }
 
@@ -144,7 +144,8 @@ def begin_again_without_the_first(ensemble):
 
 
 @pytest.mark.skipif(OURS == JAVA, reason="the Java server serves a mixture of both histories")
-@pytest.mark.parametrize("count", (2, slow(80)), ids=("shorter", "longer"))
+@pytest.mark.parametrize("count", (2, 80), ids=("shorter", "longer"))
+@pytest.mark.full
 def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, count):
     ensemble = make_ensemble([OURS, JAVA, JAVA])
     ensemble.start()
@@ -161,6 +162,7 @@ def test_a_member_keeps_a_history_that_its_java_leader_never_had(make_ensemble, 
     finish(ensemble, copies=(1, 0, 0))
 
 
+@pytest.mark.full
 def test_a_member_that_doubts_a_java_leader_counts_for_its_quorum(make_ensemble):
     ensemble = make_ensemble([JAVA, OURS, OURS])
     ensemble.start()
@@ -211,6 +213,7 @@ def test_an_ephemeral_node_goes_when_its_session_at_another_implementation_expir
         ensemble.stop()
 
 
+@pytest.mark.full
 def test_a_watch_at_one_implementation_fires_for_a_write_at_the_other(make_ensemble):
     ensemble = make_ensemble([OURS, JAVA, JAVA])
     ensemble.start()

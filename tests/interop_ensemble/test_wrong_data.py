@@ -65,6 +65,7 @@ def test_a_wrong_member_and_one_that_lags_wait_for_the_intact_one(make_ensemble)
     assert set_aside(ensemble) == [0, 0, 1]
 
 
+@pytest.mark.full
 def test_two_wrong_logs_repair_a_member_that_lags(make_ensemble):
     """Each write has one intact copy. Fault: no member served, and a person could choose only wrong data."""
     ensemble = written(make_ensemble, lagging=[1])

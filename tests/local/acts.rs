@@ -11,6 +11,7 @@ const LONG: Duration = Duration::from_secs(180);
 const ANNOTATIONS: &str = "  annotations:\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_member_takes_part_in_nothing_while_the_file_says_so() {
     let base = base_port();
     let mut local = Local::start(THREE, base, &[]);
@@ -32,6 +33,7 @@ fn a_member_takes_part_in_nothing_while_the_file_says_so() {
 /// Two of three members lose their data: they must never elect each other, and the third one's copy is given to them when a
 /// person says so.
 #[test]
+#[ignore = "slow"]
 fn a_lost_majority_waits_for_a_person_and_goes_on_from_the_copy_that_is_left() {
     let base = base_port();
     let mut local = Local::start(THREE, base, &[]);
@@ -90,6 +92,7 @@ fn two_damaged_members_take_over_the_data_of_the_third() {
 
 /// Fault: such a member ended with exit code 3 and was started again for ever, and a dead process can be told nothing.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_cannot_use_its_data_takes_over_the_leaders() {
     let base = base_port();
     let mut local = Local::start(THREE, base, &[]);

@@ -153,6 +153,7 @@ fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
 /// Fault: the member with the highest number won the election, and the sound members took its snapshot. No quorum outvotes it
 /// here, so it keeps its history.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_lacks_a_write_heals_from_the_only_other_one_that_takes_part() {
     let mut damaged = Damaged::start(3);
     let data = damaged.data(3);

@@ -24,6 +24,7 @@ fn the_quick_start_serves_and_an_edit_restarts_members_one_by_one_with_the_leade
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_limit_reaches_the_members_without_a_restart_and_outlasts_a_crash() {
     let base = base_port();
     let mut local = Local::start(THREE, base, &[]);
@@ -44,6 +45,7 @@ fn a_limit_reaches_the_members_without_a_restart_and_outlasts_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn observers_serve_and_a_supervised_rollout_waits_before_the_leader() {
     let base = base_port();
     let text = include_str!("../../examples/with-observers.yaml");

@@ -8,6 +8,7 @@ use crate::support::{Local, THREE, alive, base_port};
 const LONG: Duration = Duration::from_secs(180);
 
 #[test]
+#[ignore = "slow"]
 fn one_grows_to_five_and_shrinks_to_three_while_clients_write_and_no_acknowledged_write_is_lost() {
     let base = base_port();
     let ports = [base, base + 1, base + 2, base + 3, base + 4];

@@ -88,6 +88,7 @@ fn starve(fake: &mut Fake, victims: u64, tick: u32) {
 
 /// Fault: members that were killed soon after each election never got the higher limit.
 #[test]
+#[ignore = "slow"]
 fn a_higher_limit_reaches_members_that_are_full_or_are_killed_again_and_again() {
     for (victims, hold) in [(0, None), (1, Some(Hold::Unhealthy)), (2, None), (3, None)] {
         let mut fake = limited();

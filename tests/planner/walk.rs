@@ -14,7 +14,7 @@ use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
-pub(crate) const SEEDS: u64 = 16;
+pub(crate) const SEEDS: u64 = 10;
 /// A walk that each run plays beside those.
 pub(crate) const SILENT_LEADER: u64 = 909;
 

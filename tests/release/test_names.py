@@ -62,6 +62,7 @@ def test_a_wrong_registry_is_named(text):
 
 
 @pytest.mark.parametrize(("text", "name"), [("localhost:5001", "localhost:5001"), (" oci://example.com/a/b-c/", "example.com/a/b-c")])
+@pytest.mark.full
 def test_chart_and_manifest_name_the_registry_and_the_tag(tmp_path, monkeypatch, text, name):
     # `make test` may have another Helm than the one that packs a release.
     monkeypatch.setenv("PATH", str(Path(tools.helm()).parent), prepend=":")

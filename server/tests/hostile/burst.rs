@@ -46,6 +46,7 @@ fn writes() -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_write_of_a_burst_is_answered_and_the_leader_stays() {
     let _turn = crate::turn();
     let dir = tempfile::tempdir().expect("directory");

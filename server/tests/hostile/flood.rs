@@ -104,6 +104,7 @@ fn nuisance(port: u16, bytes: &[u8]) -> io::Result<Option<TcpStream>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thousands_of_hostile_connections_do_not_stop_the_service_for_others() {
     let _turn = crate::turn();
     let connections = raise_limit();

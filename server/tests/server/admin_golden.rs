@@ -199,6 +199,7 @@ fn a_standalone_server_answers_in_the_shapes_of_upstream() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_follower_and_observer_answer_in_the_shapes_of_upstream() {
     let dir = tempfile::tempdir().expect("directory");
     // The clients send no pings. On a busy machine, the first one is idle for longer than the default of 10 s.

@@ -49,6 +49,7 @@ fn serves(member: &mut Member) -> Option<bool> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_serves_or_names_the_file_whatever_is_in_it() {
     let dir = tempfile::tempdir().expect("directory");
     let extra = format!(

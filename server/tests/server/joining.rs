@@ -155,6 +155,7 @@ fn a_member_keeps_its_history_when_the_majority_has_gone_back_to_older_files() {
 
 /// Fault: ephemeral nodes changed the parent, so the leader's tree looked like a later state, and no copy was made.
 #[test]
+#[ignore = "slow"]
 fn locks_do_not_hide_that_the_majority_has_gone_back_to_older_files() {
     // With the small window, the leader no longer has the end of its older files in memory.
     for settings in ["", "commitLogCount=500\nsnapshotSizeFactor=0"] {
@@ -185,6 +186,7 @@ fn locks_do_not_hide_that_the_majority_has_gone_back_to_older_files() {
 
 /// Fault: members 2 and 3 asked for a snapshot and did not count for an epoch, so no leader was ever established.
 #[test]
+#[ignore = "slow"]
 fn members_that_doubt_a_leader_still_form_a_quorum() {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = Ensemble::below(dir.path(), 3);

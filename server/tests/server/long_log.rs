@@ -55,6 +55,7 @@ fn a_standalone_server_starts_from_a_long_log_in_the_memory_of_a_short_one() {
 
 /// After a kill, a member does not know how much of its log is committed.
 #[test]
+#[ignore = "slow"]
 fn a_killed_member_starts_from_a_long_log_in_the_memory_of_a_short_one() {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), SETTINGS);

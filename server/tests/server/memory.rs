@@ -160,6 +160,7 @@ fn the_smallest_voter_sets_the_limit_also_while_it_is_down() {
 
 /// Fault: a follower that stood still made its leader hold 512 MiB for it.
 #[test]
+#[ignore = "slow"]
 fn a_follower_that_stands_still_costs_its_leader_no_more_than_the_budget() {
     let dir = tempfile::tempdir().expect("directory");
     let settings = format!("{SETTINGS}\nsyncLimit=100\nmemory.limitBytes={}", 128 * MIB);
@@ -250,6 +251,7 @@ fn a_snapshot_that_a_learner_does_not_take_ends_before_memory_does() {
 
 /// Fault: the count credited deleted nodes in full, although the nodes between them kept the allocator's pages.
 #[test]
+#[ignore = "slow"]
 fn large_nodes_after_scattered_deletes_get_no_member_killed() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("directory");
     let mut member = Member::new(dir.path(), SETTINGS);

@@ -130,6 +130,7 @@ fn write(ports: &Mutex<Vec<u16>>, stop: &AtomicBool) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_ensemble_grows_from_one_to_five_and_shrinks_to_another_one_while_clients_write() {
     let mut growing = Growing::new();
     let first = growing.member(1).client_port;

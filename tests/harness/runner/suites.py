@@ -39,7 +39,15 @@ STAGE_OF = {
     # Its tests read one build of the site, which a second worker would replace.
     "tests/docs/test_site.py": "alone",
 }
-ONLY_FULL = ("tests/acceptance/test_suites.py", "tests/applications", "tests/consistency", "tests/overload", "tests/page")
+ONLY_FULL = (
+    "tests/acceptance/test_suites.py",
+    "tests/applications",
+    "tests/consistency",
+    "tests/interop_differential/test_corner_cases.py",
+    "tests/interop_differential/test_throttling.py",
+    "tests/overload",
+    "tests/page",
+)
 
 
 def stage_of(file: str) -> str:

@@ -161,6 +161,7 @@ fn a_znode_takes_the_recorded_bytes_and_the_guard_counts_them() {
 
 /// Fault: the branches held a second copy of long names with a common prefix, and the process passed its memory limit.
 #[test]
+#[ignore = "slow"]
 fn the_guard_counts_long_names() {
     for sizes in [(200, 0), (200, 900), (500, 0), (700, 0), (1_057, 0), (1_500, 0)] {
         assert!(beyond_name_and_data(20_000, sizes, false) > 0);

@@ -204,13 +204,13 @@ fn play(seed: u64) {
 
 #[test]
 fn no_number_ends_a_member_or_keeps_an_ensemble_from_serving() {
-    play_all((0..8).chain(KNOWN));
+    play_all((0..3).chain(KNOWN));
 }
 
 #[test]
 #[ignore = "slow"]
 fn no_number_of_further_seeds_does_so() {
-    play_all(8..200);
+    play_all(3..200);
 }
 
 fn play_all(seeds: impl Iterator<Item = u64>) {
