@@ -7,8 +7,10 @@
 # these tests takes several times longer than running them. The tests of zk-backup contain its model, which needs the optimisation.
 case "$CARGO_PKG_NAME $* " in
 zk-backup\ *) ;;
-*" opt-level="*" --test "*) set -- "$@" -Copt-level=0 -Cdebug-assertions=off -Ccodegen-units=16 ;;
+*" opt-level="*" --test "* | *"/examples/"*) set -- "$@" -Copt-level=0 -Cdebug-assertions=off -Ccodegen-units=16 ;;
 esac
+# With huge pages, the compiler takes a tenth less time.
+export MALLOC_CONF=thp:always,metadata_thp:always
 case "$* " in
 *" --test "* | *"/examples/"*) exec clippy-driver "$@" ;;
 esac

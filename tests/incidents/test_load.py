@@ -43,6 +43,7 @@ def test_top_names_the_client_that_floods_and_its_paths(zoo: Scene) -> None:
     assert (calm["identity"], calm["per_second"]["reads"], calm["watches"]) == ("digest:web", 0, 1)
 
 
+@pytest.mark.full
 def test_over_its_rate_an_application_waits_and_keeps_its_session(zoo: Scene) -> None:
     limit(zoo, "batch", requests_per_second=50)
     with login(zoo.members[1], "batch", timeout=2) as batch, login(zoo.members[1], "web") as web:

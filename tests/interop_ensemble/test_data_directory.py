@@ -79,8 +79,9 @@ def test_a_standalone_data_directory_changes_hands_there_and_back(tmp_path, orde
     back.stop()
 
 
-@pytest.mark.parametrize("method", (slow("gz"), "snappy"))
-@pytest.mark.parametrize("order", ((JAVA, OURS), slow((OURS, JAVA))), ids=("java-then-ours", "ours-then-java"))
+@pytest.mark.parametrize("method", ("gz", "snappy"))
+@pytest.mark.parametrize("order", ((JAVA, OURS), (OURS, JAVA)), ids=("java-then-ours", "ours-then-java"))
+@pytest.mark.full
 def test_compressed_snapshots_are_read_by_the_other(tmp_path, order, method):
     settings = {"snapCount": SNAP_COUNT, "snapshot.compression.method": method}
     first = Member(tmp_path, order[0], settings=settings).start()

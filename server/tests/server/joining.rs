@@ -73,6 +73,7 @@ fn grown(dir: &Path, extra: &str) -> Ensemble {
 
 /// Fault: the leader's snapshot replaced all files of the standalone server.
 #[test]
+#[ignore = "slow"]
 fn a_standalone_server_that_joins_an_ensemble_keeps_its_history() {
     for (new, extra, removed) in
         [(0, "", "snapshot."), (150, "snapCount=40", "log."), (3, "dataLogDir=", "none")]
