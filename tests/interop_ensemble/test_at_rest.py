@@ -3,11 +3,13 @@
 import itertools
 import os
 import re
+import time
 
 import pytest
 from zkharness import servers
 from zkharness.clients import client
-from zkharness.servers import JAVA, OURS, wait_until
+from zkharness.ports import free_port
+from zkharness.servers import JAVA, OURS, member_facts, wait_until
 from zkharness.variants import slow
 
 pytestmark = pytest.mark.skipif(servers.implementation() == JAVA, reason="the Java server does not read its files while it runs")
@@ -25,7 +27,7 @@ def at(file, text):
 PLACES = {
     "log-tail": lambda member: at(numbered(member, "log", 1), b"<last 3>"),
     "log-middle": lambda member: at(numbered(member, "log", 1), b"<first 3>"),
-    "older-log": lambda member: at(numbered(member, "log", 3), b"<first 1>"),
+    "older-log": lambda member: at(numbered(member, "log", 2), b"<first 2>"),
     "newest-snapshot": lambda member: at(numbered(member, "snapshot", 1), b"<first 0>"),
     "older-snapshot": lambda member: at(numbered(member, "snapshot", 2), b"<first 0>"),
     "current-epoch": lambda member: (member.data / "version-2/currentEpoch", 0),
@@ -55,20 +57,35 @@ def reports(member):
     return re.findall(r"(?:scrub:|self-check failed).*", member.log.read_text())
 
 
+def wait_for_a_self_check(admin_port):
+    since = time.monotonic()
+
+    def has_checked():
+        waited_ms = 1000 * (time.monotonic() - since)
+        ago_ms = member_facts("127.0.0.1", admin_port)["self_check"].get("checked_ms_ago")
+        return ago_ms is not None and ago_ms + 1 < waited_ms
+
+    wait_until(has_checked, 30, "a self-check")
+
+
 @pytest.mark.parametrize(("place", "harm"), CELLS)
 def test_a_running_member_names_the_damaged_file(make_ensemble, place, harm):
     """Fault: 20 of these 36 went unseen until a start needed the file."""
     ensemble = make_ensemble([OURS] * 3, SETTINGS)
-    member = ensemble[1]
+    member, admin_port = ensemble[1], free_port()
+    member.config.write_text(member.config.read_text().replace("admin.enableServer=false", f"admin.serverPort={admin_port}"))
     for number in range(4):
         for each in ensemble.members if number else []:
             each.stop()
         ensemble.start()
-        wait_until(lambda number=number: len([*member.data.glob("version-2/snapshot.*")]) >= number, 30, "a snapshot at each start")
+        wait_until(lambda number=number: len([*member.data.glob("version-2/snapshot.*")]) > number, 30, "a snapshot at each start")
         with client(member.address) as zk:
             for name in ("first", "last"):
                 zk.create(f"/{name}-{number}", f"<{name} {number}>".encode().ljust(5000, b"x"))
             zk.sync("/")
+    # A check lists the files after it has published its result, so the second one proves that the first is over.
+    for _ in range(2):
+        wait_for_a_self_check(admin_port)
     assert reports(member) == []
     file, offset = PLACES[place](member)
     HARMS[harm](file, offset)

@@ -91,7 +91,7 @@ impl Scrub {
     }
 }
 
-/// Reports the older files that are lost since `earlier`, and returns the present list. It reads no content.
+/// Reports the files that are lost since `earlier`, and returns the present list. It reads no content.
 pub(super) fn check_fallback(earlier: Fallback, storage: &StorageHandle, status: &StorageStatus) -> Fallback {
     let compare = || Some(earlier.compare(&FileDisk, &storage.claims()?));
     let Some((now, lost)) = compare() else { return earlier };
@@ -99,20 +99,19 @@ pub(super) fn check_fallback(earlier: Fallback, storage: &StorageHandle, status:
     if !lost.is_empty() && compare().is_none_or(|(_, again)| again != lost) {
         return earlier;
     }
-    lost.iter().for_each(|fault| report_older(fault, status));
+    for fault in lost {
+        error!(fault, "scrub: a file that each purge keeps is gone or cut short");
+        status.count_scrub_fault();
+    }
     now
-}
-
-fn report_older(fault: &str, status: &StorageStatus) {
-    error!(fault, "scrub: an older file is damaged; a start does not need it");
-    status.count_scrub_fault();
 }
 
 /// Reports each finding that is not `known`, and returns all. The newest snapshot is intact, so there is nothing to repair.
 fn scrub_older(claims: &Claims, known: &[String], status: &StorageStatus) -> Vec<String> {
     let faults = claims.scrub_older(&SlowDisk);
     for fault in faults.iter().filter(|fault| !known.contains(fault)) {
-        report_older(fault, status);
+        error!(fault, "scrub: an older file is damaged; a start does not need it");
+        status.count_scrub_fault();
     }
     faults
 }

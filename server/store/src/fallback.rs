@@ -1,5 +1,5 @@
-//! The older files that a start needs if it finds the newest snapshot damaged. Only a comparison with an earlier list shows that
-//! one is gone or cut short: a Java server leaves unfinished files too, and users remove old ones before a start.
+//! The files that a start needs, also if it finds the newest snapshot damaged. Only a comparison with an earlier list shows that
+//! an older one is gone or cut short: a Java server leaves unfinished files too, and users remove old ones before a start.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ pub struct Fallback {
 }
 
 impl Fallback {
-    /// Returns the present list, and a text for each older file of this list that is gone or shorter although no purge removes it.
+    /// Returns the present list, and a text for each file of this list that is gone or shorter although no purge removes it.
     /// A finding counts only if the store has the same generation afterwards, which a second call with new claims shows.
     pub fn compare<D: Disk>(&self, disk: &D, claims: &Claims) -> (Self, Vec<String>) {
         let listed = files::list_snapshots(disk, &claims.layout);
@@ -32,17 +32,13 @@ impl Fallback {
         let earlier = if self.generation == claims.generation { self } else { &Self::default() };
         let (snapshots, logs) = (union(snapshots, &earlier.snapshots), union(logs, &earlier.logs));
         let kept = &snapshots[snapshots.len().saturating_sub(MIN_RETAIN)..];
-        let (Some(oldest), Some((newest, older))) = (kept.first(), kept.split_last()) else {
-            return (Self::default(), Vec::new());
-        };
+        let Some(oldest) = kept.first() else { return (Self::default(), Vec::new()) };
         let logs = needed_after(&logs, oldest.zxid);
-        let older_logs = &logs[..logs.len() - needed_after(logs, newest.zxid).len()];
         let closed = &logs[..logs.len().saturating_sub(1)];
         let length = |named: &Named| disk.open(&named.path, false).and_then(|mut file| file.size());
         let (mut lengths, mut lost) = (BTreeMap::new(), Vec::new());
         for named in kept.iter().chain(closed) {
             let before = earlier.lengths.get(&named.path).copied();
-            let before = before.filter(|_| older.contains(named) || older_logs.contains(named));
             let (now, file) = (length(named), named.path.display());
             lost.extend(before.and_then(|before| match &now {
                 Ok(now) => (*now < before).then(|| format!("{file} had {before} bytes, and has {now}")),

@@ -97,6 +97,8 @@ fn damage_to_older_files_to_the_record_and_to_the_members_is_reported() {
         client.set("/first", b"data").expect("set");
         named(&data, "snapshot.").len() > 4
     });
+    let count = |text| member.log().matches(text).count();
+    eventually("no snapshot is in flight", || count("snapshot started") == count("snapshot written"));
     assert!(!member.log().contains("scrub:"), "{}", member.log());
     let older = |kind, back| named(&data, kind).into_iter().nth_back(back).expect("an older file");
     let members = named(&dir.path().join("1"), "zoo.cfg.dynamic.").pop().expect("a file of members");

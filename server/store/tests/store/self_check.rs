@@ -139,7 +139,8 @@ fn five_snapshots() -> (MemDisk, Store<MemDisk>) {
 #[test]
 fn an_older_file_that_is_gone_or_cut_is_named_once_if_a_purge_would_keep_it() {
     let harms: [fn(&MemDisk, &str); 2] = [remove, |disk, name| write(disk, name, &read(disk, name)[..40])];
-    let kept = ["snapshot.100000006", "snapshot.100000008", "log.100000005", "log.100000007"];
+    let kept =
+        ["snapshot.100000006", "snapshot.100000008", "log.100000005", "log.100000007", "log.100000009"];
     for name in kept.into_iter().chain(["snapshot.100000004", "log.100000003"]) {
         for harm in harms {
             let (disk, store) = five_snapshots();
