@@ -9,7 +9,7 @@ case "$CARGO_PKG_NAME $* " in
 zk-backup\ *) ;;
 *" opt-level="*" --test "* | *"/examples/"*) set -- "$@" -Copt-level=0 -Cdebug-assertions=off -Ccodegen-units=16 ;;
 esac
-# With huge pages, the compiler takes a tenth less time.
+# With huge pages, the compiler takes up to a tenth less time.
 export MALLOC_CONF=thp:always,metadata_thp:always
 case "$* " in
 *" --test "* | *"/examples/"*) exec clippy-driver "$@" ;;

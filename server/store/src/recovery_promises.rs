@@ -208,7 +208,9 @@ impl<D: Disk> Store<D> {
         promises.durable = promises.durable.max(seen.unwrap_or_default());
         promises.stage = Stage::Owing;
         let diverged = self.diverged || promises.diverged;
-        let promised = (promises.current, promises.durable);
+        // A short copy may lack a part of the history with which its epoch began. With that epoch it would outrank a member that has it.
+        let shown = short_copy.map_or(promises.current, |seen| seen.epoch().max(Epoch::new(1)));
+        let promised = (promises.current.min(shown), promises.durable);
         let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
         Some((Damage { claim, fence, diverged, is_short_copy: short_copy.is_some() }, Some(promises)))
     }
