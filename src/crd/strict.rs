@@ -35,7 +35,7 @@ pub enum ReadError {
 /// All errors of the resource, each with the path of its field.
 pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     // The YAML parser refuses a duplicate key. The JSON types would keep the last value.
-    let mut value: Value = serde_yaml::from_str_with_options(text, core_schema())?;
+    let mut value = document(text)?;
     let kind = format!("{} and {}", value["apiVersion"], value["kind"]);
     if kind != r#""zkensemble.dev/v1alpha1" and "ZkEnsemble""# {
         return Err(ReadError::OtherKind(kind));
@@ -57,6 +57,19 @@ pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     })?;
     let found = validate(&ensemble);
     if found.is_empty() { Ok(ensemble) } else { Err(ReadError::Invalid(found)) }
+}
+
+/// Reads any type from YAML and checks nothing else. Tests use it for their samples: serde compiles the YAML parser again for
+/// each type that it reads directly, and that takes longer than the tests.
+///
+/// # Errors
+/// The text is not YAML, or does not fit the type.
+pub fn sample<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
+    serde_json::from_value(document(text).map_err(serde::de::Error::custom)?)
+}
+
+fn document(text: &str) -> Result<Value, serde_yaml::Error> {
+    serde_yaml::from_str_with_options(text, core_schema())
 }
 
 /// Words and numbers have the types of YAML 1.2: `on` is a text, and so is `0755`.

@@ -122,7 +122,7 @@ mod tests {
         let text = format!(
             "{{ metadata: {{}}, spec: {spec}, status: {{ members: [{{ name: zoo-0 }}, {{ name: zoo-1 }}] }} }}"
         );
-        serde_yaml::from_str(&text).expect("an ensemble")
+        zk_crd::strict::sample(&text).expect("an ensemble")
     }
 
     /// Fault: with a separate volume for logs, the check read no log and found no problem.

@@ -202,7 +202,7 @@ mod tests {
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo, annotations: {{ {annotations} }} }}, spec: {{}},
                 status: {{ members: [{{ id: 1, name: zoo-0 }}, {{ id: 2, name: zoo-1 }}, {{ id: 101, name: zoo-observer-0 }}], {status} }} }}"
         );
-        serde_yaml::from_str(&text).expect("an ensemble")
+        zk_crd::strict::sample(&text).expect("an ensemble")
     }
 
     fn words(line: &str) -> Vec<String> {

@@ -84,7 +84,7 @@ mod tests {
                 conditions: [{{ type: Available, status: '{available}', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z }}],
                 members: [{{ id: 1, name: zoo-0 }}, {{ id: 2, name: zoo-1, zxid: '0x300000007' }}] }} }}"
         );
-        serde_yaml::from_str(&text).expect("an ensemble")
+        zk_crd::strict::sample(&text).expect("an ensemble")
     }
 
     fn args(typed: &str) -> RecoverArgs {

@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn an_ensemble_is_told_in_a_sentence_what_is_wrong_and_a_table() {
-        let zoo = serde_yaml::from_str(
+        let zoo = zk_crd::strict::sample(
             "{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: { name: zoo, namespace: prod }, spec: {}, status: {
                 synced: 2, leader: zoo-2, version: 0.1.0, disk: 41%, memory: 7%, rollout: { phase: Complete, lastStep: restart member 3 },
                 conditions: [

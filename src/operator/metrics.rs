@@ -492,7 +492,7 @@ mod tests {
             ..MemberFacts::default()
         };
         Finding {
-            ensemble: serde_yaml::from_str(text).expect("an ensemble"),
+            ensemble: zk_crd::strict::sample(text).expect("an ensemble"),
             facts: vec![(MemberId(1), Some(facts)), (MemberId(2), None)],
             steps: vec!["restart"],
             again: Duration::ZERO,

@@ -178,7 +178,7 @@ mod tests {
         let text = format!(
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo, namespace: prod }}, spec: {{}}, status: {status} }}"
         );
-        serde_yaml::from_str(&text).expect("an ensemble")
+        zk_crd::strict::sample(&text).expect("an ensemble")
     }
 
     fn condition(kind: &str, status: &str, message: &str) -> String {

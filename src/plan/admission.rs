@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_quota_gets_back_what_the_old_pod_has() {
-        let old: Pod = serde_yaml::from_str(
+        let old: Pod = zk_crd::strict::sample(
             "{ metadata: {}, spec: {
                initContainers: [{ name: side, restartPolicy: Always, resources: { limits: { memory: 56Mi } } }],
                containers: [{ name: zookeeper, resources: { limits: { memory: 200Mi }, requests: { cpu: 100m } } }] } }",
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn a_quota_gets_back_what_the_old_claim_has() {
         let old =
-            serde_yaml::from_str("{ metadata: {}, spec: { resources: { requests: { storage: 1Gi } } } }");
+            zk_crd::strict::sample("{ metadata: {}, spec: { resources: { requests: { storage: 1Gi } } } }");
         let old: PersistentVolumeClaim = old.expect("a claim");
         for (limit, fits) in [("3Gi", true), ("2Gi", false)] {
             let figures = |count, size| format!("persistentvolumeclaims={count},requests.storage={size}");

@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn selectors_affinity_and_taints_decide_which_nodes_count() {
-        let nodes: Vec<Node> = serde_yaml::from_str(
+        let nodes: Vec<Node> = zk_crd::strict::sample(
             "[{ metadata: { name: a, labels: { topology.kubernetes.io/zone: x, pool: zk } } },
               { metadata: { name: b, labels: { topology.kubernetes.io/zone: z } } },
               { metadata: { name: c, labels: { pool: zk } }, spec: { taints: [{ key: for, value: zk, effect: NoSchedule }] } }]",
@@ -79,7 +79,7 @@ mod tests {
             ("tolerations: [{ operator: Exists }]", 2, 2),
             (&affinity, 1, 1),
         ] {
-            let template = serde_yaml::from_str(&format!("{{ {template} }}")).expect("a template");
+            let template = zk_crd::strict::sample(&format!("{{ {template} }}")).expect("a template");
             assert_eq!(
                 room(&template, nodes.iter(), &["a"].into()),
                 Room { spare_nodes, zones },

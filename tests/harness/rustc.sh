@@ -4,9 +4,9 @@
 # Clippy compiles the test programs and the examples. Together they contain all code, so the lints need no pass of their own.
 #
 # Test programs are not optimised, but they link the optimised libraries. Cargo gives a package and its tests one profile, and optimising
-# these tests takes several times longer than running them. The tests of zk-backup contain its model, which needs the optimisation.
-case "$CARGO_PKG_NAME $* " in
-zk-backup\ *) ;;
+# these tests takes several times longer than running them. Only the long sweep of the model of backups is worth it.
+case "$CARGO_PKG_NAME ${ZK_TEST_LEVEL:-} $* " in
+"zk-backup full "*) ;;
 *" opt-level="*" --test "* | *"/examples/"*) set -- "$@" -Copt-level=0 -Cdebug-assertions=off -Ccodegen-units=16 ;;
 esac
 # With huge pages, the compiler takes up to a tenth less time.

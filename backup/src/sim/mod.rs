@@ -13,6 +13,9 @@ mod world;
 use self::run::Run;
 use crate::mutants::{ACTIVE, Mutant};
 
+// `tests/harness/rustc.sh` optimises these tests only for the full level. This makes cargo compile them again when the level changes.
+const _: Option<&str> = option_env!("ZK_TEST_LEVEL");
+
 fn number(name: &str, default: u64) -> u64 {
     std::env::var_os(name).and_then(|text| text.to_str()?.parse().ok()).unwrap_or(default)
 }
@@ -36,21 +39,22 @@ fn every_restore_is_true_and_every_promise_is_kept() {
 
 #[test]
 fn the_oracle_finds_each_mutant() {
-    for (mutant, symptom) in [
-        (Mutant::SecondAgentHidesWrites, "a restore of all lacks"),
-        (Mutant::AgentClockDatesSnapshots, "is wrong"),
-        (Mutant::LostManifestHidesBackup, "a restore of all lacks"),
-        (Mutant::OtherHistoryIsAppended, "was promised, and is refused"),
-        (Mutant::RangeIsUnchecked, "was promised, and is refused"),
-        (Mutant::RetentionKeepsNoMinimum, "retention left"),
-        (Mutant::EndIsUnproven, "a restore of all lacks"),
+    // The search begins with the seed that found the mutant last.
+    for (mutant, first, symptom) in [
+        (Mutant::SecondAgentHidesWrites, 3, "a restore of all lacks"),
+        (Mutant::AgentClockDatesSnapshots, 0, "is wrong"),
+        (Mutant::LostManifestHidesBackup, 11, "a restore of all lacks"),
+        (Mutant::OtherHistoryIsAppended, 44, "was promised, and is refused"),
+        (Mutant::RangeIsUnchecked, 25, "was promised, and is refused"),
+        (Mutant::RetentionKeepsNoMinimum, 28, "retention left"),
+        (Mutant::EndIsUnproven, 18, "a restore of all lacks"),
     ] {
         let fails = |seed: u64, mutant: Option<Mutant>| {
             ACTIVE.set(mutant);
             Run::new(seed).play().err()
         };
         let shows = |seed: &u64| fails(*seed, Some(mutant)).is_some_and(|why| why.contains(symptom));
-        let found = (0..1000).find(|seed| shows(seed) && fails(*seed, None).is_none());
+        let found = (first..first + 1000).find(|seed| shows(seed) && fails(*seed, None).is_none());
         assert!(found.is_some(), "{mutant:?} was not found");
     }
 }

@@ -134,22 +134,13 @@ pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
 async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartError> {
     // Before anything that can take long: a server that is still starting must stop at once when it is asked to.
     let mut stop = Stop::install(parent)?;
-    let (config, security, ports) = tokio::select! {
-        prepared = prepare(sources.clone()) => prepared?,
+    let Running { driver, lifecycle, connections, audited, socket_file: _socket_file } = tokio::select! {
+        running = launch(sources) => running?,
         cause = stop.asked() => {
             info!(%cause, "startup cancelled");
             return Ok(Exit::Clean);
         }
     };
-    let (lifecycle, announce) = Lifecycle::new();
-    let audited = config.peer.rules.audit;
-    let server = Server::build(config, security, &lifecycle, announce)?;
-    let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
-    let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
-    let _socket_file =
-        socket::start(&server.admin.config.storage.data_dir, server.admin.acts.clone(), questions);
-    reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
-    server.serve(ports).context("admin and metrics ports")?;
     if audited {
         audit::server("serverStart", Outcome::Success);
     }
@@ -179,6 +170,30 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
             Ok(Exit::Panic)
         }
     }
+}
+
+/// A server that serves its ports.
+pub struct Running {
+    pub driver: Handle,
+    pub lifecycle: Lifecycle,
+    connections: Arc<Connections>,
+    audited: bool,
+    socket_file: Option<socket::SocketFile>,
+}
+
+/// Starts a server in this process. The caller may drop the future: it waits only before it changes data.
+pub async fn launch(sources: Sources) -> Result<Running, StartError> {
+    let (config, security, ports) = prepare(sources.clone()).await?;
+    let (lifecycle, announce) = Lifecycle::new();
+    let audited = config.peer.rules.audit;
+    let server = Server::build(config, security, &lifecycle, announce)?;
+    let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
+    let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
+    let socket_file =
+        socket::start(&server.admin.config.storage.data_dir, server.admin.acts.clone(), questions);
+    reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
+    server.serve(ports).context("admin and metrics ports")?;
+    Ok(Running { driver, lifecycle, connections, audited, socket_file })
 }
 
 /// Does all of the start that changes no data on disk, except that it creates directories and `myid`.

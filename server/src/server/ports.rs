@@ -21,7 +21,7 @@ const ADMIN_LIMIT: Duration = Duration::from_secs(5);
 /// start.
 pub(super) type PendingListener = BoxFuture<'static, anyhow::Result<Listener>>;
 
-pub(super) fn ready_listener(listener: Listener) -> PendingListener {
+fn ready_listener(listener: Listener) -> PendingListener {
     future::ready(Ok(listener)).boxed()
 }
 

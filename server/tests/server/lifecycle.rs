@@ -1,7 +1,7 @@
 //! Starts and stops one real process: unusual directories, signals during the start, and what may delay the end.
 
 use std::fs::File;
-use std::io::{Read, Write as _};
+use std::io::{ErrorKind, Read, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -10,8 +10,12 @@ use std::process::{Output, Stdio};
 use crate::common::client::{Client, raw_exchange, word};
 use crate::common::process::{LIMIT, Member, eventually, free_port, server};
 use rustix::fs::{FlockOperation, flock};
-use zk_jute::OpCode;
+use zk_core::Input;
+use zk_core::effect::HaltReason;
+use zk_core::input::DiskError;
 use zk_jute::request::Request;
+use zk_jute::{OpCode, Zxid};
+use zk_server::config::Sources;
 
 fn member(extra: &str) -> (tempfile::TempDir, Member) {
     let dir = tempfile::tempdir().expect("directory");
@@ -269,4 +273,22 @@ fn the_last_line_of_the_log_says_why_the_server_ended() {
         let log = member.log();
         assert!(log.lines().last().is_some_and(|line| line.contains("stopped cleanly")), "{log}");
     }
+}
+
+/// Fault: only a drain closed the connections with a session. After a failed fsync, their clients hung until the
+/// process ended, and the process waited two seconds for them. The server runs inside the test, so no exit closes them.
+#[test]
+fn a_halt_for_any_reason_closes_the_connections_of_sessions() {
+    let (_dir, member) = member("");
+    let sources = Sources { file: Some(member.config.clone()), ..Sources::default() };
+    let runtime = tokio::runtime::Runtime::new().expect("runtime");
+    let server = runtime.block_on(zk_server::server::launch(sources)).expect("a server");
+    let mut client = member.client();
+    let failed = Err(DiskError::SyncFailed("on purpose".to_owned()));
+    server.driver.input(Input::SnapshotDone { zxid: Zxid::ZERO, result: failed });
+    let reason = runtime.block_on(server.lifecycle.halted());
+    assert_eq!(reason, Some(HaltReason::DiskFailed("on purpose".to_owned())));
+    let ended = client.read_frame().expect_err("the connection is closed").kind();
+    assert!(matches!(ended, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset), "{ended:?}");
+    runtime.shutdown_background();
 }

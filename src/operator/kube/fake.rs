@@ -40,7 +40,7 @@ impl FakeApi {
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: {name}, namespace: n, uid: uid-of-{name} }}, \
              spec: {{ {spec} }} }}"
         );
-        let ensemble: ZkEnsemble = serde_yaml::from_str(&text).expect("an ensemble");
+        let ensemble: ZkEnsemble = zk_crd::strict::sample(&text).expect("an ensemble");
         self.put(&format!("/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/{name}"), json!(ensemble));
         ensemble
     }

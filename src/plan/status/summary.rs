@@ -291,7 +291,7 @@ mod tests {
     fn a_request_is_shown_until_it_is_done() {
         let status = "{ leader: zoo-0, requests: [{ name: replace, value: 2@T, state: Refused, message: it expired }, \
                       { name: fence, state: Done }, { name: recover, state: Refused }] }";
-        let shown = concerns(&serde_yaml::from_str(status).expect("a status"));
+        let shown = concerns(&zk_crd::strict::sample(status).expect("a status"));
         assert_eq!(shown, [(Mood::Bad, "the request replace=2@T was refused: it expired".to_owned())]);
     }
 

@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn a_volume_is_lost_only_if_no_node_matches_any_term() {
-        let nodes: Vec<ObjectMeta> = serde_yaml::from_str(
+        let nodes: Vec<ObjectMeta> = zk_crd::strict::sample(
             "[{ name: a, labels: { zone: x, rack: '3' } }, { name: b, labels: { zone: y } }]",
         )
         .expect("nodes");
@@ -86,7 +86,7 @@ mod tests {
             (String::new(), None),
         ] {
             let affinity =
-                serde_yaml::from_str(&format!("nodeSelectorTerms: [{terms}]")).expect("an affinity");
+                zk_crd::strict::sample(&format!("nodeSelectorTerms: [{terms}]")).expect("an affinity");
             assert_eq!(unmet(&affinity, &nodes).as_deref(), expected, "{terms}");
             assert_eq!(unmet(&affinity, &[]), None, "no node is known");
         }

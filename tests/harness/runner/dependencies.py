@@ -16,6 +16,8 @@ from zkharness.places import CACHE, REPO, TARGET
 BUILDS = CACHE / "dependencies"
 SIZE_MAX = 6 << 30
 FOLDERS = ("build", "deps", ".fingerprint")
+# The compiler replaces these files and never writes into them, so the cache and the checkouts can share them.
+REPLACED = (".rlib", ".rmeta")
 
 
 def digest(content: bytes) -> str:
@@ -53,6 +55,15 @@ def size(folder: Path) -> int:
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
 
 
+def linked(source: Path, target: Path) -> bool:
+    """Makes a hard link. That fails across file systems."""
+    try:
+        target.hardlink_to(source)
+    except OSError:
+        return False
+    return True
+
+
 def copy(source: Path, target: Path) -> None:
     """Copies the dependencies with their times, by which cargo knows that they are fresh."""
     for folder in FOLDERS:
@@ -62,7 +73,7 @@ def copy(source: Path, target: Path) -> None:
                 continue
             if entry.is_dir():
                 shutil.copytree(entry, target / folder / entry.name, symlinks=True)
-            else:
+            elif entry.suffix not in REPLACED or not linked(entry, target / folder / entry.name):
                 shutil.copy2(entry, target / folder / entry.name)
 
 

@@ -38,7 +38,7 @@ def pytest(level: Level, stage: str, workers: int, limit_s: int) -> list[str]:
 
 def sweeps(level: Level) -> dict[str, str]:
     """Below the full level, each model plays its own default number of seeds."""
-    return {"SIM_SEEDS": "20000", "PLANNER_WALK_SEEDS": "1000", "BACKUP_SEEDS": "20000"} if level == Level.FULL else {"SIM_SEEDS": "300"}
+    return {"SIM_SEEDS": "20000", "PLANNER_WALK_SEEDS": "1000", "BACKUP_SEEDS": "20000", "ZK_TEST_LEVEL": level} if level == Level.FULL else {"SIM_SEEDS": "300"}
 
 
 def stages(level: Level) -> list[Stage]:
@@ -47,10 +47,12 @@ def stages(level: Level) -> list[Stage]:
     programs = Stage("programs", build(*PROGRAMS, "--test=server", "--test=local", "--test=hostile"), has_tests=False, environment=WRAPPER)
     if level == Level.RELEASE:
         return [programs, Stage("release", pytest(level, "release", 1, 300), needs=("programs",))]
+    # The wrapper reads the level. The lints repeat the build, so they get it too.
+    optimised: dict[str, str] = {"ZK_TEST_LEVEL": level} if full else {}
     table = [
         programs,
-        Stage("test_programs", [*IN_BACKGROUND, *build("--all-targets")], needs=("programs",), has_tests=False, environment=WRAPPER),
-        Stage("lints", [*IN_BACKGROUND, *pytest(level, "lints", 1, 3600)], after=("test_programs",)),
+        Stage("test_programs", [*IN_BACKGROUND, *build("--all-targets")], needs=("programs",), has_tests=False, environment=WRAPPER | optimised),
+        Stage("lints", [*IN_BACKGROUND, *pytest(level, "lints", 1, 3600)], after=("test_programs",), environment=optimised),
         Stage("models", [*IN_BACKGROUND, SANDBOX, *pytest(level, "models", cores, 9000 if full else 1800)], needs=("test_programs",), environment=sweeps(level)),
     ]
     if level == Level.CHECK:

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     fn template(text: &str) -> PodTemplate {
-        serde_yaml::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
+        zk_crd::strict::sample(text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
 
     /// Fault: each of these edits restarted every member.
