@@ -349,6 +349,9 @@ fn check_log<D: Disk>(
         Ok(LogFileEnd::Clean { .. }) => {}
         Ok(LogFileEnd::Headless) => report.add(Severity::Warning, &log.path, Some(0), "there is no header"),
         Ok(LogFileEnd::Damaged { offset, what, durable, cut_short }) => {
+            if seen.is_none() {
+                walk.enter(log.zxid, report);
+            }
             walk.doubt.get_or_insert(Doubt { file: log.path.clone(), offset, what, durable, cut_short });
         }
         Err(error) => report.absorb(error)?,

@@ -148,6 +148,8 @@ pub(crate) struct Window<F> {
     size: u64,
     /// Sectors that cannot be read count as zeros.
     is_lenient: bool,
+    /// A lenient read has met such a sector.
+    pub(crate) has_unreadable: bool,
 }
 
 /// Bytes that a disk writes as a whole, at least.
@@ -160,7 +162,15 @@ impl<F: DiskFile> Window<F> {
     pub(crate) fn open<D: Disk<File = F>>(disk: &D, path: &Path) -> Result<Self, StoreError> {
         let mut file = disk.open(path, false).map_err(StoreError::io(path, "open"))?;
         let size = file.size().map_err(StoreError::io(path, "measure"))?;
-        Ok(Self { file, path: path.to_owned(), buf: Vec::new(), start: 0, size, is_lenient: false })
+        Ok(Self {
+            file,
+            path: path.to_owned(),
+            buf: Vec::new(),
+            start: 0,
+            size,
+            is_lenient: false,
+            has_unreadable: false,
+        })
     }
 
     /// Opens a file that may be damaged. A sector that cannot be read counts as zeros.
@@ -198,6 +208,7 @@ impl<F: DiskFile> Window<F> {
 
     /// Fills the buffer sector by sector, and returns its length.
     fn read_sectors(&mut self, offset: u64) -> usize {
+        self.has_unreadable = true;
         let first = (offset.next_multiple_of(SECTOR) - offset).min(self.buf.len() as u64);
         let (head, rest) = self.buf.split_at_mut(first as usize);
         let mut at = offset;

@@ -47,6 +47,7 @@ mod quarantine;
 mod read_errors;
 mod recovery;
 mod recovery_epochs;
+mod recovery_logs;
 mod recovery_promises;
 mod recovery_stop;
 mod refill;

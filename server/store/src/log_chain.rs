@@ -15,7 +15,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::log_reader::{Damage, Intact, LogReader, Next, Opened, Rest};
 use crate::log_tail::LogTail;
-use crate::names::Named;
+use crate::names::{Named, log_name};
 use crate::repair::Repair;
 
 /// What a walk hands to its visitor.
@@ -67,6 +67,8 @@ pub(crate) struct Walked {
     /// Logs that were read, oldest first.
     pub(crate) files: Vec<FilledLog>,
     pub(crate) torn: Option<TornTail>,
+    /// If `torn` begins at the first record of its log: the harmless damage at the end of the log before it.
+    pub(crate) before_torn: Option<TornTail>,
     /// Logs without a record behind the last one that has any, oldest first.
     pub(crate) empty: Vec<EmptyLog>,
     /// Repetitions and harmless damage.
@@ -109,9 +111,7 @@ pub(crate) fn nothing_lost(last: Zxid, zxid: Zxid, cut_short: bool) -> bool {
 
 /// Damage that the next record must prove harmless.
 struct Doubt {
-    file: PathBuf,
-    offset: u64,
-    what: String,
+    end: TornTail,
     /// No whole record was ever there.
     cut_short: bool,
 }
@@ -191,14 +191,15 @@ impl Walk<'_> {
 
     /// A file with content begins: the one before it is not the newest, so its damage is no torn tail.
     fn enter(&mut self) {
-        if let Some(Ended { file, offset, rest: Rest::Damaged(damage), .. }) = self.previous.take() {
+        if let Some(Ended { file, offset, size, rest: Rest::Damaged(damage) }) = self.previous.take() {
             let Damage { what, cut_short, .. } = damage;
-            self.doubt.get_or_insert(Doubt { file, offset, what, cut_short });
+            self.doubt.get_or_insert(Doubt { end: TornTail { file, offset, size, what }, cut_short });
         }
         // A log without a record is no doubt if its header is whole: nothing was ever appended to it.
         for empty in self.walked.empty.drain(..).filter(|empty| empty.headless) {
             let what = "the file has no header".to_owned();
-            self.doubt.get_or_insert(Doubt { file: empty.file, offset: 0, what, cut_short: false });
+            let end = TornTail { file: empty.file, offset: 0, size: empty.size, what };
+            self.doubt.get_or_insert(Doubt { end, cut_short: false });
         }
     }
 
@@ -213,7 +214,7 @@ impl Walk<'_> {
         if known && zxid <= last {
             if self.after.is_some_and(|after| zxid <= after) {
                 // Whatever was damaged before this record is older still, and so known to the caller.
-                if let Some(Doubt { file, offset, what, .. }) = self.doubt.take() {
+                if let Some(Doubt { end: TornTail { file, offset, what, .. }, .. }) = self.doubt.take() {
                     self.walked.notes.push(Repair::DamageTolerated { file, offset, what });
                 }
                 return Ok(false);
@@ -221,7 +222,9 @@ impl Walk<'_> {
             (self.visit)(path, offset, Seen::Again(txn))?;
             return Ok(true);
         }
-        self.resolve_doubt(last, zxid)?;
+        if let Some(TornTail { file, offset, what, .. }) = self.resolve_doubt(zxid)? {
+            self.walked.notes.push(Repair::DamageTolerated { file, offset, what });
+        }
         if known && !zxid.follows(last) {
             return Err(StoreError::Gap { after: last, found: Some(zxid), file: path.to_owned() });
         }
@@ -234,15 +237,16 @@ impl Walk<'_> {
         Ok(false)
     }
 
-    /// The record `zxid` comes behind whatever was damaged after `last`.
-    fn resolve_doubt(&mut self, last: Zxid, zxid: Zxid) -> Result<(), StoreError> {
-        let Some(Doubt { file, offset, what, cut_short }) = self.doubt.take() else { return Ok(()) };
+    /// The record `zxid` comes behind whatever was damaged after the last one. Returns that damage if it is harmless.
+    fn resolve_doubt(&mut self, zxid: Zxid) -> Result<Option<TornTail>, StoreError> {
+        let Some(Doubt { end, cut_short }) = self.doubt.take() else { return Ok(None) };
+        let last = self.walked.last;
         if !nothing_lost(last, zxid, cut_short) {
+            let TornTail { file, offset, what, .. } = end;
             let what = format!("{what}; the logs continue with {zxid}, and what came after {last} is lost");
             return Err(StoreError::Corrupt { file, offset, what });
         }
-        self.walked.notes.push(Repair::DamageTolerated { file, offset, what });
-        Ok(())
+        Ok(Some(end))
     }
 
     fn finish(mut self) -> Result<Walked, StoreError> {
@@ -254,6 +258,10 @@ impl Walk<'_> {
             let what =
                 format!("{what}; {count} intact records follow, up to byte {end}, so this was no torn write");
             return Err(StoreError::Corrupt { file, offset, what });
+        }
+        // A doubt is left only if this log has no intact record. Its name then says which one was the first.
+        if let Some(first) = log_name(&file) {
+            self.walked.before_torn = self.resolve_doubt(first)?;
         }
         self.walked.torn = Some(TornTail { file, offset, size, what });
         Ok(self.walked)

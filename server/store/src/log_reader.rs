@@ -173,6 +173,11 @@ impl<F: DiskFile> LogReader<F> {
         Ok(self.window.first_nonzero(self.offset)?.is_none())
     }
 
+    /// True if some of the zeros that this reader has seen stand for a sector that cannot be read.
+    pub(crate) const fn has_unreadable(&self) -> bool {
+        self.window.has_unreadable
+    }
+
     pub(crate) const fn rewind(&mut self) {
         self.offset = HEADER_LEN as u64;
     }

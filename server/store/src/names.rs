@@ -175,6 +175,11 @@ pub(crate) fn parse_log(name: &str) -> Option<Zxid> {
     parse_hex(name.strip_prefix("log.")?)
 }
 
+/// The zxid in the name of the log at `path`.
+pub(crate) fn log_name(path: &Path) -> Option<Zxid> {
+    parse_log(path.file_name()?.to_str()?)
+}
+
 /// The first zxid of `cut.<hex>`.
 pub(crate) fn parse_cut(name: &str) -> Option<Zxid> {
     parse_hex(name.strip_prefix(CUT)?)

@@ -187,7 +187,7 @@ impl<D: Disk> Store<D> {
             repairs.push(Repair::PromisesDropped { promised: found.durable, last: last_logged });
         }
 
-        self.repair_logs(&history.walked, &mut repairs)?;
+        self.repair_logs(&history.walked, from, &mut repairs)?;
         self.make_durable(&history.walked, clean)?;
         if let (None, Some(first), true) = (&history.snapshot, history.walked.first, self.cfg.trust_empty) {
             // Vouched for once is enough: `snapshot.trust.empty` is for one start.
@@ -413,28 +413,6 @@ impl<D: Disk> Store<D> {
         Ok(matches!(origin, Marker::At(zxid) if zxid == first))
     }
 
-    /// Cuts the torn tail and removes logs without records.
-    fn repair_logs(&self, walked: &Walked, repairs: &mut Vec<Repair>) -> Result<(), StoreError> {
-        repairs.extend(walked.notes.iter().cloned());
-        // Newest first: a crash in between leaves a directory that recovers the same way.
-        for empty in walked.empty.iter().rev() {
-            files::remove_durably(&self.disk, &empty.file)?;
-            repairs.push(Repair::EmptyLogRemoved { file: empty.file.clone(), len: empty.size });
-        }
-        if let Some(torn) = &walked.torn {
-            if torn.offset == HEADER_LEN as u64 {
-                files::remove_durably(&self.disk, &torn.file)?;
-            } else {
-                let mut file = self.open_log(&torn.file)?;
-                file.set_len(torn.offset).map_err(StoreError::io(&torn.file, "cut"))?;
-            }
-            let removed = torn.size - torn.offset;
-            let (path, what) = (torn.file.clone(), torn.what.clone());
-            repairs.push(Repair::TornTailCut { file: path, offset: torn.offset, removed, what });
-        }
-        Ok(())
-    }
-
     /// Makes durable what was read. After a failed fsync Linux keeps the pages that it could not write and marks them clean:
     /// the next process reads them, and its own fsync succeeds without them. So the first recovery of a process writes anew
     /// whatever an fsync may have failed to write. An orderly stop proves that there is no such thing.
@@ -452,7 +430,7 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    fn open_log(&self, path: &std::path::Path) -> Result<D::File, StoreError> {
+    pub(crate) fn open_log(&self, path: &std::path::Path) -> Result<D::File, StoreError> {
         self.disk.open(path, true).map_err(StoreError::io(path, "open"))
     }
 

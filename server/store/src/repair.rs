@@ -8,8 +8,10 @@ use zk_jute::{Epoch, Zxid};
 /// One repaired fault, or one that was proven harmless.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Repair {
-    /// The newest log ended in a record that was never synced; cut at `offset`.
+    /// The newest log ended in a record that was never synced, or in damage that the snapshot covers; cut at `offset`.
     TornTailCut { file: PathBuf, offset: u64, removed: u64, what: String },
+    /// Intact records behind damage that the snapshot covers went to a log of their own.
+    RecordsMoved { from: PathBuf, to: PathBuf },
     /// A log without a single record (a crash or a full disk at its creation; ZOOKEEPER-2332) was removed.
     EmptyLogRemoved { file: PathBuf, len: u64 },
     /// Records repeated what was read before (ZOOKEEPER-4541) and were skipped.
@@ -41,6 +43,14 @@ impl fmt::Display for Repair {
             Self::TornTailCut { file, offset, removed, what } => {
                 let file = file.display();
                 write!(f, "cut the torn tail of {file} at byte {offset} ({removed} bytes removed): {what}")
+            }
+            Self::RecordsMoved { from, to } => {
+                write!(
+                    f,
+                    "moved the intact records behind the damage in {} to {}",
+                    from.display(),
+                    to.display()
+                )
             }
             Self::EmptyLogRemoved { file, len } => {
                 write!(f, "removed {} ({len} bytes): it holds no record", file.display())

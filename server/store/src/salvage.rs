@@ -108,6 +108,8 @@ impl<D: Disk> Salvage<D> {
                 // An append that never ended was never acknowledged.
                 self.skipped = self.skipped.filter(|_| damage.cut_short);
                 self.note_damage(log);
+            } else if reader.has_unreadable() {
+                self.note_damage(log);
             }
             self.open = None;
         }

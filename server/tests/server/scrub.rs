@@ -10,8 +10,7 @@ const SETTINGS: &str = "selfCheck.intervalMs=20\npreAllocSize=64";
 /// Flips a bit in the newest file of this kind that has the znode, and returns that file.
 fn damage(member: &Member, kind: &str) -> std::path::PathBuf {
     let files = std::fs::read_dir(member.data().join("version-2")).expect("its data").flatten();
-    let is_named = |name: &str| name.starts_with(kind) && !name.ends_with(".tmp");
-    let named = files.filter(|file| is_named(&file.file_name().to_string_lossy()));
+    let named = files.filter(|file| file.file_name().to_string_lossy().starts_with(kind));
     let with_znode = named.filter_map(|file| {
         let at = std::fs::read(file.path()).ok()?.windows(6).position(|bytes| bytes == b"/first")?;
         Some((file.path(), at as u64))

@@ -204,6 +204,14 @@ impl Player {
         self.change_file(id, path, |bytes| (at < bytes.len()).then(|| bytes.truncate(at)))
     }
 
+    /// `unreadable N PATH AT`: each read of that byte fails.
+    pub(super) fn make_unreadable(&mut self, id: i64, path: &str, at: usize) -> Step {
+        self.change_file(id, path, |bytes| bytes.get(at).map(drop))?;
+        let node = self.world.node(id);
+        node.damage.file.iter().for_each(|(path, _)| node.disk.make_unreadable(path, at));
+        Ok(())
+    }
+
     fn change_file(&mut self, id: i64, path: &str, change: impl FnOnce(&mut Vec<u8>) -> Option<()>) -> Step {
         let node = self.world.node_mut(id);
         let path =

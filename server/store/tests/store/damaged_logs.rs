@@ -2,6 +2,7 @@
 
 use crate::common::*;
 use zk_jute::Zxid;
+use zk_jute::damage::Gap;
 use zk_store::check::check_dir;
 use zk_store::{MemDisk, Repair, Store, StoreError};
 
@@ -180,4 +181,72 @@ fn damage_before_a_new_epoch_is_refused_because_the_new_epoch_proves_nothing() {
     let end = log_len(&disk, "log.100000001");
     flip(&disk, "log.100000001", end - 2);
     assert!(refused(&disk).to_string().contains("log.100000001"));
+}
+
+/// Two logs of five transactions each, and a snapshot of all ten.
+fn covered_logs() -> MemDisk {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    log(&mut store, 1, 1..=5);
+    store.roll().expect("roll");
+    log(&mut store, 1, 6..=10);
+    snapshot(&mut store, zxid(1, 10));
+    store.roll().expect("roll");
+    disk
+}
+
+/// Starts, logs in a new epoch, and starts again.
+fn goes_on_in_a_new_epoch(disk: &MemDisk) {
+    let (mut store, found) = recovered(disk);
+    assert_eq!(found.last_logged, zxid(1, 10));
+    log(&mut store, 2, 1..=1);
+    assert_eq!(recovered(disk).1.last_logged, zxid(2, 1));
+}
+
+/// Fault: a start removed the emptied log. The next start then had to read the damaged one before it, and refused.
+#[test]
+fn a_covered_log_without_records_stays() {
+    for len in [0, 5, 16, 45] {
+        let disk = covered_logs();
+        flip(&disk, "log.100000001", 16 + 2 * record_len() + 20);
+        write(&disk, "log.100000006", &read(&disk, "log.100000006")[..len]);
+        goes_on_in_a_new_epoch(&disk);
+    }
+}
+
+/// Fault: a start removed the torn log and left the damage before it, which a new epoch then made a doubt.
+#[test]
+fn damage_before_a_log_with_a_torn_first_record_is_cut_too() {
+    let disk = covered_logs();
+    write(&disk, "log.10000000b", &read(&disk, "log.100000006")[..45]);
+    flip(&disk, "log.100000006", 16 + 2 * record_len() + 20);
+    goes_on_in_a_new_epoch(&disk);
+}
+
+/// Fault: without a record of promises, the start went on without the end of the older log.
+#[test]
+fn the_name_of_a_torn_log_shows_that_the_one_before_it_has_lost_its_end() {
+    let disk = two_logs();
+    forget_promises(&disk);
+    write(&disk, "log.100000007", &read(&disk, "log.100000004")[..45]);
+    flip(&disk, "log.100000004", 16 + 2 * record_len() + 20);
+    assert!(!is_usable(&disk));
+    assert!(refused(&disk).to_string().contains("what came after 0x100000005 is lost"));
+}
+
+/// Fault: a start cut the only intact record of a transaction that two other members needed for their refills.
+#[test]
+fn intact_records_behind_covered_damage_stay_for_other_members() {
+    for damaged in [&[6][..], &[7], &[6, 8], &[7, 9], &[8, 10]] {
+        let disk = covered_logs();
+        for counter in damaged {
+            flip(&disk, "log.100000006", 16 + (*counter as usize - 6) * record_len() + 20);
+        }
+        goes_on_in_a_new_epoch(&disk);
+        for counter in 6..=10 {
+            let gap = Gap { after: zxid(1, counter - 1), until: zxid(1, counter) };
+            let offer = zk_store::read_offer(&disk, &config(), gap, 1 << 20, &mut None).expect("an offer");
+            assert_eq!(offer.txns.is_empty(), damaged.contains(&counter), "{counter} of {damaged:?}");
+        }
+    }
 }
