@@ -67,6 +67,10 @@ pub const ALL: &[(&str, &str)] = &[
         "copy_voids_record",
         "a member takes a copied directory as it is, although its log has lost acknowledged writes",
     ),
+    (
+        "voter_stays_in_older_epoch",
+        "a member that gets a vote goes on under a leader older than its accepted epoch",
+    ),
     ("healed_image_sent", "a leader sends a wrong snapshot, because the end of its log makes its tree right"),
     ("promises_ignored", "a member takes a damaged or missing end of its log for a torn write"),
     (

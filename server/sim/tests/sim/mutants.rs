@@ -36,6 +36,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("mismatch_only_counted", None),
     ("first_witness_decides", None),
     ("copy_voids_record", Some(12)),
+    ("voter_stays_in_older_epoch", None),
     ("healed_image_sent", Some(5_003_347)),
     ("promises_ignored", Some(12)),
     ("epoch_ends_ignored", None),

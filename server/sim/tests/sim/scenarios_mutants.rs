@@ -51,6 +51,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("divergence_not_admitted", "wrong_digests_stop_no_quorum", "1 was synchronized by SNAP"),
     ("wrong_tree_leads", "one_acl_against_another_waits", "expect-no-leader"),
     ("snapshot_trusted", "wrong_snapshot_never_leads", "TreeEquality"),
+    ("voter_stays_in_older_epoch", "newer_accepted_epoch_without_a_vote", "expect-epochs 5"),
     ("healed_image_sent", "wrong_snapshot_that_the_log_heals", "TreeEquality"),
     ("copy_voids_record", "copied_directory_keeps_its_promise", "was promised"),
     ("doubted_history_sent", "wrong_snapshot_never_leads", "TreeEquality"),

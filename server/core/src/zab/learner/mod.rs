@@ -263,10 +263,29 @@ impl Learner {
             Stage::Connecting | Stage::AcceptingEpoch | Stage::AwaitingImage(_) => {
                 Err(RoleEnd::because(format!("{:?} while {:?}", packet.kind, self.stage)))
             }
-        }
+        }?;
+        // The packet may have given this member a vote.
+        if mutant!("voter_stays_in_older_epoch") { Ok(()) } else { self.keep_promise(ctx) }
     }
 
-    /// LEADERINFO: a newer epoch is written before it is acknowledged; an older one is refused.
+    /// An accepted epoch is the promise to count in no quorum of an older one. A member without a vote keeps it even if it follows
+    /// an older leader. It could not force an election either, so a refusal would keep it out.
+    fn keep_promise(&self, ctx: &Ctx<'_>) -> RoleResult {
+        let (base, epochs) = (&*ctx.base, ctx.base.epochs());
+        let is_bound = || {
+            base.quorum().is_voter(base.my_id())
+                || self.epoch < epochs.current.max(base.journal.durable().epoch())
+        };
+        if self.epoch < epochs.accepted && is_bound() {
+            let (epoch, accepted) = (self.epoch, epochs.accepted);
+            return Err(RoleEnd::because(format!(
+                "the leader's epoch {epoch} is less than accepted {accepted}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// LEADERINFO: a newer epoch is written before it is acknowledged.
     fn leader_info(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> RoleResult {
         if packet.kind != PacketType::LeaderInfo {
             return Err(RoleEnd::because(format!("{:?} where LEADERINFO was due", packet.kind)));
@@ -276,17 +295,12 @@ impl Learner {
         let accepted = ctx.base.epochs().accepted;
         self.epoch = plausible::epoch(packet.zxid, accepted)
             .map_err(|why| self.stream_fault(ctx, format!("LEADERINFO: {why}")))?;
-        if self.epoch < accepted {
-            return Err(RoleEnd::because(format!(
-                "the leader's epoch {} is less than accepted {accepted}",
-                self.epoch
-            )));
-        }
+        self.keep_promise(ctx)?;
         if self.epoch > accepted {
             self.stage = Stage::AcceptingEpoch;
             ctx.base.io.submit(PersistOp::WriteAcceptedEpoch(self.epoch), ctx.out);
         } else {
-            // This member accepted the epoch before: as upstream, -1 says that its agreement does not count again.
+            // This member accepted this epoch or a newer one before: as upstream, -1 says that its agreement does not count again.
             self.acknowledge_epoch(ctx, -1);
         }
         if mutant!("current_epoch_first") {

@@ -116,7 +116,8 @@ impl Learner {
         let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
         if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
-            if matches!(keep, Keep::History { .. }) {
+            // A member that has refuted the leader's history keeps its own whatever a load leaves out.
+            if matches!(keep, Keep::History { .. }) && ctx.base.refuted.is_none() {
                 let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
                 require_in_memory(ctx, shared)?;
             }
