@@ -9,8 +9,9 @@ use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
 use crate::files::{self, Marker};
 use crate::log_chain::Walked;
 use crate::log_volume;
-use crate::names::{self, CLEAN, COMMITTED, Layout, ORIGIN};
+use crate::names::{self, CLEAN, COMMITTED, Layout, Named, ORIGIN};
 use crate::repair::Repair;
+use crate::snapshot_reader::{NullSink, load_snapshot};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -100,13 +101,11 @@ pub(crate) fn is_restored<D: Disk>(disk: &D, layout: &Layout) -> Result<bool, St
 }
 
 pub(crate) fn is_replaced_since<D: Disk>(disk: &D, layout: &Layout, mark: &Path) -> Result<bool, StoreError> {
-    let mut all = files::list_snapshots(disk, layout)?;
-    if all.is_empty() {
-        return Ok(false);
-    }
-    all.extend(files::list_logs(disk, layout)?);
-    let paths: Vec<_> = all.into_iter().map(|named| named.path).collect();
-    Ok(disk.replaced_since(mark, &paths))
+    let (snapshots, logs) = (files::list_snapshots(disk, layout)?, files::list_logs(disk, layout)?);
+    let paths: Vec<_> = snapshots.iter().chain(&logs).map(|named| named.path.clone()).collect();
+    // Each backup has an intact snapshot. A program that empties or cuts all files gives them new times too.
+    let is_intact = |snapshot: &Named| load_snapshot(disk, &snapshot.path, &mut NullSink).is_ok();
+    Ok(disk.replaced_since(mark, &paths) && snapshots.iter().any(is_intact))
 }
 
 /// Everything up to the clean marker was durable at an orderly stop, so a log that ends before it is damaged, not torn:

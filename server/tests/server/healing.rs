@@ -95,6 +95,29 @@ fn one_intact_member_heals_two() {
     check_healed(&ensemble, &["a"], quarantines);
 }
 
+/// Fault: files that were all newer than the record counted as a restored backup, so the members forgot their claims and stayed down.
+#[test]
+fn emptied_files_are_no_restored_backup() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = started(dir.path());
+    // A record that is as old as its directory counts as a part of the same copy.
+    std::thread::sleep(Duration::from_millis(1100));
+    let intact = ensemble.leader();
+    write(&ensemble.members[intact], "b");
+    let mut quarantines = [0; 3];
+    for damaged in ensemble.others(intact) {
+        ensemble.members[damaged].kill();
+        std::thread::sleep(Duration::from_millis(20));
+        let files = ["log.", "snapshot."]
+            .map(|kind| entries(&ensemble.members[damaged].data().join("version-2"), kind));
+        files.iter().flatten().for_each(|file| fs::write(file, "").expect("damage"));
+        quarantines[damaged] = 1;
+    }
+    ensemble.members[intact].kill();
+    ensemble.members.iter_mut().for_each(|member| member.spawn(&[]));
+    check_healed(&ensemble, &["a", "b"], quarantines);
+}
+
 /// A backup tool may copy the record after the log has gone on.
 #[test]
 fn a_copy_of_a_running_server_starts() {
