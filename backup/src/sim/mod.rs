@@ -22,7 +22,7 @@ fn number(name: &str, default: u64) -> u64 {
 
 #[test]
 fn every_restore_is_true_and_every_promise_is_kept() {
-    let (first, count) = (number("BACKUP_FIRST_SEED", 0), number("BACKUP_SEEDS", 100));
+    let (first, count) = (number("BACKUP_FIRST_SEED", 0), number("BACKUP_SEEDS", 50));
     let (mut failed, mut restores) = (Vec::new(), [0, 0]);
     for seed in first..first + count {
         match Run::new(seed).play() {

@@ -349,7 +349,7 @@ fn check_log<D: Disk>(
         Ok(LogFileEnd::Clean { .. }) => {}
         Ok(LogFileEnd::Headless) => report.add(Severity::Warning, &log.path, Some(0), "there is no header"),
         Ok(LogFileEnd::Damaged { offset, what, durable, cut_short }) => {
-            if seen.is_none() {
+            if seen.is_none() && walk.last.is_some_and(|last| last.epoch() == log.zxid.epoch()) {
                 walk.enter(log.zxid, report);
             }
             walk.doubt.get_or_insert(Doubt { file: log.path.clone(), offset, what, durable, cut_short });

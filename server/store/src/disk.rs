@@ -58,6 +58,11 @@ pub trait Disk: Clone {
         false
     }
 
+    /// Whether `file` was created after `marker` was written. False if the disk does not know when files were created.
+    fn created_since(&self, _marker: &Path, _file: &Path) -> bool {
+        false
+    }
+
     /// Whether the entries of `dir` have changed long after `marker` was written. A missing directory counts as changed
     /// now. False if the disk does not know when files were written.
     fn changed_since(&self, _marker: &Path, _dir: &Path) -> bool {

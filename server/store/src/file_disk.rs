@@ -74,6 +74,12 @@ impl Disk for FileDisk {
         directory.is_some_and(older) && files.iter().all(|file| written(file) > Some(marked))
     }
 
+    fn created_since(&self, marker: &Path, file: &Path) -> bool {
+        let marked = fs::metadata(marker).and_then(|marker| marker.modified());
+        let created = fs::metadata(file).and_then(|file| file.created());
+        matches!((marked, created), (Ok(marked), Ok(created)) if created > marked)
+    }
+
     fn changed_since(&self, marker: &Path, dir: &Path) -> bool {
         let modified = |path| fs::metadata(path).and_then(|file| file.modified());
         let changed = modified(dir).unwrap_or_else(|_| SystemTime::now());

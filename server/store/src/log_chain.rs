@@ -18,6 +18,8 @@ use crate::log_tail::LogTail;
 use crate::names::{Named, log_name};
 use crate::repair::Repair;
 
+pub(crate) const NO_HEADER: &str = "the file has no header";
+
 /// What a walk hands to its visitor.
 pub(crate) enum Seen {
     /// The next transaction of the history.
@@ -67,7 +69,7 @@ pub(crate) struct Walked {
     /// Logs that were read, oldest first.
     pub(crate) files: Vec<FilledLog>,
     pub(crate) torn: Option<TornTail>,
-    /// If `torn` begins at the first record of its log: the harmless damage at the end of the log before it.
+    /// If `torn` begins at the first record of its log: the damage at the end of the log before it, which may be cut too.
     pub(crate) before_torn: Option<TornTail>,
     /// Logs without a record behind the last one that has any, oldest first.
     pub(crate) empty: Vec<EmptyLog>,
@@ -114,6 +116,8 @@ struct Doubt {
     end: TornTail,
     /// No whole record was ever there.
     cut_short: bool,
+    /// Intact records behind it show that it was durable.
+    was_durable: bool,
 }
 
 /// A file with something in it, and what is behind its last record.
@@ -192,14 +196,18 @@ impl Walk<'_> {
     /// A file with content begins: the one before it is not the newest, so its damage is no torn tail.
     fn enter(&mut self) {
         if let Some(Ended { file, offset, size, rest: Rest::Damaged(damage) }) = self.previous.take() {
-            let Damage { what, cut_short, .. } = damage;
-            self.doubt.get_or_insert(Doubt { end: TornTail { file, offset, size, what }, cut_short });
+            let (was_durable, Damage { what, cut_short, .. }) = (damage.durable.is_some(), damage);
+            self.doubt.get_or_insert(Doubt {
+                end: TornTail { file, offset, size, what },
+                cut_short,
+                was_durable,
+            });
         }
         // A log without a record is no doubt if its header is whole: nothing was ever appended to it.
         for empty in self.walked.empty.drain(..).filter(|empty| empty.headless) {
-            let what = "the file has no header".to_owned();
+            let what = NO_HEADER.to_owned();
             let end = TornTail { file: empty.file, offset: 0, size: empty.size, what };
-            self.doubt.get_or_insert(Doubt { end, cut_short: false });
+            self.doubt.get_or_insert(Doubt { end, cut_short: false, was_durable: false });
         }
     }
 
@@ -239,7 +247,7 @@ impl Walk<'_> {
 
     /// The record `zxid` comes behind whatever was damaged after the last one. Returns that damage if it is harmless.
     fn resolve_doubt(&mut self, zxid: Zxid) -> Result<Option<TornTail>, StoreError> {
-        let Some(Doubt { end, cut_short }) = self.doubt.take() else { return Ok(None) };
+        let Some(Doubt { end, cut_short, .. }) = self.doubt.take() else { return Ok(None) };
         let last = self.walked.last;
         if !nothing_lost(last, zxid, cut_short) {
             let TornTail { file, offset, what, .. } = end;
@@ -259,10 +267,15 @@ impl Walk<'_> {
                 format!("{what}; {count} intact records follow, up to byte {end}, so this was no torn write");
             return Err(StoreError::Corrupt { file, offset, what });
         }
-        // A doubt is left only if this log has no intact record. Its name then says which one was the first.
-        if let Some(first) = log_name(&file) {
-            self.walked.before_torn = self.resolve_doubt(first)?;
-        }
+        // A doubt is left only if this log has no intact record. Within an epoch, its name shows what is lost. Before a new
+        // epoch, the damage counts as it would in the newest log.
+        let was_durable = self.doubt.as_ref().is_some_and(|doubt| doubt.was_durable);
+        self.walked.before_torn = match log_name(&file) {
+            Some(first) if was_durable || first.epoch() == self.walked.last.epoch() => {
+                self.resolve_doubt(first)?
+            }
+            _ => self.doubt.take().map(|doubt| doubt.end),
+        };
         self.walked.torn = Some(TornTail { file, offset, size, what });
         Ok(self.walked)
     }

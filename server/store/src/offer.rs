@@ -6,7 +6,8 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::log_chain::needed_after;
-use crate::names::Layout;
+use crate::names::{Layout, Named};
+use crate::promises::Promises;
 use crate::quarantine::moved_aside;
 use crate::salvage::{LogPlace, Salvage};
 use crate::{files, promise_files};
@@ -32,13 +33,34 @@ pub fn read_offer<D: Disk>(
         return Ok(Offer::empty(gap));
     }
     let logs = needed_after(&files::list_logs(disk, &layout)?, gap.after).to_vec();
-    let mut reaches_back = logs.first().is_some_and(|log| log.zxid <= gap.after)
+    let reaches_back = logs.first().is_some_and(|log| log.zxid <= gap.after)
         || files::list_snapshots(disk, &layout)?.iter().any(|snapshot| snapshot.zxid <= gap.after);
+    let mut read = |logs| {
+        let salvage = Salvage::new(disk, logs, cfg.max_record);
+        read_run(salvage, &promises, reaches_back, gap, most, place)
+    };
+    let offer = read(logs.clone())?;
+    // A copy of a damaged log may have an end that was cut since. Only within an epoch will any intact record do.
+    if !offer.txns.is_empty() || gap.after.epoch() != gap.until.epoch() {
+        return Ok(offer);
+    }
+    let copies = logs.into_iter().map(|log| Named { path: layout.damaged_log(log.zxid), ..log });
+    read(copies.filter(|copy| matches!(files::exists(disk, &copy.path), Ok(true))).collect())
+}
+
+/// `reaches_back`: the files begin at or before the gap.
+fn read_run<D: Disk>(
+    mut salvage: Salvage<D>,
+    promises: &Promises,
+    mut reaches_back: bool,
+    gap: Gap,
+    most: usize,
+    place: &mut Option<LogPlace>,
+) -> Result<Offer, StoreError> {
     // A zxid names one transaction, but an old epoch may have gone on here and not there. Two members have the same history
     // before an epoch if both have synchronized with its leader.
     let epoch = gap.until.epoch();
     let mut is_shared = epoch == gap.after.epoch() || epoch == promises.current;
-    let mut salvage = Salvage::new(disk, logs, cfg.max_record);
     salvage.start = place.take().filter(|place| place.zxid == gap.after);
     let (mut offer, mut last, mut bytes, mut is_complete) = (Offer::empty(gap), gap.after, 0, false);
     while !(is_complete && is_shared)

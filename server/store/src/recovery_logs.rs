@@ -1,8 +1,8 @@
 //! Gives the logs a clean end after a start has accepted them.
 //!
 //! A start also accepts damage that its snapshot covers. Two rules keep the repair of that damage from doing harm. The log
-//! stays, because it keeps a start from reading the older logs, which may be damaged too. Its intact records stay, because
-//! another member may need them for a refill.
+//! stays, because it keeps a start from reading the older logs, which may be damaged too. Its intact records stay in
+//! `damaged.ZXID`, because another member may need them for a refill. In a log, they would hide the gap from a Java leader.
 
 use std::path::Path;
 
@@ -11,9 +11,8 @@ use zk_jute::Zxid;
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::files;
-use crate::log_chain::{TornTail, Walked};
-use crate::log_draft::LogDraft;
+use crate::files::{self, Window, copy_file};
+use crate::log_chain::{NO_HEADER, TornTail, Walked};
 use crate::log_reader::{HEADER, HEADER_LEN};
 use crate::names::{Named, log_name};
 use crate::repair::Repair;
@@ -37,11 +36,15 @@ impl<D: Disk> Store<D> {
         repairs.extend(walked.notes.iter().cloned());
         // Newest first: a crash in between leaves a directory that recovers the same way.
         for empty in walked.empty.iter().rev() {
-            let stays = covered(&empty.file, snapshot).is_some()
-                && (!empty.headless || self.leave_header(&empty.file)?);
-            if !stays {
-                files::remove_durably(&self.disk, &empty.file)?;
-                repairs.push(Repair::EmptyLogRemoved { file: empty.file.clone(), len: empty.size });
+            let (file, is_covered) = (empty.file.clone(), covered(&empty.file, snapshot).is_some());
+            if is_covered && !empty.headless {
+                continue;
+            }
+            if is_covered && self.leave_header(&file)? {
+                repairs.push(Repair::DamageTolerated { file, offset: 0, what: NO_HEADER.to_owned() });
+            } else {
+                files::remove_durably(&self.disk, &file)?;
+                repairs.push(Repair::EmptyLogRemoved { file, len: empty.size });
             }
         }
         let mut ends = walked.torn.iter().chain(&walked.before_torn);
@@ -51,13 +54,8 @@ impl<D: Disk> Store<D> {
     fn cut_tail(&self, torn: &TornTail, snapshot: Zxid, repairs: &mut Vec<Repair>) -> Result<(), StoreError> {
         let TornTail { file, offset, size, what } = torn;
         let covered = covered(file, snapshot);
-        if let Some(log) = &covered {
-            match self.move_intact(log, snapshot, repairs) {
-                Ok(()) => {}
-                Err(error @ StoreError::SyncFailed { .. }) => return Err(error),
-                // The snapshot has these transactions, and a member must start on a full disk.
-                Err(_) => drop(self.disk.remove(&self.layout.refill_tmp())),
-            }
+        if let Some(log) = covered.as_ref().filter(|log| self.has_covered_behind_damage(log, snapshot)) {
+            repairs.extend(self.keep_damaged(log)?);
         }
         if *offset > HEADER_LEN as u64 {
             self.open_log(file)?.set_len(*offset).map_err(StoreError::io(file, "cut"))?;
@@ -79,30 +77,22 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    /// Copies each run of intact records behind damage in `log` to a log of its own, up to `snapshot`.
-    fn move_intact(&self, log: &Named, snapshot: Zxid, repairs: &mut Vec<Repair>) -> Result<(), StoreError> {
+    fn has_covered_behind_damage(&self, log: &Named, snapshot: Zxid) -> bool {
+        let mut salvage = Salvage::new(&self.disk, vec![log.clone()], self.cfg.max_record);
+        let records = std::iter::from_fn(|| salvage.next().ok().flatten());
+        records.take_while(|found| found.txn.zxid() <= snapshot).any(|found| found.skipped != Some(0))
+    }
+
+    /// The snapshot has these transactions, so a member also starts if the disk has no room for the copy.
+    fn keep_damaged(&self, log: &Named) -> Result<Option<Repair>, StoreError> {
         let Self { disk, layout, .. } = self;
-        let mut finish = |run: Option<(Zxid, LogDraft<D::File>)>| {
-            let Some((first, draft)) = run else { return Ok(()) };
-            draft.finish()?;
-            files::rename(disk, &layout.refill_tmp(), &layout.log(first))?;
-            repairs.push(Repair::RecordsMoved { from: log.path.clone(), to: layout.log(first) });
-            files::sync_dir(disk, &layout.log_dir)
-        };
-        let mut salvage = Salvage::new(disk, vec![log.clone()], self.cfg.max_record);
-        let (mut run, mut is_behind_damage) = (None, false);
-        while let Some(found) = salvage.next()?.filter(|found| found.txn.zxid() <= snapshot) {
-            let zxid = found.txn.zxid();
-            if found.skipped != Some(0) {
-                is_behind_damage = true;
-                finish(run.take())?;
+        let to = layout.damaged_log(log.zxid);
+        match Window::open(disk, &log.path).and_then(|from| copy_file(disk, from, &to)) {
+            Err(StoreError::NoSpace { .. }) => files::remove_durably(disk, &to).map(|_| None),
+            copied => {
+                copied.and_then(|()| files::sync_dir(disk, &layout.log_dir))?;
+                Ok(Some(Repair::DamagedLogKept { from: log.path.clone(), to }))
             }
-            // A log that begins with a new epoch would hide the gap from a start with an older snapshot.
-            if is_behind_damage && run.is_none() && zxid > log.zxid && zxid.counter() != 1 {
-                run = Some((zxid, LogDraft::create(disk, &layout.refill_tmp())?));
-            }
-            run.iter_mut().try_for_each(|(_, draft)| draft.add(&found.txn.bytes))?;
         }
-        finish(run)
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use zk_jute::Zxid;
 
 use crate::disk::Disk;
+use crate::dump::{LogFileEnd, dump_log};
 use crate::error::{NOT_ON_A_MEMBER, REPLACE, StoreError};
 use crate::files::{self, Marker};
 use crate::log_chain::Walked;
@@ -103,9 +104,15 @@ pub(crate) fn is_restored<D: Disk>(disk: &D, layout: &Layout) -> Result<bool, St
 pub(crate) fn is_replaced_since<D: Disk>(disk: &D, layout: &Layout, mark: &Path) -> Result<bool, StoreError> {
     let (snapshots, logs) = (files::list_snapshots(disk, layout)?, files::list_logs(disk, layout)?);
     let paths: Vec<_> = snapshots.iter().chain(&logs).map(|named| named.path.clone()).collect();
-    // Each backup has an intact snapshot. A program that empties or cuts all files gives them new times too.
-    let is_intact = |snapshot: &Named| load_snapshot(disk, &snapshot.path, &mut NullSink).is_ok();
-    Ok(disk.replaced_since(mark, &paths) && snapshots.iter().any(is_intact))
+    if snapshots.is_empty() || !disk.replaced_since(mark, &paths) {
+        return Ok(false);
+    }
+    // A program that cuts all files gives them new times too. It creates none, and it leaves damage.
+    let loads = |snapshot: &Named| load_snapshot(disk, &snapshot.path, &mut NullSink).is_ok();
+    let is_clean =
+        |log: &Named| matches!(dump_log(disk, &log.path, &mut |_, _| {}), Ok(LogFileEnd::Clean { .. }));
+    Ok(paths.iter().all(|path| disk.created_since(mark, path))
+        || snapshots.iter().all(loads) && logs.iter().all(is_clean))
 }
 
 /// Everything up to the clean marker was durable at an orderly stop, so a log that ends before it is damaged, not torn:

@@ -10,8 +10,8 @@ use zk_jute::{Epoch, Zxid};
 pub enum Repair {
     /// The newest log ended in a record that was never synced, or in damage that the snapshot covers; cut at `offset`.
     TornTailCut { file: PathBuf, offset: u64, removed: u64, what: String },
-    /// Intact records behind damage that the snapshot covers went to a log of their own.
-    RecordsMoved { from: PathBuf, to: PathBuf },
+    /// A log had intact records behind damage that the snapshot covers, and was copied before it was cut.
+    DamagedLogKept { from: PathBuf, to: PathBuf },
     /// A log without a single record (a crash or a full disk at its creation; ZOOKEEPER-2332) was removed.
     EmptyLogRemoved { file: PathBuf, len: u64 },
     /// Records repeated what was read before (ZOOKEEPER-4541) and were skipped.
@@ -44,10 +44,10 @@ impl fmt::Display for Repair {
                 let file = file.display();
                 write!(f, "cut the torn tail of {file} at byte {offset} ({removed} bytes removed): {what}")
             }
-            Self::RecordsMoved { from, to } => {
+            Self::DamagedLogKept { from, to } => {
                 write!(
                     f,
-                    "moved the intact records behind the damage in {} to {}",
+                    "{} is damaged before the snapshot, and {} is a copy of it",
                     from.display(),
                     to.display()
                 )

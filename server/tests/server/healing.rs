@@ -98,24 +98,44 @@ fn one_intact_member_heals_two() {
 /// Fault: files that were all newer than the record counted as a restored backup, so the members forgot their claims and stayed down.
 #[test]
 fn emptied_files_are_no_restored_backup() {
+    heals_after_all_files_are_cut_to(0);
+}
+
+/// Fault: the first snapshot is shorter than that, so the two members started, and elected a leader without the writes.
+#[test]
+fn cut_files_are_no_restored_backup() {
+    heals_after_all_files_are_cut_to(1000);
+}
+
+fn heals_after_all_files_are_cut_to(len: usize) {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = started(dir.path());
     // A record that is as old as its directory counts as a part of the same copy.
     std::thread::sleep(Duration::from_millis(1100));
     let intact = ensemble.leader();
     write(&ensemble.members[intact], "b");
-    let mut quarantines = [0; 3];
     for damaged in ensemble.others(intact) {
         ensemble.members[damaged].kill();
         std::thread::sleep(Duration::from_millis(20));
         let files = ["log.", "snapshot."]
             .map(|kind| entries(&ensemble.members[damaged].data().join("version-2"), kind));
-        files.iter().flatten().for_each(|file| fs::write(file, "").expect("damage"));
-        quarantines[damaged] = 1;
+        for file in files.iter().flatten() {
+            let bytes = fs::read(file).expect("a file");
+            fs::write(file, &bytes[..len.min(bytes.len())]).expect("damage");
+        }
     }
     ensemble.members[intact].kill();
     ensemble.members.iter_mut().for_each(|member| member.spawn(&[]));
-    check_healed(&ensemble, &["a", "b"], quarantines);
+    eventually("all members serve", || ensemble.members.iter().all(is_synced));
+    for member in &ensemble.members {
+        assert_eq!(
+            member.client().children("/").expect("children").len(),
+            1 + 2 * WRITES,
+            "{}",
+            member.log()
+        );
+        assert!(!member.log().contains("the files were copied or replaced"), "{}", member.log());
+    }
 }
 
 /// A backup tool may copy the record after the log has gone on.

@@ -217,10 +217,12 @@ fn a_covered_log_without_records_stays() {
 /// Fault: a start removed the torn log and left the damage before it, which a new epoch then made a doubt.
 #[test]
 fn damage_before_a_log_with_a_torn_first_record_is_cut_too() {
-    let disk = covered_logs();
-    write(&disk, "log.10000000b", &read(&disk, "log.100000006")[..45]);
-    flip(&disk, "log.100000006", 16 + 2 * record_len() + 20);
-    goes_on_in_a_new_epoch(&disk);
+    for torn in ["log.10000000b", "log.200000001"] {
+        let disk = covered_logs();
+        write(&disk, torn, &read(&disk, "log.100000006")[..45]);
+        flip(&disk, "log.100000006", 16 + 2 * record_len() + 20);
+        goes_on_in_a_new_epoch(&disk);
+    }
 }
 
 /// Fault: without a record of promises, the start went on without the end of the older log.
@@ -243,6 +245,8 @@ fn intact_records_behind_covered_damage_stay_for_other_members() {
             flip(&disk, "log.100000006", 16 + (*counter as usize - 6) * record_len() + 20);
         }
         goes_on_in_a_new_epoch(&disk);
+        let logs = names(&disk).into_iter().filter(|name| name.starts_with("log.1"));
+        assert_eq!(logs.count(), 2, "a Java leader sees a gap only at the end of its logs");
         for counter in 6..=10 {
             let gap = Gap { after: zxid(1, counter - 1), until: zxid(1, counter) };
             let offer = zk_store::read_offer(&disk, &config(), gap, 1 << 20, &mut None).expect("an offer");
