@@ -66,6 +66,7 @@ fn mode(mut stream: impl Read + Write) -> anyhow::Result<String> {
         }
     }
     bail!(
-        "the server runs but does not serve clients: it is starting, has no quorum, is fenced, or its disk is full or slow"
+        "the server runs but does not serve clients: it is starting, has no quorum, is fenced, has damaged or wrong data, or \
+         its disk is full or slow. Its log names the cause"
     )
 }

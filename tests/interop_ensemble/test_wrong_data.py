@@ -1,12 +1,16 @@
 """Logs are wrong and have valid checksums, as after `zk-server recover` or a fault of a server. No operator runs."""
 
+import re
+import shutil
 import struct
 import subprocess
 import time
+from urllib.request import urlopen
 
 import pytest
 from zkharness import servers
 from zkharness.clients import assert_equal_trees, client
+from zkharness.ports import free_port
 from zkharness.records import rewrite
 from zkharness.servers import JAVA, OURS, wait_until
 from zkharness.variants import slow
@@ -119,3 +123,32 @@ def test_an_ephemeral_node_without_a_session_is_deleted_at_each_member(make_ense
         wait_until(lambda: not zk.exists("/registered"), 10, "the node's end")
     assert_equal_trees(ensemble.members)
     assert '"/registered"' in ensemble.leader().log_tail()
+
+
+@pytest.mark.parametrize(("writes", "kept", "cut"), [(3, 1, 0), slow(1, 0, 1)])
+def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writes, kept, cut):
+    """Fault: only the start of a session proved a commit. So the writes of an old session went to `cut.ZXID`, without an alarm."""
+    ensemble = make_ensemble([OURS] * 3).start()
+    ensemble[1].kill()
+    ensemble.leader()
+    lagging, emptied, intact = ensemble.members
+    with client(intact.address) as zk:
+        lagging.start()
+        zk.create("/shared")
+        wait_until(lambda: len({re.search("Zxid: .*", member.word("srvr"))[0] for member in ensemble.members}) == 1, 30, "equal logs")
+        lagging.kill()
+        for number in range(writes):
+            zk.create(f"/{number}")
+        for member in (intact, emptied):
+            member.kill()
+    shutil.rmtree(emptied.data / "version-2")
+    for member in (lagging, emptied):
+        member.launch()
+    lagging.wait_ready()
+    admin_port = free_port()
+    with intact.config.open("a") as config:
+        config.write(f"admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={admin_port}\n")
+    intact.start()
+    assert len([*intact.data.glob("kept-*")]) == kept
+    with urlopen(f"http://127.0.0.1:{admin_port}/metrics", timeout=10) as answer:
+        assert re.search(rf"^cut_transactions {cut}(\.0)?$", answer.read().decode(), re.M)

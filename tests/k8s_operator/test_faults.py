@@ -51,6 +51,26 @@ def behind_the_service(zoo):
     return sorted({one["targetRef"]["name"] for part in slices for one in part["endpoints"] or [] if one["conditions"]["ready"]})
 
 
+def test_a_member_that_diverges_leaves_the_service_within_two_seconds_while_another_is_down(operator, namespace):
+    """Fault: it served wrong reads until all other members were up, and later its probe took up to 4 s."""
+    zoo = ZkEnsemble(namespace, replicas=5, resync={"policy": "Manual"}).apply().wait_rolled_out()
+    leader = zoo.leader()
+    wrong, down = (Volume(namespace, pod) for pod in sorted(set(zoo.pods()) - {leader})[:2])
+    with down.offline(), client(f"{zoo.pods()[leader]['status']['podIP']}:2181") as zk:
+        zk.create("/in-memory-a", b"")
+        zoo.served_by(wrong.pod, "/in-memory-a")
+        assert wrong.corrupt_memory(b"in-memory-a", b"in-memory-b") > 0
+        assert wrong.pod in behind_the_service(zoo)
+        written = time.monotonic()
+        zk.set("/in-memory-a", b"shows the difference")
+        wait_until(lambda: wrong.pod not in behind_the_service(zoo), 30, "the member leaves the Service", pause_s=0.05)
+        seconds = time.monotonic() - written
+        print(f"{wrong.pod} left the Service after {seconds:.2f} s")
+        assert seconds < 2
+        assert len(behind_the_service(zoo)) == 3
+        zoo.wait_message("MembersConsistent", f"resync zoo {member_id(wrong.pod)}")
+
+
 def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_down(operator, namespace):
     """Fault: it led and sent its tree to a member that lagged. The operator then resynced the last right member."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()

@@ -190,6 +190,7 @@ def no_majority_agrees(site):
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
         page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
+        page.expect("WritesCut", "ls", "log.", POD=wrong)
         page.expect("WritesLost", "zk status", "degraded")
         page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
 

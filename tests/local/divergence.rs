@@ -151,13 +151,14 @@ fn a_member_that_lacks_a_write_copies_the_leaders_data_while_clients_write() {
 }
 
 /// Fault: the member with the highest number won the election, and the sound members took its snapshot. No quorum outvotes it
-/// here, so it keeps its history.
+/// here, so it keeps its history. It also replaced its data without waiting for the operator.
 #[test]
 #[ignore = "slow"]
 fn a_member_that_lacks_a_write_heals_from_the_only_other_one_that_takes_part() {
     let mut damaged = Damaged::start(3);
     let data = damaged.data(3);
-    damaged.local.wait_until("the member to keep its history", LONG, |_| Damaged::set_aside(&data) == [0, 1]);
+    damaged.local.wait_until("a kept history and a resync", LONG, |_| Damaged::set_aside(&data) == [1, 1]);
+    assert_eq!(damaged.local.lines_with("resync member 3").len(), 1, "{}", damaged.local.report());
     for port in &damaged.ports[1..] {
         assert_eq!(Client::serving(*port).get("/lost").0, "by all");
     }

@@ -1,5 +1,5 @@
 # The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
-# FilesDamaged, HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
+# FilesDamaged, WritesCut, HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
 groups:
   - name: zkensemble
     rules:
@@ -41,6 +41,15 @@ groups:
           summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} keeps data that its leader never had.
           description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
+
+      - alert: WritesCut
+        expr: increase(cut_transactions[1h]) > 0 or (cut_transactions > 0 unless cut_transactions offset 1h)
+        labels:
+          severity: info
+        annotations:
+          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} set aside writes that its leader lacks.
+          description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writescut
 
       - alert: WritesLost
         expr: max by (namespace, ensemble) (zk_ensemble_writes_lost) > 0

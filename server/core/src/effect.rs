@@ -126,6 +126,8 @@ pub enum PersistOp {
     Append {
         zxid: Zxid,
         bytes: Bytes,
+        /// All up to here is committed. After a kill, that tells a lost write from one that no client saw succeed.
+        committed: Zxid,
     },
     WriteAcceptedEpoch(Epoch),
     WriteCurrentEpoch(Epoch),

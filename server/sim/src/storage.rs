@@ -191,7 +191,10 @@ impl Storage {
             return false;
         };
         self.running = Some(match op {
-            PersistOp::Append { zxid, bytes } => self.begin_appends(io, Entry::new(zxid, &bytes), batch_max),
+            PersistOp::Append { zxid, bytes, committed } => {
+                self.store.learn_committed(committed);
+                self.begin_appends(io, Entry::new(zxid, &bytes), batch_max)
+            }
             other => Running::One(io, other),
         });
         true
@@ -209,7 +212,10 @@ impl Storage {
             let more = |job: &mut Job| {
                 matches!(job, Job::Op(_, PersistOp::Append { .. })) && entries.len() < batch_max
             };
-            if let Some(Job::Op(io, PersistOp::Append { zxid, bytes })) = self.queue.pop_front_if(more) {
+            if let Some(Job::Op(io, PersistOp::Append { zxid, bytes, committed })) =
+                self.queue.pop_front_if(more)
+            {
+                self.store.learn_committed(committed);
                 next = Some((io, Entry::new(zxid, &bytes)));
             }
         }
@@ -242,7 +248,8 @@ impl Storage {
             }
             PersistOp::Keep(Keep::History { name, .. }) => self.store.keep_history(name).map(drop),
             PersistOp::Keep(Keep::Tail(txns)) => self.store.keep_tail(txns).map(drop),
-            PersistOp::Append { zxid, bytes } => {
+            PersistOp::Append { zxid, bytes, committed } => {
+                self.store.learn_committed(*committed);
                 self.store.append(*zxid, bytes).and_then(|()| self.store.sync())
             }
             PersistOp::WriteAcceptedEpoch(epoch) => self.store.write_accepted_epoch(*epoch),

@@ -13,6 +13,7 @@ use zk_core::tree::DataTree;
 use zk_insight::Desk;
 
 use super::disk_view::{DiskPicture, DiskView};
+use super::health::LastReady;
 use crate::acts::Acts;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -57,6 +58,7 @@ pub struct Admin {
     /// The secret behind the session names that unauthenticated callers see.
     pub names_secret: RandomState,
     pub transfers: Transfers,
+    pub last_ready: Mutex<LastReady>,
     pub(crate) record: Arc<Record>,
     pub(crate) viewers: Viewers,
     pub(crate) desk: Arc<Desk>,

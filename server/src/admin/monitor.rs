@@ -82,7 +82,7 @@ pub(super) fn gauges(admin: &Admin, facts: &Facts) -> Vec<(&'static str, Number)
 }
 
 /// Gauges that upstream does not have. `mntr` leaves them out, because its readers expect the names of upstream.
-pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 14] {
+pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 15] {
     let resyncing = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Done);
     let faults = admin.storage.self_check().map_or(0, |check| check.faults.len());
     let memory = super::member::memory(admin, facts);
@@ -96,6 +96,7 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         ("disk_slow", Number::Whole(facts.disk_slow.into())),
         ("self_check_faults", Number::of(faults)),
         ("scrub_faults", Number::of(admin.storage.scrub_faults())),
+        ("cut_transactions", Number::of(admin.storage.cut_transactions())),
         ("memory_limit_bytes", Number::of(memory.limit_bytes)),
         ("memory_data_bytes", Number::of(memory.data_bytes)),
         ("memory_data_max_bytes", Number::of(memory.data_max_bytes)),

@@ -16,6 +16,7 @@ impl Storage {
             Keep::Tail(txns) => {
                 let file = self.store.keep_tail(txns)?.unwrap_or_default();
                 let (file, transactions) = (file.display(), txns.len());
+                self.status.count_cut(transactions);
                 warn!(
                     %file,
                     transactions,

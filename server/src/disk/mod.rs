@@ -59,6 +59,10 @@ const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
     members that have data";
 
+/// Precedes the remedies of the store, which are for a server without other voters.
+const HEALS: &str =
+    "the other voters can repair this member, so change no file while one of them may have its writes";
+
 /// Appends that are written and wait for their fsync.
 #[derive(Default)]
 struct Group {
@@ -217,7 +221,8 @@ impl Storage {
         if self.failed && !matches!(op, PersistOp::Load { .. }) {
             return;
         }
-        if let PersistOp::Append { zxid, bytes } = op {
+        if let PersistOp::Append { zxid, bytes, committed } = op {
+            self.store.learn_committed(committed);
             return self.append(io, zxid, &bytes);
         }
         self.commit();
@@ -370,7 +375,10 @@ impl Storage {
                     if !damage.diverged {
                         self.status.count_scrub_fault();
                     }
-                    DiskError::Damaged(text, damage)
+                    DiskError::Damaged(
+                        if self.config.asks_voters { format!("{HEALS}. Cause: {text}") } else { text },
+                        damage,
+                    )
                 }
                 (error, _) => error,
             }

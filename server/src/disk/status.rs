@@ -22,6 +22,7 @@ pub struct StorageStatus {
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
     scrub_faults: AtomicU64,
+    cut_transactions: AtomicU64,
 }
 
 /// Space on a file system.
@@ -74,6 +75,15 @@ impl StorageStatus {
 
     pub(super) fn count_scrub_fault(&self) {
         self.scrub_faults.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many transactions this process has moved to `cut.ZXID`.
+    pub fn cut_transactions(&self) -> u64 {
+        self.cut_transactions.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_cut(&self, transactions: usize) {
+        self.cut_transactions.fetch_add(transactions as u64, Ordering::Relaxed);
     }
 
     /// zxid and time (milliseconds since 1970) of the last snapshot this process wrote or loaded.

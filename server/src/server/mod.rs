@@ -359,6 +359,7 @@ impl Server {
             boot_id: boot_id(),
             names_secret: std::hash::RandomState::new(),
             transfers: Transfers::default(),
+            last_ready: Mutex::default(),
             record,
             viewers: Viewers::default(),
             desk: Arc::default(),

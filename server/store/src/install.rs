@@ -125,6 +125,7 @@ impl<D: Disk> Store<D> {
             promises.current = current.unwrap_or(promises.current);
             promises.accepted = promises.accepted.max(promises.current);
             promises.stage = Stage::Running;
+            promises.committed = Zxid::ZERO;
             promises.epoch_ends.clear();
         })?;
         if let Some(current) = current {

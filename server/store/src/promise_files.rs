@@ -124,6 +124,13 @@ impl<D: Disk> Store<D> {
             .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))
     }
 
+    /// All up to `zxid` is committed. The record gets that with the next [`Store::sync`], so a kill does not take it.
+    pub fn learn_committed(&mut self, zxid: Zxid) {
+        if let Some(promises) = &mut self.record.promises {
+            promises.committed = promises.committed.max(zxid);
+        }
+    }
+
     /// The next transaction begins a new epoch. Within a log, damage there is visible anyway, so the end costs no fsync of its
     /// own: it goes to the disk with the next zxid.
     pub(crate) fn promise_epoch_end(&mut self, end: Zxid) -> Result<(), StoreError> {

@@ -4,6 +4,7 @@
 //! record can, because it has a checksum and is written apart from them.
 
 use bytes::Bytes;
+use zk_jute::damage::Promised;
 use zk_jute::{Epoch, Reader, Writer, Zxid};
 
 /// "ZKP1".
@@ -13,8 +14,9 @@ const EPOCH_ENDS_MAX: usize = 8;
 /// Beside the stage.
 const DIVERGED: u32 = 1 << 8;
 const REFILLED: u32 = 1 << 9;
+const SHORT: u32 = 1 << 10;
 /// Every record has this length, so it is overwritten in place and needs no new space.
-pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 3 * 8 + EPOCH_ENDS_MAX * 8 + 4;
+pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 4 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 
 /// What the member did when it wrote the record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -36,10 +38,14 @@ pub(crate) struct Promises {
     pub(crate) diverged: bool,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub(crate) refilled: bool,
+    /// With [`Stage::Owing`]: the files were a copy whose logs ended before its record.
+    pub(crate) is_short: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
     /// The log was durable up to here. After a power cut it may have been durable further.
     pub(crate) durable: Zxid,
+    /// The member knew that all up to here is committed. The log may not have it yet.
+    pub(crate) committed: Zxid,
     /// The last transactions of the last epochs, without a gap. No zxid shows a loss there.
     pub(crate) epoch_ends: Vec<Zxid>,
     /// See [`crate::Disk::boot`]; 0 if it is not known.
@@ -55,6 +61,13 @@ impl Promises {
         self.epoch_ends.push(end);
     }
 
+    /// What a member with damaged files claims. A short copy may lack a part of the history with which its epoch began, and no
+    /// other voter may have entered that epoch. So it claims only the epoch of its zxid.
+    pub(crate) fn claim(&self) -> Promised {
+        let shown = if self.is_short { self.durable.epoch().max(Epoch::new(1)) } else { self.current };
+        (self.current.min(shown), self.durable)
+    }
+
     /// A member that owes its history goes on owing it.
     pub(crate) fn stop(&mut self) {
         if self.stage == Stage::Running {
@@ -64,7 +77,7 @@ impl Promises {
 
     /// Takes back what was promised after `zxid`.
     pub(crate) fn lower_to(&mut self, zxid: Zxid) {
-        self.durable = self.durable.min(zxid);
+        (self.durable, self.committed) = (self.durable.min(zxid), self.committed.min(zxid));
         self.epoch_ends.retain(|end| *end < zxid);
     }
 
@@ -75,12 +88,13 @@ impl Promises {
             writer.i64(self.generation);
             let stage = self.stage as u32
                 | (u32::from(self.diverged) * DIVERGED)
-                | (u32::from(self.refilled) * REFILLED);
+                | (u32::from(self.refilled) * REFILLED)
+                | (u32::from(self.is_short) * SHORT);
             for number in [stage, self.accepted.get(), self.current.get()] {
                 writer.i32(number.cast_signed());
             }
             let ends = (0..EPOCH_ENDS_MAX).map(|at| self.epoch_ends.get(at).map_or(0, |end| end.0));
-            for number in [self.durable.0, self.boot, file].into_iter().chain(ends) {
+            for number in [self.durable.0, self.committed.0, self.boot, file].into_iter().chain(ends) {
                 writer.i64(number);
             }
         });
@@ -97,15 +111,27 @@ impl Promises {
         let generation = reader.i64().ok()?;
         let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
         let number = reader.i32().ok()?.cast_unsigned();
-        let stage = *stages.get((number & !(DIVERGED | REFILLED)) as usize)?;
-        let (diverged, refilled) = (number & DIVERGED != 0, number & REFILLED != 0);
+        let stage = *stages.get((number & !(DIVERGED | REFILLED | SHORT)) as usize)?;
+        let [diverged, refilled, is_short] = [DIVERGED, REFILLED, SHORT].map(|bit| number & bit != 0);
         let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
         let (accepted, current) = (epoch()?, epoch()?);
-        let (durable, boot, file) = (Zxid(reader.i64().ok()?), reader.i64().ok()?, reader.i64().ok()?);
+        let (durable, committed) = (Zxid(reader.i64().ok()?), Zxid(reader.i64().ok()?));
+        let (boot, file) = (reader.i64().ok()?, reader.i64().ok()?);
         let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
         let epoch_ends = ends.map(Zxid).collect();
-        let promises =
-            Self { generation, stage, diverged, refilled, accepted, current, durable, epoch_ends, boot };
+        let promises = Self {
+            generation,
+            stage,
+            diverged,
+            refilled,
+            is_short,
+            accepted,
+            current,
+            durable,
+            committed,
+            epoch_ends,
+            boot,
+        };
         (current <= accepted).then_some((promises, file))
     }
 }
@@ -134,9 +160,11 @@ mod tests {
             stage: Stage::Stopped,
             diverged: false,
             refilled: false,
+            is_short: false,
             accepted: Epoch::new(3),
             current: Epoch::new(2),
             durable: Zxid(0x2_0000_0009),
+            committed: Zxid(0x2_0000_0008),
             epoch_ends: vec![Zxid(0x1_0000_0005)],
             boot: 0x11,
         }
@@ -145,12 +173,12 @@ mod tests {
     #[test]
     fn the_format_stays_as_it_was_first_written() {
         let hex: String = sample().encode(0x22).iter().map(|byte| format!("{byte:02x}")).collect();
-        let head = "5a4b5031 0000000000000007 00000001 00000003 00000002 0000000200000009 0000000000000011 \
-                    0000000000000022 0000000100000005";
-        assert_eq!(hex, format!("{}{}add518e3", head.replace(' ', ""), "0".repeat(7 * 16)));
+        let head = "5a4b5031 0000000000000007 00000001 00000003 00000002 0000000200000009 0000000200000008 \
+                    0000000000000011 0000000000000022 0000000100000005";
+        assert_eq!(hex, format!("{}{}58635f92", head.replace(' ', ""), "0".repeat(7 * 16)));
         assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
-        let diverged = Promises { diverged: true, refilled: true, ..sample() };
-        assert_eq!(diverged.encode(0)[12..16], [0, 0, 3, 1]);
+        let diverged = Promises { diverged: true, refilled: true, is_short: true, ..sample() };
+        assert_eq!(diverged.encode(0)[12..16], [0, 0, 7, 1]);
         assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
     }
 

@@ -46,7 +46,7 @@ pub struct Recovered<T> {
     pub tail: Vec<LoggedTxn>,
     /// The end of history: the last of `tail`, or the snapshot. [`Zxid::ZERO`] without either.
     pub last_logged: Zxid,
-    /// See [`Store::note_committed`]. [`Zxid::ZERO`] without a note.
+    /// See [`Store::learn_committed`] and [`Store::note_committed`]. [`Zxid::ZERO`] without either.
     pub committed: Zxid,
     pub accepted: Epoch,
     pub current: Epoch,

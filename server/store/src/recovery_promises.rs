@@ -141,7 +141,7 @@ impl Binding {
 pub(crate) fn refusal_of_diverged(layout: &Layout) -> StoreError {
     let [first, second] = promise_files::paths(layout);
     let what = format!(
-        "this member has diverged: a quorum has other data, or its refilled log does not fit its digests, so it needs a resync. If no other copy is \
+        "this member has diverged: the other voters have other data, or its refilled log does not fit its digests, so it needs a resync. If no other copy is \
          left, remove {} and {}",
         first.display(),
         second.display()
@@ -180,14 +180,10 @@ impl<D: Disk> Store<D> {
         };
         // A power cut or another server may have left some out.
         epoch_ends.iter().for_each(|end| promises.add_epoch_end(*end));
-        let owed = (promises.stage == Stage::Owing).then_some((self.current, promises.durable));
         let generation = self.record.promises.as_ref().map_or(0, |earlier| earlier.generation);
-        self.begin_promises(Promises {
-            generation,
-            accepted: self.accepted,
-            current: self.current,
-            ..promises
-        })?;
+        let promises = Promises { generation, accepted: self.accepted, current: self.current, ..promises };
+        let owed = (promises.stage == Stage::Owing).then(|| promises.claim());
+        self.begin_promises(promises)?;
         Ok(owed)
     }
 
@@ -206,11 +202,10 @@ impl<D: Disk> Store<D> {
         let is_known = short_copy.is_none() && (is_exact || is_first && seen >= Some(promises.durable));
         short_copy.into_iter().for_each(|seen| promises.lower_to(seen));
         promises.durable = promises.durable.max(seen.unwrap_or_default());
+        promises.is_short = short_copy.is_some() || promises.is_short && promises.stage == Stage::Owing;
         promises.stage = Stage::Owing;
         let diverged = self.diverged || promises.diverged;
-        // A short copy may lack a part of the history with which its epoch began. With that epoch it would outrank a member that has it.
-        let shown = short_copy.map_or(promises.current, |seen| seen.epoch().max(Epoch::new(1)));
-        let promised = (promises.current.min(shown), promises.durable);
+        let promised = promises.claim();
         let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
         Some((Damage { claim, fence, diverged, is_short_copy: short_copy.is_some() }, Some(promises)))
     }

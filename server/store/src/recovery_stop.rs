@@ -87,11 +87,13 @@ impl<D: Disk> Store<D> {
         Ok(renewed)
     }
 
-    /// A note beyond the end of the log belongs to files that a user has replaced.
+    /// The later of the record and the note of the last orderly stop. A note beyond the end of the log belongs to files that a user has replaced.
     pub(crate) fn read_committed(&self, last_logged: Zxid) -> Result<Zxid, StoreError> {
         let note = files::read_small(&self.disk, &self.layout.in_snap_dir(COMMITTED))?.unwrap_or_default();
         let (first, second) = note.trim().split_once(' ').unwrap_or((note.trim(), note.trim()));
-        Ok(names::parse_hex(first).filter(|zxid| first == second && *zxid <= last_logged).unwrap_or_default())
+        let noted = names::parse_hex(first).filter(|zxid| first == second && *zxid <= last_logged);
+        let recorded = self.record.promises.as_ref().map(|promises| promises.committed.min(last_logged));
+        Ok(noted.max(recorded).unwrap_or_default())
     }
 }
 

@@ -2,7 +2,7 @@
 //! their cause. Only the transition times and a loss of writes come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ZkEnsembleStatus};
+use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
 use super::{lost_writes, memory, spread};
@@ -14,7 +14,8 @@ use crate::concerns::{bootstrap, reload, resync, scaling, storage};
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
-use crate::observation::view::{Standing, View};
+use crate::observation::history::Trouble;
+use crate::observation::view::{Seat, Standing, View};
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
@@ -239,7 +240,11 @@ fn files(view: &View<'_>) -> Option<(Reason, String)> {
 }
 
 fn epoch_files(scene: &Scene<'_>, decision: &Decision) -> Verdict {
-    let waits = decision.waits(Concern::Files).map(str::to_owned);
+    let is_new = |seat: &Seat<'_>| seat.unusable() && !scene.confirmed(seat.id, Trouble::Unusable);
+    let is_automatic = scene.ensemble.spec.resync.policy == ResyncPolicy::Automatic;
+    let soon = (is_automatic && scene.view.seats.iter().any(is_new))
+        .then(|| format!("the operator starts a resync if that lasts for {} s", scene.settle_seconds()));
+    let waits = decision.waits(Concern::Files).map(str::to_owned).or(soon);
     let trouble = files(scene.view).map(|found| and(found, waits));
     of_all(ConditionType::EpochFilesHealthy, scene.view, trouble, "")
 }

@@ -66,6 +66,30 @@ def forge(folder, old, new):
     print(forged)
 
 
+def corrupt_memory(folder, old, new):
+    """Runs on the machine of a node: writes `new` for `old` into the heap of the server that uses the folder."""
+    import contextlib
+    from pathlib import Path
+
+    def uses_folder(process):
+        with contextlib.suppress(OSError):
+            data = process / "root/var/lib/zookeeper/data/version-2"
+            return b"\0start\0" in (process / "cmdline").read_bytes() and data.samefile(folder)
+
+    [process], changed = filter(uses_folder, Path("/proc").glob("[0-9]*")), 0
+    with (process / "mem").open("r+b", buffering=0) as memory:
+        for span, rights, _, _, inode, *_ in map(str.split, (process / "maps").read_text().splitlines()):
+            start, end = (int(address, 16) for address in span.split("-"))
+            for at in range(start, end, 1 << 24) if (rights, inode) == ("rw-p", "0") else ():
+                memory.seek(at)
+                content, found = memory.read(min(1 << 24, end - at)), -1
+                while (found := content.find(old, found + 1)) >= 0:
+                    memory.seek(at + found)
+                    memory.write(new)
+                    changed += 1
+    print(changed)
+
+
 class Volume:
     """The volume for the data of one pod."""
 
@@ -88,6 +112,10 @@ class Volume:
     def forge(self, old, new):
         """See `forge`; answers how many snapshots are others now."""
         return self._run(forge, old, new)
+
+    def corrupt_memory(self, old, new):
+        """See `corrupt_memory`; answers how many places have changed."""
+        return self._run(corrupt_memory, old, new)
 
     def _run(self, function, *arguments):
         listed = ", ".join(map(repr, arguments))

@@ -173,6 +173,10 @@ impl Refilling {
             None => return,
             Some(most) if most == own => Bound::Own,
             Some(_) if mutant!("claim_not_raised") => Bound::Raised(own),
+            // A short copy may have acknowledged writes of a later epoch than its logs show.
+            Some((_, zxid)) if self.is_short_copy => {
+                Bound::Raised((own.0.max(zxid.epoch()), own.1.max(zxid)))
+            }
             Some((_, zxid)) => Bound::Raised((own.0, own.1.max(zxid))),
         };
     }

@@ -64,8 +64,8 @@ pub(crate) struct IoStream {
     last: u64,
     pending: VecDeque<Pending>,
     incarnation: u64,
-    /// Appends that wait for room on the disk, and since when. They have no number yet.
-    held: VecDeque<(Zxid, Bytes, Instant)>,
+    /// Appends that wait for room on the disk, with their bytes, and since when. They have no number yet.
+    held: VecDeque<(PersistOp, usize, Instant)>,
     held_bytes: usize,
 }
 
@@ -79,16 +79,17 @@ impl IoStream {
     }
 
     /// Queues an append without emitting it.
-    pub(crate) fn hold(&mut self, zxid: Zxid, bytes: Bytes, now: Instant) {
-        self.held_bytes += bytes.len();
-        self.held.push_back((zxid, bytes, now));
+    pub(crate) fn hold(&mut self, zxid: Zxid, bytes: Bytes, committed: Zxid, now: Instant) {
+        let len = bytes.len();
+        self.held_bytes += len;
+        self.held.push_back((PersistOp::Append { zxid, bytes, committed }, len, now));
     }
 
     /// Emits the oldest held append.
     pub(crate) fn release_one(&mut self, out: &mut dyn Sink) {
-        let Some((zxid, bytes, _)) = self.held.pop_front() else { return };
-        self.held_bytes -= bytes.len();
-        self.emit(PersistOp::Append { zxid, bytes }, out);
+        let Some((append, len, _)) = self.held.pop_front() else { return };
+        self.held_bytes -= len;
+        self.emit(append, out);
     }
 
     /// Since when the oldest held append waits.

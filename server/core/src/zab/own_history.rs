@@ -149,7 +149,7 @@ fn is_before(zxid: Zxid, later: Zxid) -> bool {
 }
 
 /// Keeps the history that ends at `zxid` with `digest`.
-fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) -> Keep {
+pub(crate) fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) -> Keep {
     Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at }
 }
 

@@ -116,7 +116,7 @@ impl World {
         let leads = |process: &crate::node::Proc, epoch| {
             process.leading.or(process.led) == Some(epoch) || alone && process.leading.is_some()
         };
-        if let zk_core::effect::PersistOp::Append { zxid, bytes } = &op
+        if let zk_core::effect::PersistOp::Append { zxid, bytes, .. } = &op
             && self.node(id).proc.as_ref().is_some_and(|process| leads(process, zxid.epoch()))
         {
             self.oracles.proposed(id, &Entry::new(*zxid, bytes), self.options.standalone, self.agenda.now());

@@ -67,10 +67,10 @@ fn a_fence_that_is_written_during_a_drain_is_removed() {
 
 /// Faults: a power cut tore the first copy of the record, and the second had the zxid of the last start. A leader sent a wrong
 /// snapshot, because the end of its log made its tree right. A short copy claimed an epoch whose history it had lost.
-/// Two members with wrong trees dropped a finished snapshot, and led in turn.
+/// Two members with wrong trees dropped a finished snapshot, and led in turn. Two short copies owed an epoch that no voter had.
 #[test]
 fn a_second_fault_hides_no_damage() {
-    for seed in [5_021_992, 5_003_347, 6_008_238, 5_014_557] {
+    for seed in [5_021_992, 5_003_347, 6_008_238, 5_014_557, 9_004_366] {
         assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
     }
 }

@@ -182,3 +182,18 @@ fn a_purge_reads_the_snapshots_that_it_keeps() {
     }
     assert_eq!(store.purge(3).expect("purge"), Vec::<std::path::PathBuf>::new());
 }
+
+/// Fault: after a kill, a member took committed writes that its leader lacked for an unfinished tail, and raised no alarm.
+#[test]
+fn the_record_has_what_was_committed_at_the_last_sync_until_a_cut_takes_it_back() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    store.learn_committed(zxid(1, 7));
+    log(&mut store, 1, 7..=8);
+    store.learn_committed(zxid(1, 8));
+    let (mut store, found) = recovered(&disk);
+    assert_eq!(found.committed, zxid(1, 7));
+    store.truncate(zxid(1, 5)).expect("cut");
+    log(&mut store, 1, 6..=8);
+    assert_eq!(recovered(&disk).1.committed, zxid(1, 5));
+}

@@ -205,7 +205,8 @@ fn container(blueprint: &Blueprint<'_>, component: Component, secrets: &[(Purpos
         // Reading a large history may take long. A restart would only make the member read it again.
         "startupProbe": probe("/live", 2, 900),
         "livenessProbe": probe("/live", 10, 12),
-        "readinessProbe": probe("/ready", 2, 2),
+        // A member with wrong data leaves its Service at the next probe. An election gets the grace.
+        "readinessProbe": probe("/ready?graceSeconds=3", 1, 1),
         "lifecycle": { "preStop": { "exec": {
             "command": ["zk-server", "drain", "--config", config, "--timeout", drain, "--linger", LINGER],
         }}},

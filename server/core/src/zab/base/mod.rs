@@ -321,8 +321,7 @@ impl Ctx<'_> {
         if mutant!("no_drain_before_election") && self.base.my_id().0 % 2 == 1 {
             self.base.journal.push(Arc::clone(&txn));
             if let Some(earlier) = self.base.held.replace(txn) {
-                let op = PersistOp::Append { zxid: earlier.header.zxid, bytes: earlier.bytes.clone() };
-                self.base.io.submit(op, self.out);
+                self.append_or_hold(earlier.header.zxid, earlier.bytes.clone());
             }
             return;
         }

@@ -55,10 +55,11 @@ impl Ctx<'_> {
     /// Hands the newest transaction of the journal to the disk, or holds it back until a snapshot has made room.
     pub(super) fn append_or_hold(&mut self, zxid: Zxid, bytes: bytes::Bytes) {
         self.base.space_for_data = self.base.space_for_data.saturating_sub(bytes.len() as u64);
+        let committed = self.base.journal.committed();
         if self.base.io.held_since().is_none() && self.base.log_may_grow(bytes.len()) {
-            self.base.io.submit(PersistOp::Append { zxid, bytes }, self.out);
+            self.base.io.submit(PersistOp::Append { zxid, bytes, committed }, self.out);
         } else {
-            self.base.io.hold(zxid, bytes, self.now.mono);
+            self.base.io.hold(zxid, bytes, committed, self.now.mono);
         }
     }
 

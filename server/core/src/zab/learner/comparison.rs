@@ -8,6 +8,7 @@ use zk_jute::quorum::QuorumPacket;
 use zk_jute::txn::LoggedTxn;
 
 use crate::acts::Mark;
+use crate::config::OnUnusable;
 use crate::doubt::Doubt;
 use crate::effect::PersistOp;
 use crate::mutants::mutant;
@@ -16,6 +17,7 @@ use crate::tree::DataTree;
 use crate::watch::WatchManager;
 use crate::zab::additions::{COMPARES, DIVERGED, IN_DOUBT, OUTVOTED, TreeReport};
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
+use crate::zab::own_history::all_of;
 
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
@@ -142,7 +144,8 @@ impl Comparison {
     }
 
     /// UPTODATE came, so the leader's tree counts. A member with another tree ends its role. It has diverged if a quorum has
-    /// outvoted it, unless it may have writes that the leader lacks. Otherwise it keeps a copy of its files for a person.
+    /// outvoted it, unless it may have writes that the leader lacks. Otherwise it keeps a copy of its files for a person. With
+    /// `data.unusable=wait`, only a resync or a person's trust in the leader replaces a tree that may be wrong.
     pub(super) fn accept_verdict(&self, ctx: &mut Ctx<'_>, up_to_date: &QuorumPacket) -> RoleResult {
         let Outcome::Differs { own, leaders } = self.outcome else { return Ok(()) };
         if mutant!("outvoted_member_serves") {
@@ -150,8 +153,17 @@ impl Comparison {
         }
         let why = format!("the leader has another tree at {}", own.zxid);
         let has_own_history = own.fits_log && own.fingerprint.digest != leaders.fingerprint.digest;
-        if has_own_history || !OUTVOTED.is_set(up_to_date) {
+        let is_outvoted = OUTVOTED.is_set(up_to_date);
+        let waits = ctx.base.config.on_unusable == OnUnusable::Wait
+            && !leaders.trusted
+            && !mutant!("loser_does_not_wait");
+        if has_own_history || !is_outvoted && !waits {
             return Err(ask_for_image(ctx, Some(Refutation::Fingerprint), &why));
+        }
+        if !is_outvoted {
+            // A later resync deletes the quarantine of this one.
+            let keep = all_of((own.zxid, own.fingerprint.digest), None);
+            ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
         ctx.base.io.submit(PersistOp::Mark(Mark::Diverged), ctx.out);
         Err(RoleEnd::of(EndCause::WrongData, why))

@@ -333,8 +333,8 @@ impl Learner {
     pub(crate) fn completed(&mut self, ctx: &mut Ctx<'_>, kind: &IoKind) -> RoleResult {
         match kind {
             IoKind::AcceptedEpoch(_) if self.stage == Stage::AcceptingEpoch => {
-                let current = ctx.base.epochs().current.get();
-                self.acknowledge_epoch(ctx, current.cast_signed());
+                let current = ctx.base.owed().map_or(ctx.base.epochs().current, |(owed, _)| owed);
+                self.acknowledge_epoch(ctx, current.get().cast_signed());
             }
             IoKind::CurrentEpoch(current) | IoKind::Install { current, .. }
                 if self.stage == Stage::EnteringEpoch && *current == self.epoch =>
