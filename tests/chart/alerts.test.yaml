@@ -77,15 +77,15 @@ tests:
   - name: WritesCut
     interval: 1m
     input_series:
-      - series: 'cut_transactions{namespace="prod", pod="zoo-0"}'
-        values: '0x5 3x70'
+      - series: 'last_cut_timestamp_seconds{namespace="prod", pod="zoo-0"}'
+        values: '0x5 360x70'
     alert_rule_test:
       - alertname: WritesCut
         eval_time: 4m
       - alertname: WritesCut
         eval_time: 8m
         exp_alerts:
-          - exp_labels: { severity: info, namespace: "prod", pod: "zoo-0" }
+          - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
             exp_annotations:
               summary: ZooKeeper server prod/zoo-0 set aside writes that its leader lacks.
               description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.

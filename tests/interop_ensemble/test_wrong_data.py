@@ -125,8 +125,8 @@ def test_an_ephemeral_node_without_a_session_is_deleted_at_each_member(make_ense
     assert '"/registered"' in ensemble.leader().log_tail()
 
 
-@pytest.mark.parametrize(("writes", "kept", "cut"), [(3, 1, 0), slow(1, 0, 1)])
-def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writes, kept, cut):
+@pytest.mark.parametrize(("writes", "is_kept"), [(3, True), slow(1, False)])
+def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writes, is_kept):
     """Fault: only the start of a session proved a commit. So the writes of an old session went to `cut.ZXID`, without an alarm."""
     ensemble = make_ensemble([OURS] * 3).start()
     ensemble[1].kill()
@@ -145,10 +145,11 @@ def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writ
     for member in (lagging, emptied):
         member.launch()
     lagging.wait_ready()
+    intact.start().stop()
     admin_port = free_port()
     with intact.config.open("a") as config:
         config.write(f"admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={admin_port}\n")
     intact.start()
-    assert len([*intact.data.glob("kept-*")]) == kept
     with urlopen(f"http://127.0.0.1:{admin_port}/metrics", timeout=10) as answer:
-        assert re.search(rf"^cut_transactions {cut}(\.0)?$", answer.read().decode(), re.M)
+        cut_at = float(re.search(r"^last_cut_timestamp_seconds (\S+)", answer.read().decode(), re.M)[1])
+    assert (any(intact.data.glob("kept-*")), time.time() - cut_at < 600) == (is_kept, not is_kept)

@@ -281,6 +281,18 @@ fn a_damaged_voter_keeps_its_data_while_no_other_has_its_last_write() {
     }
 }
 
+/// Fault: the ensemble stayed down, because the damaged voters had entered an epoch in which nothing was written.
+#[test]
+fn a_voter_with_the_same_zxid_has_all_that_a_damaged_one_owes() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    for id in [2, 3] {
+        fake.damage_with_record(MemberId(id), 0);
+        fake.member(id).store.promised.as_mut().expect("it has a record").epoch += 1;
+    }
+    fake.run(100);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
 /// Fault: only the member's log said that acknowledged writes were lost.
 #[test]
 fn a_kept_history_degrades_the_ensemble_until_it_is_deleted() {

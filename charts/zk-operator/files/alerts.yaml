@@ -43,9 +43,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
 
       - alert: WritesCut
-        expr: increase(cut_transactions[1h]) > 0 or (cut_transactions > 0 unless cut_transactions offset 1h)
+        expr: time() - last_cut_timestamp_seconds < 3600 and last_cut_timestamp_seconds > 0
         labels:
-          severity: info
+          severity: warning
         annotations:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} set aside writes that its leader lacks.
           description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.

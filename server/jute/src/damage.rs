@@ -8,6 +8,12 @@ use crate::{Epoch, Zxid};
 /// The current epoch and the last zxid that a member may have acknowledged, in the order in which elections compare them.
 pub type Promised = (Epoch, Zxid);
 
+/// True if a candidate that `has` this epoch and zxid has all that another member `owes`. The same zxid ends the same history,
+/// so a later epoch without a transaction makes no difference.
+pub fn covers<E: Ord>(has: (E, Zxid), owes: (E, Zxid)) -> bool {
+    has.1 == owes.1 || has >= owes
+}
+
 /// What a member with damaged files knows about its acknowledgements.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {

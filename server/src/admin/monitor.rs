@@ -96,7 +96,7 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         ("disk_slow", Number::Whole(facts.disk_slow.into())),
         ("self_check_faults", Number::of(faults)),
         ("scrub_faults", Number::of(admin.storage.scrub_faults())),
-        ("cut_transactions", Number::of(admin.storage.cut_transactions())),
+        ("last_cut_timestamp_seconds", Number::of(admin.storage.last_cut_seconds())),
         ("memory_limit_bytes", Number::of(memory.limit_bytes)),
         ("memory_data_bytes", Number::of(memory.data_bytes)),
         ("memory_data_max_bytes", Number::of(memory.data_max_bytes)),

@@ -22,7 +22,7 @@ pub struct StorageStatus {
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
     scrub_faults: AtomicU64,
-    cut_transactions: AtomicU64,
+    last_cut_seconds: AtomicU64,
 }
 
 /// Space on a file system.
@@ -77,13 +77,13 @@ impl StorageStatus {
         self.scrub_faults.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many transactions this process has moved to `cut.ZXID`.
-    pub fn cut_transactions(&self) -> u64 {
-        self.cut_transactions.load(Ordering::Relaxed)
+    /// When the newest `cut.ZXID` was written, in seconds since 1970. 0 without one.
+    pub fn last_cut_seconds(&self) -> u64 {
+        self.last_cut_seconds.load(Ordering::Relaxed)
     }
 
-    pub(super) fn count_cut(&self, transactions: usize) {
-        self.cut_transactions.fetch_add(transactions as u64, Ordering::Relaxed);
+    pub(super) fn set_last_cut(&self, seconds: u64) {
+        self.last_cut_seconds.store(seconds, Ordering::Relaxed);
     }
 
     /// zxid and time (milliseconds since 1970) of the last snapshot this process wrote or loaded.

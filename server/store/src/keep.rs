@@ -16,7 +16,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
-use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, ORIGIN};
+use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, ORIGIN};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -71,12 +71,9 @@ impl<D: Disk> Store<D> {
     }
 
     fn remove_cuts(&self) -> Result<(), StoreError> {
-        for name in files::list(&self.disk, &self.layout.log_dir)? {
-            if names::parse_cut(&name).is_some() {
-                files::remove_durably(&self.disk, &self.layout.log_dir.join(name))?;
-            }
-        }
-        Ok(())
+        cuts(&self.disk, &self.cfg)?
+            .iter()
+            .try_for_each(|cut| files::remove_durably(&self.disk, cut).map(drop))
     }
 
     fn keep_directory(&self, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
@@ -142,6 +139,16 @@ fn begins_with<D: Disk>(disk: &D, path: &Path, beginning: &Path) -> Result<bool,
         }
     }
     Ok(true)
+}
+
+/// The files `cut.ZXID`, with transactions that a leader lacked.
+///
+/// # Errors
+/// [`StoreError::Io`] if the directory cannot be listed.
+pub fn cuts<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<PathBuf>, StoreError> {
+    let dir = Layout::new(cfg).log_dir;
+    let names = files::list(disk, &dir)?;
+    Ok(names.iter().filter(|name| names::parse_cut(name).is_some()).map(|name| dir.join(name)).collect())
 }
 
 /// The directories in `dataDir` with histories that a leader never had.

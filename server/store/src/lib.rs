@@ -70,7 +70,7 @@ pub use fallback::Fallback;
 pub use file_disk::FileDisk;
 pub use footprint::{Footprint, first_log_and_last_snapshot, footprint};
 pub use history::read_history;
-pub use keep::kept_histories;
+pub use keep::{cuts, kept_histories};
 pub use last_change::last_change_before;
 pub use mem_disk::MemDisk;
 pub use member_files::{MemberFiles, MembersFile, check_members_file, text_before_damage};

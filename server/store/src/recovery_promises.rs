@@ -141,7 +141,7 @@ impl Binding {
 pub(crate) fn refusal_of_diverged(layout: &Layout) -> StoreError {
     let [first, second] = promise_files::paths(layout);
     let what = format!(
-        "this member has diverged: the other voters have other data, or its refilled log does not fit its digests, so it needs a resync. If no other copy is \
+        "this member has diverged: the other voters have other data, or its refilled log does not fit its digests, so it needs a resync. Only if no other copy is \
          left, remove {} and {}",
         first.display(),
         second.display()

@@ -164,7 +164,9 @@ pub(crate) fn keeps_its_vote(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     let has_data = |facts: &MemberFacts| !facts.no_history && !facts.fenced && facts.data_error.is_none();
     let votes = voters().filter(|facts| has_data(facts) || facts.promised.is_some() && in_resync(facts));
     let covers = |facts: &MemberFacts| {
-        has_data(facts) && (facts.current_epoch, facts.zxid_logged) >= (promised.epoch, promised.zxid)
+        let has = (facts.current_epoch, facts.zxid_logged);
+        // The same zxid ends the same history, whatever the epochs are.
+        has_data(facts) && (has.1 == promised.zxid || has >= (promised.epoch, promised.zxid))
     };
     seat.voter
         && seat.unusable()

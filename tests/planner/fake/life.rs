@@ -250,7 +250,7 @@ impl Fake {
 
     /// Whether the members with data have all that a damaged one has acknowledged.
     pub(super) fn covers(&self, promised: Promised) -> bool {
-        promised <= Promised { epoch: self.epoch, zxid: Zxid(self.zxid) }
+        promised.zxid == Zxid(self.zxid) || promised <= Promised { epoch: self.epoch, zxid: Zxid(self.zxid) }
     }
 
     fn elect(&mut self) {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_jute::damage::covers;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
@@ -325,13 +326,13 @@ impl Election {
         let mut actions = Vec::new();
         if vote.round > self.round {
             self.enter(vote.round, now);
-            if vote.beats(&self.own, weight) {
+            if self.prefers(vote, weight) {
                 self.proposal = self.adopted(vote);
             }
             actions.push(ElectionAction::Broadcast);
         } else if vote.round < self.round {
             return self.answer_if_behind(from, vote, quorum);
-        } else if vote.beats(&self.proposal, weight) {
+        } else if self.prefers(vote, weight) {
             self.proposal = self.adopted(vote);
             self.finalize_at = None;
             actions.push(ElectionAction::Broadcast);
@@ -342,6 +343,17 @@ impl Election {
         self.received.insert(from, vote);
         self.evaluate(quorum, now);
         actions
+    }
+
+    /// True if `vote` replaces the proposal.
+    fn prefers(&self, vote: Vote, weight: u32) -> bool {
+        if self.candidacy != Candidacy::Debtor {
+            return vote.beats(&self.proposal, weight);
+        }
+        let is_first = self.proposal.leader == NO_CANDIDATE && weight > 0;
+        vote.leader != self.my_id
+            && covers((vote.peer_epoch, vote.zxid), (self.own.peer_epoch, self.own.zxid))
+            && (is_first || vote.beats(&self.proposal, weight))
     }
 
     /// Other members propose this member with a longer log than it has: the one that it offered before its log was

@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 
+use zk_jute::damage::covers;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
@@ -146,7 +147,7 @@ impl Inquiry {
             PeerState::Looking => {
                 quorum.is_voter(answer.leader)
                     && answer.reliable
-                    && (answer.epoch, answer.zxid) >= (epoch, zxid)
+                    && covers((answer.epoch, answer.zxid), (epoch, zxid))
             }
             PeerState::Observing => false,
         })

@@ -105,7 +105,7 @@ impl Leader {
         ctx.base.heard_of_extensions(info.server_id, packet);
         // A member that connects again has lost its earlier link, even if this leader has not noticed yet.
         if let Some(older) = self.link_of(info.server_id) {
-            self.drop_learner(ctx, older, "connected again");
+            self.drop_learner(ctx, older, "connected again. If that repeats, two servers have this id");
         }
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.follower = packet.kind == PacketType::FollowerInfo;

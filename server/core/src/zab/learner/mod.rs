@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_jute::damage::covers;
 use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
@@ -320,12 +321,14 @@ impl Learner {
     /// being ahead. The member makes that check itself, with the leader's vote.
     fn claimed_zxid(&self, ctx: &Ctx<'_>) -> Zxid {
         let last = ctx.base.votable_zxid();
-        let (epoch, zxid) = match ctx.base.owed() {
-            Some(owed) => owed,
-            None if ctx.base.needs_image() && last != Zxid::NONE => (ctx.base.epochs().current, last),
+        let leaders = (self.vote.peer_epoch, self.vote.zxid);
+        let ahead = match ctx.base.owed() {
+            Some((epoch, zxid)) => !covers(leaders, (epoch.get().into(), zxid)),
+            None if ctx.base.needs_image() && last != Zxid::NONE => {
+                (ctx.base.epochs().current.get().into(), last) > leaders
+            }
             None => return last,
         };
-        let ahead = (i64::from(epoch.get()), zxid) > (self.vote.peer_epoch, self.vote.zxid);
         if ahead || self.observer { Zxid::NONE } else { IMAGE_WANTED }
     }
 
@@ -333,8 +336,11 @@ impl Learner {
     pub(crate) fn completed(&mut self, ctx: &mut Ctx<'_>, kind: &IoKind) -> RoleResult {
         match kind {
             IoKind::AcceptedEpoch(_) if self.stage == Stage::AcceptingEpoch => {
-                let current = ctx.base.owed().map_or(ctx.base.epochs().current, |(owed, _)| owed);
-                self.acknowledge_epoch(ctx, current.get().cast_signed());
+                let current = ctx.base.epochs().current.get().cast_signed();
+                // A leader that has all that this member owes may be in an earlier epoch, and must not refuse it for that.
+                let is_covered = ctx.base.owed().is_some() && self.claimed_zxid(ctx) == IMAGE_WANTED;
+                let leaders = i32::try_from(self.vote.peer_epoch).ok().filter(|_| is_covered);
+                self.acknowledge_epoch(ctx, leaders.map_or(current, |leaders| leaders.clamp(0, current)));
             }
             IoKind::CurrentEpoch(current) | IoKind::Install { current, .. }
                 if self.stage == Stage::EnteringEpoch && *current == self.epoch =>
