@@ -69,6 +69,7 @@ def forge(folder, old, new):
 def corrupt_memory(folder, old, new):
     """Runs on the machine of a node: writes `new` for `old` into the heap of the server that uses the folder."""
     import contextlib
+    import re
     from pathlib import Path
 
     def uses_folder(process):
@@ -80,13 +81,14 @@ def corrupt_memory(folder, old, new):
     with (process / "mem").open("r+b", buffering=0) as memory:
         for span, rights, _, _, inode, *_ in map(str.split, (process / "maps").read_text().splitlines()):
             start, end = (int(address, 16) for address in span.split("-"))
-            for at in range(start, end, 1 << 24) if (rights, inode) == ("rw-p", "0") else ():
-                memory.seek(at)
-                content, found = memory.read(min(1 << 24, end - at)), -1
-                while (found := content.find(old, found + 1)) >= 0:
-                    memory.seek(at + found)
-                    memory.write(new)
-                    changed += 1
+            for at in range(start, end, 1 << 20) if (rights, inode) == ("rw-p", "0") else ():
+                # The guard page of a stack cannot be read.
+                with contextlib.suppress(OSError):
+                    memory.seek(at)
+                    for found in re.finditer(re.escape(old), memory.read(min(1 << 20, end - at))):
+                        memory.seek(at + found.start())
+                        memory.write(new)
+                        changed += 1
     print(changed)
 
 
