@@ -3,6 +3,7 @@
 import itertools
 import random
 import shutil
+import subprocess
 import time
 
 import pytest
@@ -88,6 +89,9 @@ def test_a_member_that_has_refilled_a_wrong_record_is_no_witness_for_it(make_ens
     time.sleep(2)
     assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
     ensemble[3].launch()
+    wait_until(lambda: "this member has diverged" in ensemble[2].log_tail(), 60, "the wrong member loses")
+    resync = [servers.server_binary(), "resync", "--config", ensemble[2].config]
+    wait_until(lambda: subprocess.run(resync, capture_output=True).returncode == 0, 30, "its resync")
     assert_serves(ensemble[3], values)
 
 

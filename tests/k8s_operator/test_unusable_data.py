@@ -71,30 +71,31 @@ def test_a_snapshot_with_another_byte_and_a_checksum_that_fits_is_not_believed(o
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
-def test_where_no_majority_agrees_no_member_gives_up_data_until_a_person_has_decided(operator, namespace):
-    """Risk: an operator that takes the leader for right, or the first for a majority."""
-    zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
+def test_two_members_with_different_wrong_data_keep_it_until_the_policy_lets_the_operator_decide(operator, namespace):
+    """Fault: no quorum had outvoted the second one, so it replaced its data by itself."""
+    zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         first, second = (zk.create(path, b"", include_data=True)[1].czxid for path in ("/first", "/second"))
     zoo.hand_over()
     with client(zoo.address()) as zk:
         zk.create("/later", b"")
-    # Each of the three has something else, before the operator may do anything about the first.
-    zoo.annotate("pause", "true")
-    followers = [Volume(namespace, pod) for pod in sorted(zoo.pods()) if pod != zoo.leader()]
+    leader = zoo.leader()
+    followers = [Volume(namespace, pod) for pod in sorted(zoo.pods()) if pod != leader]
     for volume, lost in zip(followers, (first, second), strict=True):
         with volume.offline():
             assert volume.drop(lost) > 0
-        wait_until(lambda: zoo.status()["synced"] == 3, 60, "all take part", pause_s=0.5)
-    zoo.annotate("pause", "false")
-    message = zoo.wait_reason("MembersConsistent", "NoMajority")
-    assert "a person must decide whose data is right" in message, message
-    # Longer than it takes to act on a difference that a majority settles.
+        wait_until(lambda pod=volume.pod: state_of(zoo, pod) == "divergent", 90, f"{volume.pod} has diverged", pause_s=0.5)
+    zoo.wait_message("EpochFilesHealthy", "spec.resync.policy is Manual")
+    # Longer than an automatic resync waits.
     time.sleep(10)
     assert not {"MemberFenced", "MemberResyncing"} & set(namespace.reasons("zoo"))
-    named = followers[0]
-    zoo.annotate("resync", f"{member_id(named.pod)}@{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime())}")
-    # With the leader it is a majority then, and the last one follows by itself.
+    assert ["kept-" in volume.shell("ls ..") for volume in followers] == [False, True]
+    zoo.apply(resync={"policy": "Automatic"})
+    wait_until(lambda: zoo.status()["synced"] == 3, 120, "all take part", pause_s=0.5)
     for volume in followers:
-        zoo.wait_resynced(volume.pod)
+        assert "quarantine" in volume.shell("ls ..")
         assert zoo.served_by(volume.pod, "/first") == zoo.served_by(volume.pod, "/second") == b""
+
+
+def state_of(zoo, pod):
+    return next(member["state"] for member in zoo.status()["members"] if member["id"] == member_id(pod))

@@ -231,9 +231,10 @@ pub(super) fn container_security_context() -> Value {
 }
 
 fn probe(path: &str, period_seconds: u32, failures: u32) -> Value {
+    // The server waits up to a second for its own answer. A probe without a second attempt gets the time of two.
+    let timeout_seconds = if failures == 1 { 6 } else { 3 };
     json!({
         "httpGet": { "path": path, "port": "admin", "scheme": "HTTP" },
-        // The server waits up to a second for its own answer.
-        "timeoutSeconds": 3, "periodSeconds": period_seconds, "failureThreshold": failures,
+        "timeoutSeconds": timeout_seconds, "periodSeconds": period_seconds, "failureThreshold": failures,
     })
 }
