@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use zk_jute::damage::Promised;
 use zk_jute::records::Id;
 use zk_jute::{ServerId, Zxid};
 
@@ -138,8 +139,8 @@ pub enum Mark {
     Resync {
         since_ms: i64,
         reason: Arc<str>,
-        /// With damaged files: the last zxid that the member may have acknowledged, if it knows that.
-        owed: Option<Zxid>,
+        /// With damaged files: the most that the member may have acknowledged, if it knows that.
+        owed: Option<Promised>,
     },
     /// The new data is proven.
     Resynced,

@@ -71,6 +71,7 @@ pub const ALL: &[(&str, &str)] = &[
         "voter_stays_in_older_epoch",
         "a member that gets a vote goes on under a leader older than its accepted epoch",
     ),
+    ("short_copy_owes_its_own_epoch", "a short copy owes the zxid of the highest claim, and not its epoch"),
     ("loser_does_not_wait", "a member that must wait for a resync replaces its wrong tree by itself"),
     ("healed_image_sent", "a leader sends a wrong snapshot, because the end of its log makes its tree right"),
     ("promises_ignored", "a member takes a damaged or missing end of its log for a torn write"),

@@ -49,8 +49,8 @@ pub struct Damage {
     /// The files are intact, and other members have shown their tree to be wrong.
     pub diverged: bool,
     /// The files are a copy whose logs end before its record. A copy of a running server looks like that too, so the claim has
-    /// only what the logs show.
-    pub is_short_copy: bool,
+    /// only what the logs show. This is the current epoch in that record.
+    pub short_copy: Option<Epoch>,
 }
 
 /// Two zxids of a member's history. Its logs lack what comes right after the first.

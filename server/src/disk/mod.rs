@@ -59,9 +59,9 @@ const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
     members that have data";
 
-/// Precedes the remedies of the store, which are for a server without other voters.
-const HEALS: &str =
-    "the other voters can repair this member, so change no file while one of them may have its writes";
+/// Takes the place of [`StoreError::remedy`], which is for a server without other voters.
+const HEALS: &str = "the other voters can repair this member in a resync or a refill, so change no file while one of them may \
+    have its writes";
 
 /// Appends that are written and wait for their fsync.
 #[derive(Default)]
@@ -369,14 +369,14 @@ impl Storage {
         let result = result.map_err(|error| {
             error!(%error, "disk operation failed");
             self.failed = true;
-            let damage = self.store.damage();
+            let (damage, fault) = (self.store.damage(), error.to_string());
             match (disk_error(error), damage) {
                 (DiskError::Corrupt(text), Some(damage)) => {
                     if !damage.diverged {
                         self.status.count_scrub_fault();
                     }
                     DiskError::Damaged(
-                        if self.config.asks_voters { format!("{HEALS}. Cause: {text}") } else { text },
+                        if self.config.asks_voters { format!("{HEALS}. Cause: {fault}") } else { text },
                         damage,
                     )
                 }

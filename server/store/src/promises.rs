@@ -14,9 +14,8 @@ const EPOCH_ENDS_MAX: usize = 8;
 /// Beside the stage.
 const DIVERGED: u32 = 1 << 8;
 const REFILLED: u32 = 1 << 9;
-const SHORT: u32 = 1 << 10;
 /// Every record has this length, so it is overwritten in place and needs no new space.
-pub(crate) const LEN: usize = 4 + 8 + 3 * 4 + 4 * 8 + EPOCH_ENDS_MAX * 8 + 4;
+pub(crate) const LEN: usize = 4 + 8 + 4 * 4 + 4 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 
 /// What the member did when it wrote the record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -38,10 +37,10 @@ pub(crate) struct Promises {
     pub(crate) diverged: bool,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub(crate) refilled: bool,
-    /// With [`Stage::Owing`]: the files were a copy whose logs ended before its record.
-    pub(crate) is_short: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
+    /// With [`Stage::Owing`]: the highest epoch that a voter has claimed, if that is before `current`.
+    pub(crate) owed_epoch: Option<Epoch>,
     /// The log was durable up to here. After a power cut it may have been durable further.
     pub(crate) durable: Zxid,
     /// The member knew that all up to here is committed. The log may not have it yet.
@@ -61,11 +60,9 @@ impl Promises {
         self.epoch_ends.push(end);
     }
 
-    /// What a member with damaged files claims. A short copy may lack a part of the history with which its epoch began, and no
-    /// other voter may have entered that epoch. So it claims only the epoch of its zxid.
+    /// What the member claims if its files are damaged or set aside.
     pub(crate) fn claim(&self) -> Promised {
-        let shown = if self.is_short { self.durable.epoch().max(Epoch::new(1)) } else { self.current };
-        (self.current.min(shown), self.durable)
+        (self.owed_epoch.unwrap_or(self.current), self.durable)
     }
 
     /// A member that owes its history goes on owing it.
@@ -88,9 +85,10 @@ impl Promises {
             writer.i64(self.generation);
             let stage = self.stage as u32
                 | (u32::from(self.diverged) * DIVERGED)
-                | (u32::from(self.refilled) * REFILLED)
-                | (u32::from(self.is_short) * SHORT);
-            for number in [stage, self.accepted.get(), self.current.get()] {
+                | (u32::from(self.refilled) * REFILLED);
+            for number in
+                [stage, self.accepted.get(), self.current.get(), self.owed_epoch.map_or(0, Epoch::get)]
+            {
                 writer.i32(number.cast_signed());
             }
             let ends = (0..EPOCH_ENDS_MAX).map(|at| self.epoch_ends.get(at).map_or(0, |end| end.0));
@@ -111,10 +109,11 @@ impl Promises {
         let generation = reader.i64().ok()?;
         let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
         let number = reader.i32().ok()?.cast_unsigned();
-        let stage = *stages.get((number & !(DIVERGED | REFILLED | SHORT)) as usize)?;
-        let [diverged, refilled, is_short] = [DIVERGED, REFILLED, SHORT].map(|bit| number & bit != 0);
+        let stage = *stages.get((number & !(DIVERGED | REFILLED)) as usize)?;
+        let (diverged, refilled) = (number & DIVERGED != 0, number & REFILLED != 0);
         let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
         let (accepted, current) = (epoch()?, epoch()?);
+        let owed_epoch = Some(epoch()?).filter(|owed| *owed > Epoch::ZERO);
         let (durable, committed) = (Zxid(reader.i64().ok()?), Zxid(reader.i64().ok()?));
         let (boot, file) = (reader.i64().ok()?, reader.i64().ok()?);
         let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
@@ -124,7 +123,7 @@ impl Promises {
             stage,
             diverged,
             refilled,
-            is_short,
+            owed_epoch,
             accepted,
             current,
             durable,
@@ -160,7 +159,7 @@ mod tests {
             stage: Stage::Stopped,
             diverged: false,
             refilled: false,
-            is_short: false,
+            owed_epoch: Some(Epoch::new(1)),
             accepted: Epoch::new(3),
             current: Epoch::new(2),
             durable: Zxid(0x2_0000_0009),
@@ -173,12 +172,12 @@ mod tests {
     #[test]
     fn the_format_stays_as_it_was_first_written() {
         let hex: String = sample().encode(0x22).iter().map(|byte| format!("{byte:02x}")).collect();
-        let head = "5a4b5031 0000000000000007 00000001 00000003 00000002 0000000200000009 0000000200000008 \
+        let head = "5a4b5031 0000000000000007 00000001 00000003 00000002 00000001 0000000200000009 0000000200000008 \
                     0000000000000011 0000000000000022 0000000100000005";
-        assert_eq!(hex, format!("{}{}58635f92", head.replace(' ', ""), "0".repeat(7 * 16)));
+        assert_eq!(hex, format!("{}{}7f8d95c6", head.replace(' ', ""), "0".repeat(7 * 16)));
         assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
-        let diverged = Promises { diverged: true, refilled: true, is_short: true, ..sample() };
-        assert_eq!(diverged.encode(0)[12..16], [0, 0, 7, 1]);
+        let diverged = Promises { diverged: true, refilled: true, owed_epoch: None, ..sample() };
+        assert_eq!(diverged.encode(0)[12..16], [0, 0, 3, 1]);
         assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
     }
 

@@ -17,8 +17,8 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zk_jute::Epoch;
-use zk_jute::Zxid;
+use zk_jute::damage::Promised;
+use zk_jute::{Epoch, Zxid};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
@@ -74,17 +74,17 @@ impl<D: Disk> Store<D> {
         &mut self,
         since_ms: i64,
         reason: &str,
-        owed: Option<Zxid>,
+        owed: Option<Promised>,
     ) -> Result<(), StoreError> {
         self.ready_for_marks()?;
         let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
             if let Some((damage, Some(promises))) = self.damage.clone()
-                && let Some(owed) = owed.or(damage.claim.exact().map(|(_, zxid)| zxid))
+                && let Some((epoch, zxid)) = owed.or(damage.claim.exact())
             {
-                let durable = promises.durable.max(owed);
                 self.begin_promises(Promises {
-                    durable,
+                    owed_epoch: (epoch < promises.current).then_some(epoch),
+                    durable: promises.durable.max(zxid),
                     epoch_ends: Vec::new(),
                     refilled: false,
                     ..promises

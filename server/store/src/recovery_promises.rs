@@ -193,7 +193,7 @@ impl<D: Disk> Store<D> {
         let seen = self.last_intact().ok();
         let fence = self.read_fence().ok()?.map(Into::into);
         let Some(binding) = Binding::of(&self.disk, &self.cfg, seen.unwrap_or_default()).ok()? else {
-            let damage = Damage { claim: Claim::Unknown, fence, diverged: true, is_short_copy: false };
+            let damage = Damage { claim: Claim::Unknown, fence, diverged: true, short_copy: None };
             return self.diverged.then_some((damage, None));
         };
         let Binding { mut promises, is_exact, is_first, is_live_copy, .. } = binding;
@@ -202,12 +202,15 @@ impl<D: Disk> Store<D> {
         let is_known = short_copy.is_none() && (is_exact || is_first && seen >= Some(promises.durable));
         short_copy.into_iter().for_each(|seen| promises.lower_to(seen));
         promises.durable = promises.durable.max(seen.unwrap_or_default());
-        promises.is_short = short_copy.is_some() || promises.is_short && promises.stage == Stage::Owing;
+        promises.owed_epoch.take_if(|_| promises.stage != Stage::Owing);
         promises.stage = Stage::Owing;
         let diverged = self.diverged || promises.diverged;
-        let promised = promises.claim();
+        // A short copy may lack a part of the history with which its epoch began. With that epoch it would outrank a member that has it.
+        let shown = short_copy.map_or(promises.current, |seen| seen.epoch().max(Epoch::new(1)));
+        let promised = promises.claim().min((shown, promises.durable));
+        let short_copy = short_copy.map(|_| promises.current);
         let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
-        Some((Damage { claim, fence, diverged, is_short_copy: short_copy.is_some() }, Some(promises)))
+        Some((Damage { claim, fence, diverged, short_copy }, Some(promises)))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.

@@ -379,10 +379,9 @@ impl Peer {
         let (quorum, now) = (self.base.quorum(), parts.now);
         let (finding, mark) = match act {
             Act::Resync { reason } => {
-                let promised = self.unusable().and_then(Unusable::promised);
-                let owed = promised.map(|(_, zxid)| zxid);
+                let owed = self.unusable().and_then(Unusable::promised);
                 let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone(), owed };
-                let is_covered = promised.is_some_and(|promised| inquiry.finds_history(promised, quorum));
+                let is_covered = owed.is_some_and(|owed| inquiry.finds_history(owed, quorum));
                 (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
             }
             Act::Initialize { beside: Some(beside) } => {

@@ -42,11 +42,11 @@ impl Peer {
             self.base.found_fence(damage.fence.clone());
         }
         let diverged = damage.as_ref().is_some_and(|damage| damage.diverged);
-        let is_short_copy = damage.as_ref().is_some_and(|damage| damage.is_short_copy);
+        let short_copy = damage.as_ref().and_then(|damage| damage.short_copy);
         let claim = damage.map_or(Claim::Unknown, |damage| damage.claim);
         let may_refill = claim != Claim::Unknown && !diverged && !mutant!("logs_not_refilled");
         let refilling =
-            may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim, is_short_copy)));
+            may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim, short_copy)));
         let heals_at = may_heal.then_some(parts.now.mono);
         self.role = RoleState::Unusable(Unusable { why: why.into(), claim, diverged, heals_at, refilling });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
@@ -102,7 +102,7 @@ impl Peer {
         let is_free = self.offers_its_logs();
         let Some(refilling) = self.role.refilling().filter(|_| is_free) else { return };
         if refilling.stored(&mut parts.ctx(&mut self.base), result) {
-            let why = if refilling.is_short_copy {
+            let why = if refilling.short_copy.is_some() {
                 "no member that has answered has more than these copied files, so this member goes on with them"
             } else {
                 "the other members have refilled the logs"

@@ -37,6 +37,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("first_witness_decides", None),
     ("copy_voids_record", Some(12)),
     ("voter_stays_in_older_epoch", None),
+    ("short_copy_owes_its_own_epoch", None),
     ("loser_does_not_wait", None),
     ("healed_image_sent", Some(5_003_347)),
     ("promises_ignored", Some(12)),

@@ -52,6 +52,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("wrong_tree_leads", "one_acl_against_another_waits", "expect-no-leader"),
     ("snapshot_trusted", "wrong_snapshot_never_leads", "TreeEquality"),
     ("voter_stays_in_older_epoch", "newer_accepted_epoch_without_a_vote", "expect-epochs 5"),
+    ("short_copy_owes_its_own_epoch", "short_copy_owes_the_epoch_of_the_highest_claim", "LeaderCompleteness"),
     ("loser_does_not_wait", "wrong_member_of_a_pair_waits_for_its_resync", "expect-role 1"),
     ("healed_image_sent", "wrong_snapshot_that_the_log_heals", "TreeEquality"),
     ("copy_voids_record", "copied_directory_keeps_its_promise", "was promised"),
