@@ -82,11 +82,10 @@ impl<D: Disk> Store<D> {
             if let Some((damage, Some(promises))) = self.damage.clone()
                 && let Some((epoch, zxid)) = owed.or(damage.claim.exact())
             {
+                // Until the data is aside, a recovery needs the rest of the record to find the damage again.
                 self.begin_promises(Promises {
                     owed_epoch: (epoch < promises.current).then_some(epoch),
                     durable: promises.durable.max(zxid),
-                    epoch_ends: Vec::new(),
-                    refilled: false,
                     ..promises
                 })?;
             }
@@ -214,7 +213,13 @@ impl<D: Disk> Store<D> {
             files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
         }
         match record.filter(|record| record.stage == Stage::Owing) {
-            Some(owed) => self.begin_promises(Promises { accepted, diverged: false, ..owed }),
+            Some(owed) => self.begin_promises(Promises {
+                accepted,
+                diverged: false,
+                refilled: false,
+                epoch_ends: Vec::new(),
+                ..owed
+            }),
             None => Ok(()),
         }
     }

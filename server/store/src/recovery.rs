@@ -196,9 +196,11 @@ impl<D: Disk> Store<D> {
         self.remove_leftovers(&mut repairs)?;
         crate::padding::cut_closed(&self.disk, &self.layout)?;
         self.reject_snapshots(history.skipped, &mut repairs);
-        self.repair_epochs(epochs, &mut repairs)?;
+        self.adopt_epochs(&epochs);
         let no_history = self.check_initialize(resync.is_some())?;
         let owed = self.renew_promises(binding, &history.walked, no_history)?;
+        // After a failed fsync, the record that was read may not have been durable. No epoch file may be ahead of it.
+        self.repair_epochs(epochs, &mut repairs)?;
         let fence = self.read_fence()?;
         self.read_notes();
         self.ensure_reserve();

@@ -77,6 +77,11 @@ impl<D: Disk> Store<D> {
         })
     }
 
+    pub(crate) fn adopt_epochs(&mut self, &Judged { accepted, current, .. }: &Judged) {
+        assert!(accepted >= current, "accepted epoch {accepted} with current {current}");
+        (self.accepted, self.current) = (accepted, current);
+    }
+
     pub(crate) fn repair_epochs(
         &mut self,
         judged: Judged,
@@ -91,9 +96,6 @@ impl<D: Disk> Store<D> {
                 Change::Raised { from, why } => Repair::AcceptedRaised { file, from, to: value, why },
             });
         }
-        assert!(judged.accepted >= judged.current, "{judged:?}", judged = (judged.accepted, judged.current));
-        self.accepted = judged.accepted;
-        self.current = judged.current;
         Ok(())
     }
 }

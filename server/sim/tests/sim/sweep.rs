@@ -76,10 +76,10 @@ fn a_second_fault_hides_no_damage() {
 }
 
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
-/// damaged log.
+/// damaged log, or forgot the ends of its epochs. A start wrote an epoch file from a record whose fsync had failed.
 #[test]
 fn a_resync_that_is_interrupted_keeps_the_promise() {
-    for seed in [902, 7_992] {
+    for seed in [902, 7_992, 12_092_602, 12_009_189] {
         assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
     }
 }
