@@ -13,7 +13,7 @@ use zk_core::tree::DataTree;
 use zk_insight::Desk;
 
 use super::disk_view::{DiskPicture, DiskView};
-use super::health::LastReady;
+use super::last_ready::LastReady;
 use crate::acts::Acts;
 use crate::clock::Clock;
 use crate::config::Config;

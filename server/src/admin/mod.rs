@@ -21,6 +21,7 @@ pub(crate) mod insight;
 mod java_text;
 mod json;
 mod keeper_words;
+mod last_ready;
 mod member;
 mod monitor;
 mod operator;

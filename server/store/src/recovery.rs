@@ -199,7 +199,6 @@ impl<D: Disk> Store<D> {
         self.adopt_epochs(&epochs);
         let no_history = self.check_initialize(resync.is_some())?;
         let owed = self.renew_promises(binding, &history.walked, no_history)?;
-        // After a failed fsync, the record that was read may not have been durable. No epoch file may be ahead of it.
         self.repair_epochs(epochs, &mut repairs)?;
         let fence = self.read_fence()?;
         self.read_notes();

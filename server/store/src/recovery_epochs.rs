@@ -82,6 +82,8 @@ impl<D: Disk> Store<D> {
         (self.accepted, self.current) = (accepted, current);
     }
 
+    /// Write the record of promises first. After a failed fsync, the one that was read may not be durable, and no epoch file may be
+    /// ahead of it.
     pub(crate) fn repair_epochs(
         &mut self,
         judged: Judged,
