@@ -35,6 +35,8 @@ const LINGER: &str = "2";
 /// Seconds that a pod gets in addition to its drain, to read its configuration, answer the hook, refuse clients and
 /// end.
 const GRACE_MARGIN: i32 = 15;
+/// Seconds for one attempt of a probe. The server waits up to a second for its own answer.
+const PROBE_TIMEOUT: u32 = 3;
 
 /// The revision of the template from which the pod was made.
 #[must_use]
@@ -203,10 +205,11 @@ fn container(blueprint: &Blueprint<'_>, component: Component, secrets: &[(Purpos
         "command": ["zk-server", "start", "--config", config, "--id-from-hostname", base],
         "ports": ports,
         // Reading a large history may take long. A restart would only make the member read it again.
-        "startupProbe": probe("/live", 2, 900),
-        "livenessProbe": probe("/live", 10, 12),
+        "startupProbe": probe("/live", 2, 900, PROBE_TIMEOUT),
+        "livenessProbe": probe("/live", 10, 12, PROBE_TIMEOUT),
         // A member with wrong data leaves its Service at the next probe. An election gets the grace.
-        "readinessProbe": probe("/ready?graceSeconds=3", 1, 1),
+        // The probe has no second attempt, so it gets the time of two.
+        "readinessProbe": probe("/ready?graceSeconds=3", 1, 1, 2 * PROBE_TIMEOUT),
         "lifecycle": { "preStop": { "exec": {
             "command": ["zk-server", "drain", "--config", config, "--timeout", drain, "--linger", LINGER],
         }}},
@@ -230,9 +233,7 @@ pub(super) fn container_security_context() -> Value {
     json!({ "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } })
 }
 
-fn probe(path: &str, period_seconds: u32, failures: u32) -> Value {
-    // The server waits up to a second for its own answer. A probe without a second attempt gets the time of two.
-    let timeout_seconds = if failures == 1 { 6 } else { 3 };
+fn probe(path: &str, period_seconds: u32, failures: u32, timeout_seconds: u32) -> Value {
     json!({
         "httpGet": { "path": path, "port": "admin", "scheme": "HTTP" },
         "timeoutSeconds": timeout_seconds, "periodSeconds": period_seconds, "failureThreshold": failures,
