@@ -2,18 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use futures::future::{join_all, try_join_all};
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 use zk_member_api::Zxid;
 use zk_member_api::insight::{Job, NODES_MAX, NodeSums, Reply, Scan, ScanAsked, Unanswered};
 
 use crate::args::DiffArgs;
-use crate::difference::{Difference, NodeCopy};
+use crate::difference::{Difference, NodeCopy, has_stayed, is_behind};
 use crate::ensemble::Member;
 use crate::show::{self, Report};
 use crate::survey::{Survey, failure, why};
+
+/// How long one command waits in all for members that are behind, and the pause between two looks at them.
+const PATIENCE: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// The tree of a member, or one of its directories.
 struct Source<'a> {
@@ -100,28 +106,48 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<
     let Opened { sources, sums, has_gaps } = opened;
     ensure!(sources.len() > 1, "only {} answers, so there is nothing to compare", sources[0].name);
     ensure!(sums.iter().any(|scan| !scan.buckets.is_empty()), "{} does not exist", args.path);
-    let mut found = Found::default();
+    let (mut found, mut patience) = (Found::default(), PATIENCE);
     for buckets in rounds(&sums) {
         found.has_more = found.certain() >= args.limit;
         if found.has_more {
             break;
         }
-        let mut differences = compare(&sources, &args.path, &buckets).await?;
-        // A member that was a moment behind has applied the deletion by now.
-        if differences.values().any(|(difference, _)| !difference.fields.is_empty() && !difference.is_certain)
-        {
-            let mut again = compare(&sources, &args.path, &buckets).await?;
-            again.retain(|path, (difference, _)| {
-                difference.is_certain
-                    || differences.get(path).is_some_and(|(first, _)| first.fields == difference.fields)
-            });
-            differences = again;
-        }
+        let look = async || compare(&sources, &args.path, &buckets).await;
+        let differences = settled(look, &mut patience).await?;
         found.take(differences, args.limit);
     }
     let mut report = report(&sources, &sums, &found, args.limit);
     report.is_success = found.differences.is_empty() && !has_gaps;
     Ok(report)
+}
+
+/// A node that only members which are behind have may be deleted later. So this looks again until they have come as far as
+/// the others were, or until `patience` is used up.
+async fn settled(
+    mut look: impl AsyncFnMut() -> anyhow::Result<Differences>,
+    patience: &mut Duration,
+) -> anyhow::Result<Differences> {
+    let first = look().await?;
+    if !first.values().any(|(difference, _)| difference.may_be_deletion()) {
+        return Ok(first);
+    }
+    loop {
+        let began = Instant::now();
+        let mut again = look().await?;
+        again.retain(|path, (difference, copies)| {
+            !difference.may_be_deletion()
+                || first.get(path).is_some_and(|(_, earlier)| has_stayed(earlier, copies))
+        });
+        let is_awaited = |(path, (difference, copies)): (&String, &(Difference, Vec<NodeCopy>))| {
+            difference.may_be_deletion()
+                && first.get(path).is_some_and(|(_, earlier)| is_behind(earlier, copies))
+        };
+        if patience.is_zero() || !again.iter().any(is_awaited) {
+            return Ok(again);
+        }
+        sleep(PAUSE).await;
+        *patience = patience.saturating_sub(began.elapsed());
+    }
 }
 
 /// The sources that answer, and their sums.
@@ -288,4 +314,38 @@ fn report(sources: &[Source<'_>], sums: &[Scan], found: &Found, limit: usize) ->
     }
     found.summary(limit).iter().for_each(|line| report.line(line));
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each look has the zxid of a member with the node, that of its creation, and the zxid of a member without it. The last
+    /// look repeats. Returns true if the node counts as different.
+    async fn differs(looks: &[(i64, Option<i64>, i64)]) -> bool {
+        let mut looks =
+            looks.iter().chain(looks.last().into_iter().cycle()).map(|(behind, created, ahead)| {
+                let node = created.map(|czxid| NodeSums { czxid, ..NodeSums::default() });
+                let copies = [(behind, node), (ahead, None)].map(|(zxid, node)| NodeCopy {
+                    zxid: Zxid(*zxid),
+                    is_kept: false,
+                    node,
+                });
+                Difference::of(&copies)
+                    .map(|found| ("/a".to_owned(), (found, copies.to_vec())))
+                    .into_iter()
+                    .collect()
+            });
+        let look = async || Ok(looks.next().expect("an endless list"));
+        !settled(look, &mut (PAUSE * 8)).await.expect("no look fails").is_empty()
+    }
+
+    /// Fault: the command looked only twice, so equal members differed if one was slow.
+    #[tokio::test]
+    async fn a_node_differs_only_if_it_stays_while_its_member_catches_up() {
+        assert!(!differs(&[(5, Some(3), 7), (6, Some(3), 8), (7, None, 9)]).await, "deleted at 7");
+        assert!(!differs(&[(5, Some(3), 7), (9, Some(8), 11)]).await, "deleted, and created again");
+        assert!(differs(&[(5, Some(3), 7), (7, Some(3), 9), (9, None, 9)]).await, "only one had it at 7");
+        assert!(differs(&[(5, Some(3), 7)]).await, "the member does not move");
+    }
 }

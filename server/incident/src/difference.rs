@@ -41,6 +41,24 @@ impl Difference {
         }
         found
     }
+
+    pub(crate) fn may_be_deletion(&self) -> bool {
+        !self.fields.is_empty() && !self.is_certain
+    }
+}
+
+/// True if a source has the node `now` that it had `earlier`, and not another one with its path.
+pub(crate) fn has_stayed(earlier: &[NodeCopy], now: &[NodeCopy]) -> bool {
+    earlier
+        .iter()
+        .zip(now)
+        .any(|(old, new)| old.node.zip(new.node).is_some_and(|(old, new)| old.czxid == new.czxid))
+}
+
+/// True if a member has the node `now`, and has not come as far as a source that lacked it `earlier`.
+pub(crate) fn is_behind(earlier: &[NodeCopy], now: &[NodeCopy]) -> bool {
+    let lacked_at = earlier.iter().filter(|copy| copy.node.is_none()).map(|copy| copy.zxid).max();
+    now.iter().any(|copy| copy.node.is_some() && !copy.is_kept && Some(copy.zxid) < lacked_at)
 }
 
 /// The fields that differ, and that no write after the tree of `behind` has changed. They have the names of `stat`.
