@@ -12,7 +12,7 @@ from zkharness import servers
 from zkharness.clients import assert_equal_trees, client
 from zkharness.ports import free_port
 from zkharness.records import rewrite
-from zkharness.servers import JAVA, OURS, wait_until
+from zkharness.servers import JAVA, OURS, Member, wait_until
 from zkharness.variants import slow
 
 pytestmark = pytest.mark.skipif(servers.implementation() == JAVA, reason="the Java server serves wrong data")
@@ -125,9 +125,13 @@ def test_an_ephemeral_node_without_a_session_is_deleted_at_each_member(make_ense
     assert '"/registered"' in ensemble.leader().log_tail()
 
 
-@pytest.mark.parametrize(("writes", "is_kept"), [(3, True), slow(1, False)])
+def recorded_commit(member: Member) -> int:
+    return int.from_bytes((member.data / "version-2/promises").read_bytes()[36:44])
+
+
+@pytest.mark.parametrize(("writes", "is_kept"), [(3, True), (1, True), slow(1, False)])
 def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writes, is_kept):
-    """Fault: only the start of a session proved a commit. So the writes of an old session went to `cut.ZXID`, without an alarm."""
+    """Fault: only the start of a session, or a later write, proved a commit. So acknowledged writes went to `cut.ZXID`, without an alarm."""
     ensemble = make_ensemble([OURS] * 3).start()
     ensemble[1].kill()
     ensemble.leader()
@@ -137,10 +141,16 @@ def test_writes_that_only_a_killed_member_has_raise_an_alarm(make_ensemble, writ
         zk.create("/shared")
         wait_until(lambda: len({re.search("Zxid: .*", member.word("srvr"))[0] for member in ensemble.members}) == 1, 30, "equal logs")
         lagging.kill()
-        for number in range(writes):
-            zk.create(f"/{number}")
+        records = {path: path.read_bytes() for path in intact.data.glob("version-2/promises*")}
+        last = [zk.create(f"/{number}", include_data=True)[1].czxid for number in range(writes)][-1]
+        if writes == 1 and is_kept:
+            wait_until(lambda: recorded_commit(intact) == last, 10, "the idle member has recorded the commit")
         for member in (intact, emptied):
             member.kill()
+    if not is_kept:
+        # As after a power cut right after the write.
+        for path, record in records.items():
+            path.write_bytes(record)
     shutil.rmtree(emptied.data / "version-2")
     for member in (lagging, emptied):
         member.launch()

@@ -146,4 +146,8 @@ pub enum Mark {
     Resynced,
     /// The member sets this one itself: its tree is wrong, so the disk cannot be used until a resync.
     Diverged,
+    /// The member sets this one itself: its tree comes from a leader that no quorum of witnesses had confirmed.
+    Copy(bool),
+    /// The member sets this one itself: the log is committed up to here. Only a kill is sure to keep it.
+    Committed(Zxid),
 }

@@ -83,6 +83,8 @@ pub struct Recovery {
     pub owed: Option<Promised>,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub is_refilled: bool,
+    /// See [`crate::acts::Mark::Copy`].
+    pub is_copy: bool,
     /// An operator's fence, and why it is there: the member takes part in nothing.
     pub fence: Option<Arc<str>>,
     /// The data was set aside, and what replaces it is not proven yet: the quarantine's name, and since when

@@ -168,6 +168,14 @@ pub const ALL: &[(&str, &str)] = &[
         "recent_changes_with_gap",
         "a member takes the watches of a session although it lacks some of their events",
     ),
+    (
+        "copy_becomes_witness",
+        "a member that got an unproven snapshot outvotes the right member after its next start",
+    ),
+    ("vote_keeps_warning", "a follower tells each damaged member for ever that it lacks the leader's data"),
+    ("damaged_member_keeps_old_members", "a damaged member asks voters that a reconfiguration has replaced"),
+    ("cut_log_returns", "a start takes a stale log with a transaction that a leader has dropped"),
+    ("earlier_snapshot_ignored", "a start trusts a snapshot although the one before it has another tree"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

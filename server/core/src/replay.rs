@@ -6,7 +6,7 @@
 use zk_jute::Zxid;
 use zk_jute::image::LogSink;
 use zk_jute::snapshot::SnapshotTail;
-use zk_jute::txn::LoggedTxn;
+use zk_jute::txn::{LoggedTxn, TxnDigest};
 
 use crate::config::Membership;
 use crate::mutants::mutant;
@@ -86,9 +86,9 @@ impl LogSink for Replay {
         }
     }
 
-    fn last_change(&mut self, txn: &LoggedTxn) {
+    fn earlier_digest(&mut self, zxid: Zxid, digest: TxnDigest) {
         if !mutant!("snapshot_trusted") {
-            self.tree.compare_snapshot(txn);
+            self.tree.compare_snapshot(zxid, digest);
         }
     }
 

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use crate::Zxid;
 use crate::snapshot::{SnapshotHead, SnapshotNode, SnapshotTail};
-use crate::txn::LoggedTxn;
+use crate::txn::{LoggedTxn, TxnDigest};
 
 /// A point-in-time database that can be serialized: it never changes while it is read.
 pub trait SnapshotSource {
@@ -32,8 +32,9 @@ pub trait LogSink {
     type Database;
     /// Called for each transaction that does not stay in memory, in order.
     fn txn(&mut self, txn: &LoggedTxn);
-    /// Called before [`Self::finish`] if no transaction after the snapshot changes it: the last one before it that did.
-    fn last_change(&mut self, _txn: &LoggedTxn) {}
+    /// Called before [`Self::finish`] if no transaction after the snapshot changes it: the digest that earlier files
+    /// have for the same tree.
+    fn earlier_digest(&mut self, _zxid: Zxid, _digest: TxnDigest) {}
     /// Called last, with the transactions that stay. An error text says why the snapshot is not what it claims.
     fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String>;
 }

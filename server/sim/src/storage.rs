@@ -16,7 +16,7 @@ use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::{Hold, LogSink};
-use zk_jute::txn::LoggedTxn;
+use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::{MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError};
 
 use crate::disk::SimDisk;
@@ -78,8 +78,8 @@ impl LogSink for Watched {
         self.replay.txn(txn);
     }
 
-    fn last_change(&mut self, txn: &LoggedTxn) {
-        self.replay.last_change(txn);
+    fn earlier_digest(&mut self, zxid: Zxid, digest: TxnDigest) {
+        self.replay.earlier_digest(zxid, digest);
     }
 
     fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String> {
@@ -275,6 +275,8 @@ impl Storage {
                 self.store.begin_resync(*since_ms, reason, *owed)
             }
             PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
+            PersistOp::Mark(Mark::Copy(is_copy)) => self.store.mark_copy(*is_copy),
+            PersistOp::Mark(Mark::Committed(zxid)) => self.store.record_committed(*zxid),
             PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),
             PersistOp::WriteCleanMarker { zxid, committed } => {
                 self.store.write_clean_marker(*zxid).and_then(|()| self.store.note_committed(*committed))
@@ -307,6 +309,7 @@ impl Storage {
             no_history: found.no_history,
             owed: found.owed,
             is_refilled: found.is_refilled,
+            is_copy: found.is_copy,
             fence: found.fence.map(Into::into),
             resync: found.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })))

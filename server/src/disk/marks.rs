@@ -1,4 +1,4 @@
-//! The marks that an operator sets on the data directory, and the removal of old quarantines after a resync.
+//! The marks that an operator or the member sets on the data directory, and the removal of old quarantines after a resync.
 
 use std::thread;
 
@@ -23,6 +23,10 @@ impl Storage {
                 self.store.begin_resync(*since_ms, reason, *owed)
             }
             Mark::Diverged => self.store.mark_diverged(),
+            Mark::Copy(is_copy) => self.store.mark_copy(*is_copy),
+            Mark::Committed(zxid) => {
+                self.store.record_committed(*zxid).map(|()| self.promise_syncer.changed())
+            }
             Mark::Resynced => {
                 self.store.end_resync()?;
                 self.keep_one_quarantine();

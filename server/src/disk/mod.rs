@@ -438,6 +438,7 @@ impl Storage {
             no_history: recovered.no_history,
             owed: recovered.owed,
             is_refilled: recovered.is_refilled,
+            is_copy: recovered.is_copy,
             fence: recovered.fence.map(Into::into),
             resync: recovered.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
         })

@@ -15,7 +15,7 @@ use zk_jute::image::SnapshotSink;
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::dump::for_each_txn;
-use zk_store::{FileDisk, StoreConfig, StoreError, last_change_before, load_snapshot};
+use zk_store::{EarlierDigest, FileDisk, StoreConfig, StoreError, digest_before, load_snapshot};
 
 use super::dump_log::summary;
 
@@ -144,14 +144,18 @@ impl Replay {
             Ok(())
         };
         for_each_txn(&FileDisk, config, from, &mut visit)?;
-        // On an idle member, only a transaction before the snapshot has the digest of a leader.
+        // On an idle member, only the files before the snapshot have the digest of a leader.
         if self.compared == 0
             && is_exact
-            && let Some(txn) = last_change_before(&FileDisk, config, from)?
-            && let Some(TxnDigest { version: DIGEST_VERSION, tree_digest }) = txn.digest
+            && let Some(EarlierDigest {
+                zxid,
+                digest: TxnDigest { version: DIGEST_VERSION, tree_digest },
+                txn,
+            }) = digest_before(&FileDisk, config, from)?
         {
             self.compared += 1;
-            self.note(&txn, (tree_digest != digest).then_some((tree_digest, digest)), limit);
+            let source = || txn.as_ref().map_or_else(|| "an earlier snapshot".to_owned(), summary);
+            self.note(zxid, source, (tree_digest != digest).then_some((tree_digest, digest)), limit);
         }
         Ok(())
     }
@@ -163,14 +167,20 @@ impl Replay {
         self.compared += u64::from(comparable && has_digest);
         self.replayed += 1;
         let mismatch = self.tree.apply(txn, &mut self.watches).digest_mismatch;
-        self.note(txn, mismatch, limit);
+        self.note(txn.zxid(), || summary(txn), mismatch, limit);
     }
 
-    fn note(&mut self, txn: &LoggedTxn, mismatch: Option<(i64, i64)>, limit: usize) {
+    fn note(
+        &mut self,
+        zxid: Zxid,
+        source: impl FnOnce() -> String,
+        mismatch: Option<(i64, i64)>,
+        limit: usize,
+    ) {
         let Some((expected, actual)) = mismatch else { return };
         self.mismatched += 1;
         if self.mismatches.len() < limit {
-            self.mismatches.push(Mismatch { zxid: txn.zxid(), txn: summary(txn), expected, actual });
+            self.mismatches.push(Mismatch { zxid, txn: source(), expected, actual });
         }
     }
 }

@@ -124,7 +124,7 @@ impl<D: Disk> Store<D> {
         self.promise(|promises| {
             promises.current = current.unwrap_or(promises.current);
             promises.accepted = promises.accepted.max(promises.current);
-            promises.stage = Stage::Running;
+            (promises.stage, promises.owed_epoch, promises.cut) = (Stage::Running, None, false);
             promises.committed = Zxid::ZERO;
             promises.epoch_ends.clear();
         })?;

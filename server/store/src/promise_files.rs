@@ -114,14 +114,49 @@ impl<D: Disk> Store<D> {
 
     /// The log is durable up to `zxid`. Call this before the member acknowledges it.
     pub(crate) fn promise_logged(&mut self, zxid: Zxid) -> Result<(), StoreError> {
-        let PromiseWriter { promises: Some(promises), first } = &mut self.record else { return Ok(()) };
-        if promises.durable >= zxid {
+        let Some(promises) = self.record.promises.as_mut().filter(|promises| promises.durable < zxid) else {
             return Ok(());
-        }
-        (promises.durable, promises.stage, promises.refilled) = (zxid, Stage::Running, false);
-        let Some((file, identity)) = first else { return Ok(()) };
+        };
+        (promises.durable, promises.stage) = (zxid, Stage::Running);
+        (promises.refilled, promises.cut) = (false, false);
+        self.write_first_copy()
+    }
+
+    /// Without an fsync.
+    fn write_first_copy(&mut self) -> Result<(), StoreError> {
+        let PromiseWriter { promises: Some(promises), first: Some((file, identity)) } = &mut self.record
+        else {
+            return Ok(());
+        };
         file.write_at(0, &promises.encode(*identity))
             .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))
+    }
+
+    /// [`Store::learn_committed`] while no append is under way.
+    ///
+    /// # Errors
+    /// As [`Store::append`].
+    pub fn record_committed(&mut self, zxid: Zxid) -> Result<(), StoreError> {
+        self.ready()?;
+        if self.record.promises.as_ref().is_none_or(|promises| promises.committed >= zxid) {
+            return Ok(());
+        }
+        self.learn_committed(zxid);
+        match self.write_first_copy() {
+            // A file system that copies on write needs space for it. The earlier zxid is true too.
+            Err(StoreError::NoSpace { .. }) => Ok(()),
+            written => self.fail_on_error(written),
+        }
+    }
+
+    /// Stores whether the tree is a copy of one that no quorum of witnesses had confirmed.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn mark_copy(&mut self, is_copy: bool) -> Result<(), StoreError> {
+        self.ready()?;
+        let written = self.promise(|promises| promises.copy = is_copy);
+        self.fail_on_error(written)
     }
 
     /// All up to `zxid` is committed. The record gets that with the next [`Store::sync`], so a kill does not take it.

@@ -14,6 +14,8 @@ const EPOCH_ENDS_MAX: usize = 8;
 /// Beside the stage.
 const DIVERGED: u32 = 1 << 8;
 const REFILLED: u32 = 1 << 9;
+const COPY: u32 = 1 << 10;
+const CUT: u32 = 1 << 11;
 /// Every record has this length, so it is overwritten in place and needs no new space.
 pub(crate) const LEN: usize = 4 + 8 + 4 * 4 + 4 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 
@@ -37,6 +39,10 @@ pub(crate) struct Promises {
     pub(crate) diverged: bool,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub(crate) refilled: bool,
+    /// The tree comes from a leader that no quorum of witnesses had confirmed.
+    pub(crate) copy: bool,
+    /// The log was cut at `durable`. Since then the member has logged nothing of an epoch before `current`.
+    pub(crate) cut: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
     /// With [`Stage::Owing`]: the highest epoch that a voter has claimed, if that is before `current`.
@@ -72,8 +78,14 @@ impl Promises {
         }
     }
 
+    /// True if a log that ends at `last` has a transaction that was cut from it.
+    pub(crate) fn has_dropped(&self, last: Zxid) -> bool {
+        self.cut && last > self.durable && last.epoch() < self.current
+    }
+
     /// Takes back what was promised after `zxid`.
     pub(crate) fn lower_to(&mut self, zxid: Zxid) {
+        self.cut &= zxid == self.durable;
         (self.durable, self.committed) = (self.durable.min(zxid), self.committed.min(zxid));
         self.epoch_ends.retain(|end| *end < zxid);
     }
@@ -85,7 +97,9 @@ impl Promises {
             writer.i64(self.generation);
             let stage = self.stage as u32
                 | (u32::from(self.diverged) * DIVERGED)
-                | (u32::from(self.refilled) * REFILLED);
+                | (u32::from(self.refilled) * REFILLED)
+                | (u32::from(self.copy) * COPY)
+                | (u32::from(self.cut) * CUT);
             for number in
                 [stage, self.accepted.get(), self.current.get(), self.owed_epoch.map_or(0, Epoch::get)]
             {
@@ -109,8 +123,8 @@ impl Promises {
         let generation = reader.i64().ok()?;
         let stages = [Stage::Running, Stage::Stopped, Stage::Owing];
         let number = reader.i32().ok()?.cast_unsigned();
-        let stage = *stages.get((number & !(DIVERGED | REFILLED)) as usize)?;
-        let (diverged, refilled) = (number & DIVERGED != 0, number & REFILLED != 0);
+        let stage = *stages.get((number & !(DIVERGED | REFILLED | COPY | CUT)) as usize)?;
+        let [diverged, refilled, copy, cut] = [DIVERGED, REFILLED, COPY, CUT].map(|bit| number & bit != 0);
         let mut epoch = || Epoch::try_from(i64::from(reader.i32().ok()?)).ok();
         let (accepted, current) = (epoch()?, epoch()?);
         let owed_epoch = Some(epoch()?).filter(|owed| *owed > Epoch::ZERO);
@@ -123,6 +137,8 @@ impl Promises {
             stage,
             diverged,
             refilled,
+            copy,
+            cut,
             owed_epoch,
             accepted,
             current,
@@ -159,6 +175,8 @@ mod tests {
             stage: Stage::Stopped,
             diverged: false,
             refilled: false,
+            copy: false,
+            cut: false,
             owed_epoch: Some(Epoch::new(1)),
             accepted: Epoch::new(3),
             current: Epoch::new(2),
@@ -176,8 +194,9 @@ mod tests {
                     0000000000000011 0000000000000022 0000000100000005";
         assert_eq!(hex, format!("{}{}7f8d95c6", head.replace(' ', ""), "0".repeat(7 * 16)));
         assert_eq!(Promises::decode(&sample().encode(0x22)), Some((sample(), 0x22)));
-        let diverged = Promises { diverged: true, refilled: true, owed_epoch: None, ..sample() };
-        assert_eq!(diverged.encode(0)[12..16], [0, 0, 3, 1]);
+        let diverged =
+            Promises { diverged: true, refilled: true, copy: true, cut: true, owed_epoch: None, ..sample() };
+        assert_eq!(diverged.encode(0)[12..16], [0, 0, 15, 1]);
         assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
     }
 

@@ -14,9 +14,9 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::config::MAX_UNSYNCED;
 use crate::disk::{Disk, DiskFile};
+use crate::earlier_digest::{changes_nothing, earlier_digest};
 use crate::error::{REPLACE, StoreError};
 use crate::files::{self, Marker, WINDOW};
-use crate::last_change::{changes_nothing, last_change};
 use crate::log_chain::{FilledLog, Walked};
 use crate::log_reader::HEADER_LEN;
 use crate::log_replay::LogReplay;
@@ -58,6 +58,8 @@ pub struct Recovered<T> {
     pub owed: Option<(Epoch, Zxid)>,
     /// The logs may have records that [`Store::refill`] took from other members.
     pub is_refilled: bool,
+    /// See [`Store::mark_copy`].
+    pub is_copy: bool,
     /// Why an operator wants this member to take part in nothing, if so.
     pub fence: Option<String>,
     /// An operator had the data set aside, and the new data is not proven yet.
@@ -163,12 +165,7 @@ impl<D: Disk> Store<D> {
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
-        self.drop_stale_initialize()?;
-        let resync = self.set_aside()?;
-        if self.diverged {
-            return Err(refusal_of_diverged(&self.layout));
-        }
-        self.check_directories()?;
+        let resync = self.prepare_directories()?;
         let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
         self.record = PromiseWriter::of(found.clone());
         let mut repairs = self.finish_install()?;
@@ -219,6 +216,7 @@ impl<D: Disk> Store<D> {
             no_history,
             owed,
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
+            is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
             fence,
             resync,
             clean,
@@ -226,6 +224,16 @@ impl<D: Disk> Store<D> {
             snapshot_took: history.snapshot_took,
             log_took: history.log_took,
         })
+    }
+
+    /// Carries out a resync that is due, and returns the one that is under way.
+    fn prepare_directories(&mut self) -> Result<Option<Resync>, StoreError> {
+        self.drop_stale_initialize()?;
+        let resync = self.set_aside()?;
+        if self.diverged {
+            return Err(refusal_of_diverged(&self.layout));
+        }
+        self.check_directories().map(|()| resync)
     }
 
     fn reject_snapshots(&mut self, skipped: Vec<(Named, String)>, repairs: &mut Vec<Repair>) {
@@ -339,9 +347,9 @@ impl<D: Disk> Store<D> {
         let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);
         if let (Ok(_), Some(snapshot)) = (&read, after)
             && !has_changed
-            && let Some(txn) = last_change(&self.disk, logs, self.cfg.max_record, snapshot, epoch_ends)
+            && let Some(earlier) = earlier_digest(&self.disk, &self.cfg, logs, snapshot, epoch_ends)
         {
-            sink.last_change(&txn);
+            sink.earlier_digest(earlier.zxid, earlier.digest);
         }
         let read = read.and_then(|(tail, walked)| match walked.first {
             Some(first) if after.is_none() && !self.begins_at(first)? => {

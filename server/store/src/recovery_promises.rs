@@ -105,22 +105,33 @@ impl Binding {
         }
         let durable = self.promises.durable;
         let is_lost = |end: &&Zxid| (from..last).contains(end) && !epoch_ends.contains(end);
-        let lost = match self.promises.epoch_ends.iter().find(is_lost) {
-            _ if self.waived || mutants::is_active("promises_ignored") => return Ok(()),
-            Some(end) if !mutants::is_active("epoch_ends_ignored") => {
-                format!("the logs go on in a new epoch, but not after {end} as they were written")
-            }
-            _ if last >= durable => return Ok(()),
-            _ => format!("the history ends at {last}, and this member has logged {durable}"),
-        };
-        let [first, second] = promise_files::paths(layout);
         let cause = if self.is_live_copy {
             "so a log is damaged or missing, or the files were copied while the server ran. Start all other voters: the member asks them"
         } else {
             "so a log is damaged or missing. Put it back"
         };
+        let found = match self.promises.epoch_ends.iter().find(is_lost) {
+            _ if self.waived || mutants::is_active("promises_ignored") => return Ok(()),
+            Some(end) if !mutants::is_active("epoch_ends_ignored") => {
+                format!("the logs go on in a new epoch, but not after {end} as they were written, {cause}")
+            }
+            _ if last < durable => {
+                format!("the history ends at {last}, and this member has logged {durable}, {cause}")
+            }
+            _ if self.promises.has_dropped(last) && !mutants::is_active("cut_log_returns") => {
+                format!(
+                    "the history ends at {last}, and this member has cut it at {durable}, so an older copy has replaced a log"
+                )
+            }
+            // With these files, the member would vote with an epoch whose history it may lack.
+            _ if self.promises.stage == Stage::Owing && self.promises.owed_epoch.is_some() => {
+                "another voter has more than these copied files, so the member has begun a resync".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        let [first, second] = promise_files::paths(layout);
         let what = format!(
-            "{lost}, {cause}. To start without these writes, remove {} and {}. \
+            "{found}. To start with these files as they are, remove {} and {}. \
              {NOT_ON_A_MEMBER}",
             first.display(),
             second.display()
@@ -201,6 +212,7 @@ impl<D: Disk> Store<D> {
         // If the log reaches the record, its end is as certain as that of an intact log.
         let is_known = short_copy.is_none() && (is_exact || is_first && seen >= Some(promises.durable));
         short_copy.into_iter().for_each(|seen| promises.lower_to(seen));
+        let seen = seen.filter(|seen| !promises.has_dropped(*seen));
         promises.durable = promises.durable.max(seen.unwrap_or_default());
         promises.owed_epoch.take_if(|_| promises.stage != Stage::Owing);
         promises.stage = Stage::Owing;

@@ -189,6 +189,9 @@ impl<D: Disk> Store<D> {
         if last.counter() != 0 && zxid.epoch() > last.epoch() {
             self.promise_epoch_end(last)?;
         }
+        if self.record.promises.as_ref().is_some_and(|promises| promises.has_dropped(zxid)) {
+            self.promise(|promises| promises.cut = false)?;
+        }
         self.appended_tail = self.log.append(zxid, body)?;
         self.has_history = true;
         Ok(())

@@ -53,6 +53,7 @@ impl<D: Disk> Store<D> {
         };
         self.last_durable = zxid;
         let done = self.promise(|promises| promises.lower_to(zxid)).and_then(|()| self.cut(cut));
+        let done = done.and_then(|()| self.promise(|promises| promises.cut = true));
         self.fail_on_error(done)?;
         self.last_appended = zxid;
         Ok(())

@@ -7,7 +7,7 @@ use crate::effect::PersistOp;
 use crate::role::EndCause;
 use crate::zab::base::RoleEnd;
 
-/// How long a member that gave way as leader leaves the election to others.
+/// How long a member that gave way as leader leaves the election to others, at least.
 const GIVE_WAY_TICKS: u64 = 2;
 
 impl Peer {
@@ -38,6 +38,8 @@ impl Peer {
         }
         let contradicts = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_)));
         let behind_sound_members = if contradicts { 2 * self.base.config.election_finalize_ms } else { 0 };
-        behind_sound_members + if self.gave_way { self.base.ticks_ms(GIVE_WAY_TICKS) } else { 0 }
+        // The others pause between their attempts too, and with a short tick they would always come too late.
+        let give_way_ms = self.base.ticks_ms(GIVE_WAY_TICKS).max(2 * self.pause_ms());
+        behind_sound_members + if self.gave_way { give_way_ms } else { 0 }
     }
 }

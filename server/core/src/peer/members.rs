@@ -6,10 +6,11 @@ use std::sync::Arc;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ErrorCode, ServerId, Zxid};
 
-use super::{CtxParts, Peer, RoleState};
+use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::{MembersChange, Refusal};
 use crate::config::{Membership, reconfig};
 use crate::election::{Outcome, Round, Vote};
+use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
 use crate::zab::leader::Phase;
 
@@ -45,6 +46,7 @@ impl Peer {
             RoleState::Leading(leader) => leader.phase != Phase::Broadcast,
             _ => false,
         };
+        self.adopt_members_if_damaged(parts);
         if ends {
             if votes {
                 self.kept_votes.insert(from, notification.clone());
@@ -110,6 +112,17 @@ impl Peer {
             self.role = RoleState::AwaitingDisk;
         }
         begun
+    }
+
+    /// A damaged member begins no role, and must ask the present voters whether it may resync. A directory that a wrong
+    /// setting has made unusable stays as it is.
+    pub(super) fn adopt_members_if_damaged(&mut self, parts: &mut CtxParts<'_>) {
+        if self.unusable().is_some_and(Unusable::is_damaged)
+            && !mutant!("damaged_member_keeps_old_members")
+            && let Some(told) = self.announced_members.take()
+        {
+            parts.ctx(&mut self.base).commit_members(Arc::new(told));
+        }
     }
 
     /// The outcome without an election, because a reconfiguration has named `leader`. As upstream, its vote has no

@@ -101,6 +101,10 @@ struct Unusable {
 }
 
 impl Unusable {
+    fn is_damaged(&self) -> bool {
+        self.diverged || self.claim != Claim::Unknown
+    }
+
     /// What the member still owes after a resync. `None` if it cannot know.
     fn promised(&self) -> Option<Promised> {
         self.claim.exact().or_else(|| self.refilling.as_ref()?.raised_claim())

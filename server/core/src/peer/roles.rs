@@ -131,11 +131,18 @@ impl Peer {
     /// Starts an election, after a pause if the last attempts to learn failed. Without the pause, a learner that is
     /// refused at once would try again as fast as the network allows.
     fn look_or_pause(&mut self, parts: &mut CtxParts<'_>) {
-        if self.failed_attempts <= 1 {
-            return self.look(parts);
+        match self.pause_ms() {
+            0 => self.look(parts),
+            pause_ms => self.role = RoleState::Pausing(parts.now.mono.plus_ms(pause_ms)),
         }
-        let pause_ms = (PAUSE_MS << self.failed_attempts.min(8)).min(PAUSE_MS_MAX);
-        self.role = RoleState::Pausing(parts.now.mono.plus_ms(pause_ms));
+    }
+
+    pub(super) fn pause_ms(&self) -> u64 {
+        if self.failed_attempts <= 1 {
+            0
+        } else {
+            (PAUSE_MS << self.failed_attempts.min(8)).min(PAUSE_MS_MAX)
+        }
     }
 
     /// A write failed. The member rests, so that a member with a working disk can lead, and then reads its disk again.

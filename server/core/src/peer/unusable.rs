@@ -51,6 +51,7 @@ impl Peer {
         self.role = RoleState::Unusable(Unusable { why: why.into(), claim, diverged, heals_at, refilling });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
         self.answer_fence(parts);
+        self.adopt_members_if_damaged(parts);
         self.begin_act(parts);
     }
 

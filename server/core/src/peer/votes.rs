@@ -8,6 +8,7 @@ use super::pending_act::PendingAct;
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::{Effect, Observation};
 use crate::election::{ElectionAction, Round, Vote};
+use crate::mutants::mutant;
 use crate::plausible;
 
 impl Peer {
@@ -91,6 +92,9 @@ impl Peer {
         // Release 0.1.0 knows only this sign.
         if unreliable && is_question(asked) {
             vote.zxid = Zxid::NONE;
+        } else if !unreliable && vote.zxid == Zxid::NONE && !mutant!("vote_keeps_warning") {
+            // This member took its vote from such an answer.
+            vote.zxid = self.base.journal.applied();
         }
         let mut answer = self.notification(vote, state);
         if unreliable {

@@ -1,7 +1,7 @@
 //! What members compare of their trees, and whether a tree has the digests in its own log (invariant 13).
 
-use zk_jute::SessionId;
-use zk_jute::txn::LoggedTxn;
+use zk_jute::txn::{LoggedTxn, TxnDigest};
+use zk_jute::{SessionId, Zxid};
 
 use super::acl_table::AclId;
 use super::digest::{DIGEST_VERSION, Mismatch, content_checksum};
@@ -35,19 +35,23 @@ impl DataTree {
         self.contradiction
     }
 
-    /// Compares a tree that was just loaded with the last transaction that changed it. The digest in a snapshot
-    /// shows only that the file is intact. The one in the log is that of the leader.
-    pub(crate) fn compare_snapshot(&mut self, logged: &LoggedTxn) {
+    /// Compares a tree that was just loaded with the digest that earlier files have for it. The digest in its own snapshot
+    /// shows only that the file is intact.
+    pub(crate) fn compare_snapshot(&mut self, zxid: Zxid, digest: TxnDigest) {
         if self.awaited_digest.is_none() {
-            self.note_digest(logged);
+            self.note_expected(zxid, digest);
         }
     }
 
     /// Compares the tree with the digest of the last transaction that changed it, if that has one.
     pub(super) fn note_digest(&mut self, logged: &LoggedTxn) -> Option<Mismatch> {
-        let expected = logged.digest.filter(|digest| digest.version == DIGEST_VERSION)?.tree_digest;
+        self.note_expected(logged.zxid(), logged.digest?)
+    }
+
+    fn note_expected(&mut self, zxid: Zxid, digest: TxnDigest) -> Option<Mismatch> {
+        let expected = (digest.version == DIGEST_VERSION).then_some(digest.tree_digest)?;
         let actual = self.digest();
-        let mismatch = (expected != actual).then(|| Mismatch { zxid: logged.zxid(), expected, actual });
+        let mismatch = (expected != actual).then_some(Mismatch { zxid, expected, actual });
         self.contradiction = mismatch.and(self.contradiction.or(mismatch));
         mismatch
     }

@@ -31,6 +31,8 @@ pub(super) const COMPARES: Flag = Flag("compares");
 pub(super) const IN_DOUBT: Flag = Flag("tree-doubt");
 /// UPTODATE: a quorum of witnesses has the leader's tree, and the learner has another.
 pub(super) const OUTVOTED: Flag = Flag("outvoted");
+/// NEWLEADER, and each PING of a leader with a [`TreeReport`]: its tree is proven, so a copy of it is a witness.
+pub(super) const PROVEN: Flag = Flag("tree-proven");
 /// PING, in both directions: the number of the heartbeat.
 pub(super) const ROUND: Figure<usize> = Figure::named("round");
 /// PING of a leader: the start of the learner's leases, in the learner's clock.
@@ -62,6 +64,7 @@ const TREE_ZXID: Figure<Zxid> = Figure::named("tree-zxid");
 const TREE_DIGEST: Figure<u64> = Figure::named("tree-digest");
 const TREE_REST: Figure<u64> = Figure::named("tree-rest");
 const TREE_TRUSTED: Flag = Flag("tree-trusted");
+const TREE_COPY: Flag = Flag("tree-copy");
 
 /// A value that travels as a number.
 pub(super) trait Number {
@@ -118,21 +121,24 @@ pub(crate) struct TreeReport {
     pub fits_log: bool,
     /// See [`crate::acts::Act::Trust`].
     pub trusted: bool,
+    /// See [`crate::acts::Mark::Copy`].
+    pub is_copy: bool,
 }
 
 impl TreeReport {
     pub(super) fn add_some(packet: QuorumPacket, report: Option<Self>) -> QuorumPacket {
-        let Some(Self { zxid, fingerprint, fits_log, trusted }) = report else { return packet };
+        let Some(Self { zxid, fingerprint, fits_log, trusted, is_copy }) = report else { return packet };
         let packet = TREE_DIGEST.add(TREE_ZXID.add(packet, zxid), fingerprint.digest.cast_unsigned());
         let packet = IN_DOUBT.add_if(TREE_REST.add(packet, fingerprint.rest), !fits_log);
-        TREE_TRUSTED.add_if(packet, trusted)
+        TREE_COPY.add_if(TREE_TRUSTED.add_if(packet, trusted), is_copy)
     }
 
     pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
         let zxid = TREE_ZXID.read(packet)?;
         let (digest, rest) = (TREE_DIGEST.read(packet)?.cast_signed(), TREE_REST.read(packet)?);
         let (fits_log, trusted) = (!IN_DOUBT.is_set(packet), TREE_TRUSTED.is_set(packet));
-        Some(Self { zxid, fingerprint: Fingerprint { digest, rest }, fits_log, trusted })
+        let is_copy = TREE_COPY.is_set(packet);
+        Some(Self { zxid, fingerprint: Fingerprint { digest, rest }, fits_log, trusted, is_copy })
     }
 }
 
@@ -201,6 +207,7 @@ mod tests {
         fingerprint: Fingerprint { digest: -1, rest: 3 },
         fits_log: false,
         trusted: true,
+        is_copy: true,
     };
 
     fn text(packet: &QuorumPacket) -> String {
@@ -221,7 +228,8 @@ mod tests {
     #[test]
     fn each_addition_keeps_its_name_and_its_unit() {
         let at = Instant(0).plus_ms(1_500);
-        let flags = [HAS_EXTENSIONS, LOGS_RESUMPTIONS, DIVERGED, COMPARES, OUTVOTED, SLOW, WANTS_TO_LEAD];
+        let flags =
+            [HAS_EXTENSIONS, LOGS_RESUMPTIONS, DIVERGED, COMPARES, OUTVOTED, PROVEN, SLOW, WANTS_TO_LEAD];
         let packets = [
             (ROOM_WITHOUT_WATCHES.add(ROOM.add(PING, 1), 2), "memory=1 memory-idle=2"),
             (EXTENSIONS.add(REQUESTS.add(PING, 3), Extensions::Announced), "memory-requests=3 keeper=2"),
@@ -229,12 +237,12 @@ mod tests {
             (FITS_UNTIL.add(CLOCK.add(PING, at), Zxid(1 << 32)), "clock=1500 fits=4294967296"),
             (
                 flags.iter().fold(PING, |packet, flag| flag.add_if(packet, true)),
-                "keeper=1 resumptions=1 diverged=1 compares=1 outvoted=1 slow=1 lead=1",
+                "keeper=1 resumptions=1 diverged=1 compares=1 outvoted=1 tree-proven=1 slow=1 lead=1",
             ),
             (flags.iter().fold(PING, |packet, flag| flag.add_if(packet, false)), ""),
             (
                 TreeReport::add_some(PING, Some(REPORT)),
-                "tree-zxid=7 tree-digest=18446744073709551615 tree-rest=3 tree-doubt=1 tree-trusted=1",
+                "tree-zxid=7 tree-digest=18446744073709551615 tree-rest=3 tree-doubt=1 tree-trusted=1 tree-copy=1",
             ),
         ];
         for (packet, expected) in &packets {

@@ -212,6 +212,21 @@ impl Player {
         Ok(())
     }
 
+    /// `remember N PATH`: keeps the durable bytes of the newest file whose path contains PATH.
+    pub(super) fn remember_file(&mut self, id: i64, path: &str) -> Step {
+        let node = self.world.node_mut(id);
+        let found = node.disk.paths().into_iter().rfind(|name| name.contains(path));
+        let bytes = found.and_then(|name| node.disk.durable_bytes(&name)).ok_or("there is no such file")?;
+        node.damage.earlier.insert(path.to_owned(), bytes);
+        Ok(())
+    }
+
+    /// `stale N PATH`: the file has the bytes of `remember N PATH` again.
+    pub(super) fn make_stale(&mut self, id: i64, path: &str) -> Step {
+        let earlier = self.world.node_mut(id).damage.earlier.remove(path);
+        self.change_file(id, path, |bytes| earlier.map(|earlier| *bytes = earlier))
+    }
+
     fn change_file(&mut self, id: i64, path: &str, change: impl FnOnce(&mut Vec<u8>) -> Option<()>) -> Step {
         let node = self.world.node_mut(id);
         let path =

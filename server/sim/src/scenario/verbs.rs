@@ -11,7 +11,8 @@
 //! - network: `hold A->B`, `release A->B`, `deliver A->B KIND`, `break A B`, `partition A.. | B..`, `heal`
 //! - disks: `hold-disk N`, `release-disk N`, `fill-disk N [at PATH]`, `free-disk N`, `fail-disk N OP PATH`, `fail-fsync N`,
 //!   `cut-power N OP PATH [after COUNT]`, `damage N PATH AT` (one bit of a byte), `shorten N PATH AT`, `unreadable N PATH AT`,
-//!   `damage-txn N E/C..` (one bit of each of these records), `copy-files N`, `write-back N` (all that it wrote is durable);
+//!   `damage-txn N E/C..` (one bit of each of these records), `remember N PATH` and `stale N PATH` (that file goes back to what was remembered),
+//!   `copy-files N`, `write-back N` (all that it wrote is durable);
 //!   an OP is the beginning of create, write, sync, rename, syncdir,
 //!   remove, resize or allocate
 //! - time: `run MS`, `settle`, `await LINE` (a line that begins so, packets as `3->1 NewLeader`)
@@ -51,7 +52,7 @@ impl Player {
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
             | "cut-power" | "damage" | "damage-txn" | "copy-files" | "write-back" | "shorten"
-            | "unreadable" => self.disk_verb(verb, rest),
+            | "unreadable" | "remember" | "stale" => self.disk_verb(verb, rest),
             "run" => {
                 self.pass(number(rest.first().copied())? * MS, |_| false);
                 Ok(())
@@ -141,6 +142,8 @@ impl Player {
                 self.world.node(id).disk.write_back();
                 Ok(())
             }
+            ("remember", [path]) => self.remember_file(id, path),
+            ("stale", [path]) => self.make_stale(id, path),
             ("unreadable", [path, at]) => self.make_unreadable(id, path, number(Some(at))? as usize),
             ("shorten", [path, at]) => self.shorten(id, path, number(Some(at))? as usize),
             _ => Err("not what this verb takes".to_owned()),

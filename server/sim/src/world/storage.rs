@@ -1,6 +1,7 @@
 //! The storage threads of the members, and the ledgers that follow them.
 
 use bytes::Bytes;
+use zk_core::acts::Mark;
 use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Input, Persisted, Recovery};
 use zk_jute::Zxid;
@@ -29,7 +30,11 @@ impl World {
             Some(Running::One(..)) | None => Vec::new(),
         };
         // The cut or installation that follows takes the time of both, so the seeds that catch rare mutants do not depend on it.
-        if matches!(process.storage.running, Some(Running::One(_, PersistOp::Keep(_)))) {
+        // A note of the commit has no fsync.
+        if matches!(
+            process.storage.running,
+            Some(Running::One(_, PersistOp::Keep(_) | PersistOp::Mark(Mark::Committed(_))))
+        ) {
             return self.storage_done(id);
         }
         for entry in appended {

@@ -90,6 +90,11 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("multi_read_without_watches", Some(10)),
     ("dialect_stays_behind", Some(31)),
     ("reads_see_later_write", Some(303)),
+    ("copy_becomes_witness", None),
+    ("vote_keeps_warning", None),
+    ("damaged_member_keeps_old_members", None),
+    ("cut_log_returns", None),
+    ("earlier_snapshot_ignored", None),
     ("inquiry_trusts_answers_to_votes", None),
 ];
 

@@ -75,6 +75,12 @@ fn a_second_fault_hides_no_damage() {
     }
 }
 
+/// Fault: with a short tick, the intact members always came too late for the time that a leader in doubt left them.
+#[test]
+fn a_leader_in_doubt_gives_way_until_the_others_have_met() {
+    assert!(run(Options::swarm(13_073_617), false).violation.is_none());
+}
+
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
 /// damaged log, or forgot the ends of its epochs. A start wrote an epoch file from a record whose fsync had failed.
 #[test]

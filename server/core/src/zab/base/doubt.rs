@@ -4,8 +4,9 @@
 use zk_jute::Zxid;
 
 use super::{Base, Ctx};
+use crate::acts::Mark;
 use crate::doubt::Doubt;
-use crate::effect::Observation;
+use crate::effect::{Observation, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::{DataTree, Mismatch};
 use crate::watch::WatchManager;
@@ -58,7 +59,7 @@ impl Base {
     /// `tree` is this member's at `zxid`.
     pub(crate) fn report_of(&self, tree: &DataTree, zxid: Zxid) -> Option<TreeReport> {
         let (fits_log, trusted) = (tree.contradiction().is_none(), self.trusted);
-        Some(TreeReport { zxid, fingerprint: tree.fingerprint()?, fits_log, trusted })
+        Some(TreeReport { zxid, fingerprint: tree.fingerprint()?, fits_log, trusted, is_copy: self.is_copy })
     }
 
     /// The applied tree, if this member serves in a role that has compared it with others.
@@ -103,6 +104,14 @@ impl Ctx<'_> {
             self.base.digest_mismatches += 1;
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
             self.begin_doubt(Doubt::ContradictsLog(first));
+        }
+    }
+
+    /// See [`Mark::Copy`].
+    pub(crate) fn mark_copy(&mut self, is_copy: bool) {
+        if self.base.is_copy != is_copy && !mutant!("copy_becomes_witness") {
+            self.base.is_copy = is_copy;
+            self.base.io.submit(PersistOp::Mark(Mark::Copy(is_copy)), self.out);
         }
     }
 

@@ -8,7 +8,7 @@ use zk_jute::Zxid;
 use super::load_state::LoadState;
 use super::{Base, Ctx};
 use crate::acts::Mark;
-use crate::effect::{Effect, Observation};
+use crate::effect::{Effect, Observation, PersistOp};
 use crate::input::Recovery;
 use crate::mutants::mutant;
 use crate::zab::io_stream::{Completed, IoKind};
@@ -52,7 +52,7 @@ impl Ctx<'_> {
             | IoKind::Truncate
             | IoKind::RollLog
             | IoKind::SeenMembers
-            | IoKind::Mark(Mark::Initialize | Mark::Diverged)
+            | IoKind::Mark(Mark::Initialize | Mark::Diverged | Mark::Copy(_) | Mark::Committed(_))
             | IoKind::CleanMarker(_) => {}
         }
         if matches!(done.kind, IoKind::Install { .. }) {
@@ -80,12 +80,22 @@ impl Ctx<'_> {
         );
     }
 
+    /// Call it with each heartbeat. An append tells the disk what is committed, but no append follows the last write.
+    pub(crate) fn record_commit(&mut self) {
+        let committed = self.base.known_committed();
+        if committed != self.base.recorded_commit && self.base.io.is_drained() {
+            self.base.recorded_commit = committed;
+            self.base.io.submit(PersistOp::Mark(Mark::Committed(committed)), self.out);
+        }
+    }
+
     /// Starts again from what was read from disk.
     pub(crate) fn recover(&mut self, mut recovery: Box<Recovery>) {
         let base = &mut *self.base;
         base.epochs.accepted = recovery.accepted;
         base.epochs.current = recovery.current;
         (base.no_history, base.owed) = (recovery.no_history, recovery.owed);
+        base.is_copy = recovery.is_copy;
         base.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
         base.resync = Resync::found(recovery.resync.take(), recovery.no_history, base.resync.take());
         base.snapshots.lacks(!recovery.tail.is_empty());

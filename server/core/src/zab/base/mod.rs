@@ -117,6 +117,8 @@ pub(crate) struct Base {
     doubt: Option<Doubt>,
     /// See [`crate::acts::Act::Trust`].
     trusted: bool,
+    /// See [`Mark::Copy`].
+    is_copy: bool,
     /// See [`Self::end_doubt`].
     compared: Option<Zxid>,
     no_history: bool,
@@ -135,6 +137,8 @@ pub(crate) struct Base {
     pub refuted: Option<Refutation>,
     /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
     committed_before: Zxid,
+    /// See [`Ctx::record_commit`].
+    recorded_commit: Zxid,
     load: LoadState,
     last_link: u64,
     /// The members that are known to have the extensions of ClickHouse Keeper.
@@ -175,6 +179,7 @@ impl Base {
             mismatches_before_tree: 0,
             doubt: None,
             trusted: false,
+            is_copy: false,
             compared: None,
             no_history: false,
             owed: None,
@@ -186,6 +191,7 @@ impl Base {
             needs_image: false,
             refuted: None,
             committed_before: Zxid::ZERO,
+            recorded_commit: Zxid::ZERO,
             load: LoadState::default(),
             last_link: 0,
             extended: BTreeSet::new(),

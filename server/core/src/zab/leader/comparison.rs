@@ -23,7 +23,7 @@ pub(super) struct Comparison {
     /// Set while the leader waits for further witnesses.
     pub(super) wakes_at: Option<Instant>,
     pub(super) patient_until: Instant,
-    /// A quorum of witnesses has had this leader's tree.
+    /// A quorum of witnesses has had this leader's tree, or all voters have.
     pub(super) has_quorum: bool,
     /// The last verdict before the leader was established.
     pub(super) verdict: Verdict,
@@ -54,13 +54,18 @@ impl Witnesses<'_> {
         self.reports().filter(move |(_, other)| other.fingerprint == tree.fingerprint)
     }
 
-    fn is_quorum(&self, tree: TreeReport) -> bool {
-        self.quorum.is_quorum(self.like(tree).map(|(sid, _)| sid))
+    /// The members that have `tree` and are no copies.
+    fn originals(&self, tree: TreeReport) -> impl Iterator<Item = ServerId> {
+        self.like(tree).filter(|(_, report)| !report.is_copy).map(|(sid, _)| sid)
     }
 
-    /// The digest in a log is that of an earlier leader, so it is one more witness.
+    fn is_quorum(&self, tree: TreeReport) -> bool {
+        self.quorum.is_quorum(self.originals(tree)) || self.like(tree).count() >= self.quorum.voters().len()
+    }
+
+    /// Copies count only for their absent original. The digest in a log is that of an earlier leader, so it is one more witness.
     fn weight(&self, tree: TreeReport) -> usize {
-        self.like(tree).count() + usize::from(self.like(tree).any(|(_, report)| report.fits_log))
+        self.originals(tree).count().max(1) + usize::from(self.like(tree).any(|(_, report)| report.fits_log))
     }
 
     /// `has_waited`: no further witness is to be expected soon.
@@ -89,12 +94,15 @@ impl Witnesses<'_> {
         let is_complete = self.learners.len() + 1 >= self.quorum.voters().len();
         let abstainers = self.learners.iter().filter(|(_, tree)| tree.is_none()).map(|(sid, _)| *sid);
         let without_rivals: Vec<ServerId> = self.like(own).map(|(sid, _)| sid).chain(abstainers).collect();
+        let all_testify = self.reports().filter(|(_, tree)| !tree.is_copy).count() > self.learners.len();
+        let could_lead = |rival| self.quorum.is_quorum(self.like(rival).map(|(sid, _)| sid));
         match self.weight(own).cmp(&strongest) {
             _ if mutant!("first_witness_decides") => Verdict::Lead,
             _ if !is_complete && !has_waited => Verdict::Wait,
             Ordering::Greater => Verdict::Lead,
-            Ordering::Equal if is_complete && self.reports().count() > self.learners.len() => Verdict::Lead,
+            Ordering::Equal if is_complete && all_testify => Verdict::Lead,
             Ordering::Equal if self.quorum.is_quorum(without_rivals.iter().copied()) => Verdict::LeadUnproven,
+            Ordering::Equal if rivals().any(could_lead) => Verdict::GiveWay,
             Ordering::Equal => Verdict::Wait,
             Ordering::Less => Verdict::GiveWay,
         }
@@ -118,6 +126,11 @@ impl Comparison {
         }
     }
 
+    /// True if no other tree can count against this leader's.
+    pub(super) fn is_proven(&self) -> bool {
+        self.has_quorum || self.own.is_some_and(|own| own.trusted)
+    }
+
     /// The leader has entered its epoch, and begins to synchronize.
     pub(super) fn begin(&mut self, ctx: &Ctx<'_>) {
         let most_ms = ctx.base.ticks_ms(ctx.base.config.init_limit) / 2;
@@ -133,15 +146,17 @@ mod tests {
     use crate::tree::Fingerprint;
 
     /// One letter for each voter, the leader first. Equal letters are equal trees, and a capital one fits its log. `t` is
-    /// trusted, `?` is no witness, and `-` is absent.
+    /// trusted, `X` is a copy of `A`, `Y` one of `B`, `?` is no witness, and `-` is absent.
     fn verdicts(voters: &str) -> [Verdict; 2] {
         let lines: String = (1..=voters.len()).map(|id| format!("server.{id}=h{id}:1:2\n")).collect();
         let quorum = QuorumVerifier::new(&Membership::parse(&lines).expect("voters"));
+        let original = |letter: u8| if b"XYxy".contains(&letter) { letter - (b'X' - b'A') } else { letter };
         let report = |letter: u8| TreeReport {
             zxid: Zxid(1),
-            fingerprint: Fingerprint { digest: letter.to_ascii_lowercase().into(), rest: 0 },
+            fingerprint: Fingerprint { digest: original(letter).to_ascii_lowercase().into(), rest: 0 },
             fits_log: letter.is_ascii_uppercase(),
             trusted: letter == b't',
+            is_copy: original(letter) != letter,
         };
         let present = (1..).map(ServerId).zip(voters.bytes()).filter(|(_, letter)| *letter != b'-');
         let learners = present.skip(1).map(|(sid, letter)| (sid, (letter != b'?').then(|| report(letter))));
@@ -176,6 +191,14 @@ mod tests {
             ("ABB--", [Wait, GiveWay]),
             ("AB??-", [Wait, LeadUnproven]),
             ("AB?--", [Wait, Wait]),
+            ("AX-", [LeadUnproven, LeadUnproven]),
+            ("XA-", [LeadUnproven, LeadUnproven]),
+            ("axx", [Lead, Lead]),
+            ("AXB", [LeadUnproven, LeadUnproven]),
+            ("ABY", [GiveWay, GiveWay]),
+            ("Aby", [Lead, Lead]),
+            ("XB-", [Wait, Wait]),
+            ("AXXBB", [GiveWay, GiveWay]),
         ] {
             assert_eq!(verdicts(voters), expected, "{voters}");
         }

@@ -2,8 +2,10 @@
 //!
 //! NEWLEADER names the leader's tree, and its ACK that of the learner. UPTODATE says that the leader's tree counts.
 
-use zk_jute::Zxid;
+use std::collections::BTreeSet;
+
 use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{ServerId, Zxid};
 
 use super::comparison::{Verdict, Witnesses};
 use super::{Leader, Phase};
@@ -58,9 +60,20 @@ impl Leader {
     }
 
     /// Call it when a learner has acknowledged NEWLEADER, and when the leader is established.
-    pub(super) fn count_witnesses(&mut self, ctx: &Ctx<'_>) {
-        let agrees = |handler: &LearnerHandler| handler.own_tree.is_some() && !handler.dissents();
-        self.comparison.has_quorum |= ctx.base.quorum().is_quorum(self.followers_with(ctx, agrees));
+    pub(super) fn count_witnesses(&mut self, ctx: &mut Ctx<'_>) {
+        let is_copy = self.comparison.own.is_some_and(|own| own.is_copy);
+        let (quorum, my_id) = (ctx.base.quorum(), ctx.base.my_id());
+        let agrees = |handler: &LearnerHandler| {
+            handler.own_tree.is_some_and(|tree| !tree.is_copy) && !handler.dissents()
+        };
+        let witnesses = self.followers_with(ctx, agrees).filter(|sid| *sid != my_id || !is_copy);
+        // If each voter has this tree, no other one is left that could be right.
+        let joined: BTreeSet<ServerId> = self.followers_with(ctx, |handler| !handler.dissents()).collect();
+        let has_quorum = quorum.is_quorum(witnesses) || quorum.voters().is_subset(&joined);
+        self.comparison.has_quorum |= has_quorum;
+        if self.comparison.is_proven() {
+            ctx.mark_copy(false);
+        }
     }
 
     /// Sends UPTODATE to the learners that have waited for this leader, unless one differs and is not proven wrong.
@@ -85,7 +98,7 @@ impl Leader {
     /// Tells each waiting learner with another tree that this leader's counts, once a quorum has come as far without a
     /// mismatch. If this leader is the wrong one, its followers leave instead.
     pub(super) fn answer_dissenters(&mut self, ctx: &mut Ctx<'_>) {
-        let is_proven = self.comparison.has_quorum || self.comparison.own.is_some_and(|own| own.trusted);
+        let is_proven = self.comparison.is_proven();
         let has_lost = |dissenter: &&LearnerHandler| {
             let Some((own, leaders)) = dissenter.own_tree.zip(dissenter.leaders_tree) else { return false };
             // A Java follower only logs its mismatches, so its log has to do.

@@ -4,7 +4,7 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
-use crate::zab::additions::TreeReport;
+use crate::zab::additions::{PROVEN, TreeReport};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
@@ -24,6 +24,7 @@ impl Leader {
         if self.rounds.next_report <= ctx.now.mono {
             self.rounds.next_report = ctx.now.mono.plus_ms(ctx.base.config.tick_ms);
             ping = TreeReport::add_some(ping, ctx.base.confirmed_report());
+            ping = PROVEN.add_if(ping, self.comparison.is_proven());
         }
         for handler in self.handlers.values_mut().filter(|handler| handler.state == HandlerState::Serving) {
             handler.ping(ctx, ping.clone());

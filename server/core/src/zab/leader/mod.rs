@@ -31,7 +31,7 @@ use zk_jute::{Epoch, ServerId, Zxid};
 use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Barrier, Rounds};
-use super::additions::{LOGS_RESUMPTIONS, TreeReport};
+use super::additions::{LOGS_RESUMPTIONS, PROVEN, TreeReport};
 use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
@@ -274,6 +274,7 @@ impl Leader {
         let committed = self.history_end(ctx);
         let new_leader = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
         let new_leader = TreeReport::add_some(new_leader, self.report(ctx, committed));
+        let new_leader = PROVEN.add_if(new_leader, self.comparison.is_proven());
         let waits = self.reconfig.holds_synchronization() || self.withholds_image(ctx, link, &logged);
         if let Some(handler) = self.handlers.get_mut(&link) {
             if waits {
@@ -428,6 +429,7 @@ impl Leader {
             // Followers can commit without this disk, but the clients of this member would wait for it for ever.
             ctx.require_disk()?;
             self.reconfig.require_disk(ctx)?;
+            ctx.record_commit();
             self.drop_overdue(ctx);
             self.release_window(ctx);
             for link in self.links_in(HandlerState::Agreed) {

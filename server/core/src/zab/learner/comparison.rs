@@ -15,7 +15,7 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
-use crate::zab::additions::{COMPARES, DIVERGED, IN_DOUBT, OUTVOTED, TreeReport};
+use crate::zab::additions::{COMPARES, DIVERGED, IN_DOUBT, OUTVOTED, PROVEN, TreeReport};
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::all_of;
 
@@ -130,6 +130,13 @@ impl Comparison {
         }
     }
 
+    /// Call it before a snapshot is written. Only a leader that compares trees would ever end the mark.
+    pub(super) fn takes_copy(&self, ctx: &mut Ctx<'_>, new_leader: &QuorumPacket) {
+        if self.leader_compares && !PROVEN.is_set(new_leader) {
+            ctx.mark_copy(true);
+        }
+    }
+
     /// True from NEWLEADER on if the leader has another tree.
     pub(super) fn differs(&self) -> bool {
         matches!(self.outcome, Outcome::Differs { .. }) && !mutant!("outvoted_member_serves")
@@ -191,6 +198,8 @@ impl Comparison {
             && ctx.base.confirmed_report().is_some_and(|own| own.fingerprint != leaders.fingerprint)
         {
             ctx.begin_doubt(Doubt::Disputed(applied));
+        } else if PROVEN.is_set(ping) {
+            ctx.mark_copy(false);
         }
     }
 

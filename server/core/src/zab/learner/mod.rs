@@ -462,6 +462,7 @@ impl Learner {
             self.require_contact(ctx)?;
             // No leader watches the disk of an observer, and the clients of a follower would read an old tree.
             ctx.require_disk()?;
+            ctx.record_commit();
             if let Some(master) = &mut self.master {
                 master.tick(ctx);
             }

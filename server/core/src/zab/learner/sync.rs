@@ -209,6 +209,9 @@ impl Learner {
         }
         self.members_named(ctx, packet)?;
         self.comparison.new_leader(ctx, packet);
+        if self.image.is_some() {
+            self.comparison.takes_copy(ctx, packet);
+        }
         self.acked_history = self.sync_committed;
         self.stage = Stage::EnteringEpoch;
         if mutant!("newleader_ack_early") {

@@ -528,6 +528,7 @@ impl Disk {
             no_history: false,
             owed: None,
             is_refilled: false,
+            is_copy: false,
             fence: None,
             resync: None,
         }
