@@ -15,7 +15,7 @@ from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 
-@pytest.fixture(scope="module", params=["8d58c3f", "fc38864"])
+@pytest.fixture(scope="module", params=["8d58c3f", "fc38864", "4cacb51"])
 def commit(request, tmp_path_factory):
     """A release. The cluster has its images with the commit as their tag, and its server with the tag that its operator names."""
     for arguments in (["--tag", request.param], ["--tag", "0.1.0", "zk-server"]):
