@@ -57,7 +57,11 @@ pub(crate) fn earlier_digest<D: Disk>(
     snapshot: Zxid,
     epoch_ends: &[Zxid],
 ) -> Option<EarlierDigest> {
-    let first = match read_back(disk, logs, cfg.max_record, snapshot, epoch_ends)? {
+    let snapshots = files::list_snapshots(disk, &Layout::new(cfg)).ok()?;
+    // A Java server keeps its old logs when it gets a leader's snapshot, so a snapshot between two logs may stand for a hole.
+    let marks: &Vec<Zxid> =
+        &snapshots.iter().map(|named| named.zxid).chain(epoch_ends.iter().copied()).collect();
+    let first = match read_back(disk, logs, cfg.max_record, snapshot, marks)? {
         Before::Change(txn) => {
             return Some(EarlierDigest { zxid: txn.zxid(), digest: txn.digest?, txn: Some(txn) });
         }
@@ -65,10 +69,8 @@ pub(crate) fn earlier_digest<D: Disk>(
         Before::IdleSince(first) => first,
     };
     // A leader's snapshot or a purge has replaced the last change. The oldest snapshot is the nearest to it.
-    let is_same = |named: &&Named| {
-        named.zxid < snapshot && (named.zxid >= first || is_next(named.zxid, first, epoch_ends))
-    };
-    let snapshots = files::list_snapshots(disk, &Layout::new(cfg)).ok()?;
+    let is_same =
+        |named: &&Named| named.zxid < snapshot && (named.zxid >= first || is_next(named.zxid, first, marks));
     let oldest = snapshots.iter().rfind(is_same)?;
     let (zxid, version, tree_digest) =
         load_within(disk, &oldest.path, cfg.max_record, &mut NullSink).ok()?.digest?;
@@ -77,9 +79,9 @@ pub(crate) fn earlier_digest<D: Disk>(
     is_comparable.then_some(EarlierDigest { zxid, digest: TxnDigest { version, tree_digest }, txn: None })
 }
 
-/// Only `epoch_ends` show that the end of an epoch, or a whole epoch, is missing.
-fn is_next(last: Zxid, next: Zxid, epoch_ends: &[Zxid]) -> bool {
-    next.follows(last) && !epoch_ends.iter().any(|end| last < *end && *end < next)
+/// The first zxid of an epoch follows any other, so only `marks` show what is missing before it. The history has passed them.
+fn is_next(last: Zxid, next: Zxid, marks: &[Zxid]) -> bool {
+    next.follows(last) && !marks.iter().any(|mark| last < *mark && *mark < next)
 }
 
 /// Reads the logs back from `snapshot`, until one has a change or does not lead to the next.
@@ -88,7 +90,7 @@ fn read_back<D: Disk>(
     logs: &[Named],
     limit: usize,
     snapshot: Zxid,
-    epoch_ends: &[Zxid],
+    marks: &[Zxid],
 ) -> Option<Before> {
     let mut next: Option<Zxid> = None;
     for log in logs.iter().rev().filter(|log| log.zxid <= snapshot).take(LOGS_MAX) {
@@ -105,7 +107,7 @@ fn read_back<D: Disk>(
         let Ok(walked) = log_chain::walk(disk, std::slice::from_ref(log), limit, None, &mut visit) else {
             break;
         };
-        if !next.map_or(last == snapshot, |next| walked.torn.is_none() && is_next(last, next, epoch_ends)) {
+        if !next.map_or(last == snapshot, |next| walked.torn.is_none() && is_next(last, next, marks)) {
             break;
         }
         if let Some(txn) = found {

@@ -16,7 +16,7 @@ use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files::{self, Marker};
 use crate::log_chain::Walked;
 use crate::log_reader::LogReader;
-use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, RESYNC};
+use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, Named, RESYNC};
 use crate::promise_files::{self, Found};
 use crate::promises::{Promises, Stage};
 use crate::recovery_epochs::{EpochFile, read_epoch};
@@ -55,7 +55,12 @@ impl Binding {
         let [accepted, current] = epoch_files.each_ref().map(EpochFile::or_zero);
         // One damaged file cannot show either sign.
         let went_on = last.epoch() > promises.accepted || accepted > promises.accepted && current == accepted;
-        let differs = last < promises.durable || (accepted, current) != (promises.accepted, promises.current);
+        // A standalone server of another release goes on in the old epoch, and begins a log for that.
+        let is_continued = |log: &Named| promises.has_dropped(log.zxid);
+        promises.cut &= !files::list_logs(disk, layout)?.iter().any(is_continued);
+        let differs = last < promises.durable
+            || promises.has_dropped(last)
+            || (accepted, current) != (promises.accepted, promises.current);
         let trusts_copy = is_copied && (!cfg.asks_voters || mutants::is_active("copy_voids_record"));
         // A restore in place may have overwritten the record too. A copy of a running server has no mark `clean`.
         if went_on

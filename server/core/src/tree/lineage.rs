@@ -28,9 +28,10 @@ pub struct Outline {
 
 #[derive(Debug)]
 struct Traits {
-    /// Hashes: of the path with the transaction that created the node, and of the one that last set its data.
+    /// Hashes: of the path with the transaction that created the node, of the one that last set its data, and of its ACL.
     birth: u64,
-    data: u64,
+    data: u32,
+    acl: u32,
     version: i32,
     aversion: i32,
     cversion: i32,
@@ -57,6 +58,7 @@ impl DataTree {
             Traits {
                 birth: birth(path, node),
                 data: last_set(node),
+                acl: self.acl_hash(node),
                 version: stat.version,
                 aversion: stat.aversion,
                 cversion: stat.cversion,
@@ -76,6 +78,10 @@ impl DataTree {
             digest: self.digest(),
             has_data: self.has_data(),
         }
+    }
+
+    fn acl_hash(&self, node: Node<'_>) -> u32 {
+        FixedState::default().hash_one(self.acls.checksum(node.meta().acl)) as u32
     }
 
     /// Visits the children that clients created, until `visit` returns false.
@@ -105,8 +111,11 @@ impl Outline {
         let mut found = None;
         later.walk(ROOT, |path, node| {
             // The parent accounts for a node without a twin.
-            let leads_to =
-                |own: &Traits| self.data_leads_to(own, node) && self.children_lead_to(own, later, path, node);
+            let leads_to = |own: &Traits| {
+                self.data_leads_to(own, node)
+                    && acl_leads_to(own, later, node)
+                    && self.children_lead_to(own, later, path, node)
+            };
             found = (!self.twin(path, node).is_none_or(leads_to)).then(|| path.to_owned());
             found.is_none()
         });
@@ -117,7 +126,7 @@ impl Outline {
         let theirs = node.stat();
         let changed_later =
             theirs.mzxid > self.last_processed.0 && theirs.version.wrapping_sub(own.version) > 0;
-        (changed_later || own.data == last_set(node)) && theirs.aversion.wrapping_sub(own.aversion) >= 0
+        changed_later || own.data == last_set(node)
     }
 
     fn children_lead_to(&self, own: &Traits, later: &DataTree, path: &str, node: Node<'_>) -> bool {
@@ -145,6 +154,13 @@ impl Outline {
     }
 }
 
+fn acl_leads_to(own: &Traits, later: &DataTree, node: Node<'_>) -> bool {
+    match node.stat().aversion.wrapping_sub(own.aversion) {
+        0 => own.acl == later.acl_hash(node),
+        changes => changes > 0,
+    }
+}
+
 /// Each member has its own values in and below `/zookeeper`.
 fn is_local(path: &str) -> bool {
     path.strip_prefix(ZOOKEEPER_NODE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -158,6 +174,6 @@ fn birth(path: &str, node: Node<'_>) -> u64 {
     FixedState::default().hash_one((path, node.stat().czxid, node.stat().ctime))
 }
 
-fn last_set(node: Node<'_>) -> u64 {
-    FixedState::default().hash_one((node.mzxid(), node.stat().mtime))
+fn last_set(node: Node<'_>) -> u32 {
+    FixedState::default().hash_one((node.mzxid(), node.stat().mtime)) as u32
 }

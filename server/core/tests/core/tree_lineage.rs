@@ -6,7 +6,8 @@ use zk_jute::records::Acl;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{Epoch, OpCode, Zxid};
 
-/// The tree after `steps` in `epoch`, at the time `time`: `+PATH` creates, `-PATH` deletes, `=PATH` sets the data.
+/// The tree after `steps` in `epoch`, at the time `time`: `+PATH` creates, `-PATH` deletes, `=PATH` sets the data, `!PATH` and `?PATH`
+/// set two ACLs.
 fn after(tree: &DataTree, epoch: u32, time: i64, steps: &str) -> DataTree {
     let mut tree = tree.clone();
     for step in steps.split_whitespace() {
@@ -17,6 +18,11 @@ fn after(tree: &DataTree, epoch: u32, time: i64, steps: &str) -> DataTree {
                 (OpCode::Create, Txn::Create { path, data: None, acl, ephemeral: false, parent_cversion: -1 })
             }
             "-" => (OpCode::Delete, Txn::Delete { path }),
+            sign @ ("!" | "?") => {
+                let version = tree.client_stat(&path).expect("the node").aversion + 1;
+                let acl = vec![Acl { perms: if sign == "!" { 1 } else { 3 }, ..Acl::open() }];
+                (OpCode::SetAcl, Txn::SetAcl { path, acl, version })
+            }
             _ => {
                 let version = tree.client_stat(&path).expect("the node").version + 1;
                 (OpCode::SetData, Txn::SetData { path, data: None, version })
@@ -31,8 +37,8 @@ fn after(tree: &DataTree, epoch: u32, time: i64, steps: &str) -> DataTree {
 
 #[test]
 fn a_later_state_contradicts_nothing() {
-    let own = after(&DataTree::new(), 1, 1, "+/a +/a/b +/c =/c");
-    for steps in ["", "=/c", "-/a/b", "-/a/b +/a/b", "-/a/b -/a +/a +/d =/"] {
+    let own = after(&DataTree::new(), 1, 1, "+/a +/a/b +/c =/c !/c");
+    for steps in ["", "=/c", "?/c", "-/a/b", "-/a/b +/a/b", "-/a/b -/a +/a +/d =/"] {
         let later = after(&own, 2, 2, steps);
         assert_eq!(
             (own.outline().contradiction(&later), own.outline().shares_origin(&later)),
@@ -45,9 +51,14 @@ fn a_later_state_contradicts_nothing() {
 #[test]
 fn a_fork_is_named_by_a_node() {
     let shared = after(&DataTree::new(), 1, 1, "+/a +/a/b");
-    for (ours, theirs, path) in
-        [("+/a/c", "", "/a"), ("+/a/c", "+/a/d", "/a"), ("-/a/b", "", "/a"), ("=/a/b", "=/a/b", "/a/b")]
-    {
+    for (ours, theirs, path) in [
+        ("+/a/c", "", "/a"),
+        ("+/a/c", "+/a/d", "/a"),
+        ("-/a/b", "", "/a"),
+        ("=/a/b", "=/a/b", "/a/b"),
+        ("!/a/b", "?/a/b", "/a/b"),
+        ("!/a/b", "", "/a/b"),
+    ] {
         let (own, other) = (after(&shared, 1, 2, ours), after(&shared, 2, 3, theirs));
         assert_eq!(own.outline().contradiction(&other).as_deref(), Some(path), "{ours} and {theirs}");
     }

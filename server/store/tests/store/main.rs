@@ -6,6 +6,7 @@ mod damaged_logs;
 mod deleted_files;
 mod disk;
 mod durable_directories;
+mod earlier_digest;
 mod golden;
 mod initialize;
 mod keep;

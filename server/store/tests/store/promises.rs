@@ -1,9 +1,13 @@
 //! The record of promises tells damage from a torn write, and says what a damaged member owes.
 
+use std::fs;
+use std::thread::sleep;
+use std::time::Duration;
+
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{MemDisk, Store, StoreConfig, sync_promises};
+use zk_store::{FileDisk, MemDisk, Store, StoreConfig, sync_promises};
 
 const LAST_LOG: &str = "log.100000004";
 type Harm = fn(&MemDisk);
@@ -196,4 +200,80 @@ fn the_record_has_what_was_committed_at_the_last_sync_until_a_cut_takes_it_back(
     store.truncate(zxid(1, 5)).expect("cut");
     log(&mut store, 1, 6..=8);
     assert_eq!(recovered(&disk).1.committed, zxid(1, 5));
+}
+
+/// A member that has cut its log at 1/5 for the leader of epoch 2, and the bytes of that log before.
+fn cut_for_epoch_2() -> (MemDisk, Vec<u8>) {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    let before = read(&disk, LAST_LOG);
+    accept(&mut store, 2);
+    store.truncate(zxid(1, 5)).expect("cut");
+    store.write_current_epoch(Epoch::new(2)).expect("enter the epoch");
+    (disk, before)
+}
+
+#[test]
+fn a_log_that_has_its_cut_end_again_is_refused_and_adds_nothing_to_the_claim() {
+    let (disk, before) = cut_for_epoch_2();
+    recovered(&disk);
+    write(&disk, LAST_LOG, &before);
+    assert!(refused(&disk).to_string().contains("this member has cut it at 0x100000005"));
+    assert_eq!(damage_of(&disk), Some(Some((Epoch::new(2), zxid(1, 5)))));
+}
+
+/// Fault: the writes of a standalone Java server passed for a stale log.
+#[test]
+fn a_standalone_server_may_go_on_behind_a_cut() {
+    let (disk, _) = cut_for_epoch_2();
+    let record = ["promises", "promises-copy"].map(|name| (name, read(&disk, name)));
+    log(&mut recovered(&disk).0, 1, 6..=7);
+    assert_eq!(recovered(&disk).1.last_logged, zxid(1, 7), "this server");
+    record.iter().for_each(|(name, bytes)| write(&disk, name, bytes));
+    assert_eq!(recovered(&disk).1.last_logged, zxid(1, 7), "another server");
+}
+
+/// Fault: the files of a restore by hand passed for a stale log.
+#[test]
+fn a_restore_may_bring_a_cut_end_back() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let open = || {
+        let mut store =
+            Store::open(FileDisk, StoreConfig { prealloc_bytes: 256, ..StoreConfig::new(dir.path()) });
+        store.recover(Image::default).map(|found| (store, found.last_logged)).expect("usable")
+    };
+    let (mut store, _) = open();
+    store.write_snapshot(&image("own", Zxid::ZERO), Zxid::ZERO).expect("snapshot");
+    store.write_accepted_epoch(Epoch::new(2)).expect("accept");
+    for at in [zxid(1, 1), zxid(1, 2)] {
+        store.append(at, &txn("own", at).bytes).and_then(|()| store.sync()).expect("log");
+    }
+    let files = ["snapshot.0", "log.100000001"].map(|name| dir.path().join("version-2").join(name));
+    let backup = files.each_ref().map(|path| fs::read(path).expect("read"));
+    // A record that is as new as its directory counts as a part of a copy.
+    sleep(Duration::from_millis(1_100));
+    store.truncate(zxid(1, 1)).and_then(|()| store.write_current_epoch(Epoch::new(2))).expect("cut");
+    sleep(Duration::from_millis(50));
+    for (path, bytes) in files.iter().zip(backup) {
+        fs::write(path, bytes).expect("restore");
+    }
+    assert_eq!(open().1, zxid(1, 2));
+}
+
+/// Fault: after a crash before the mark of its resync, the member started with the epoch of its record.
+#[test]
+fn a_member_that_owes_an_earlier_epoch_does_not_start_with_its_files() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    accept(&mut store, 4);
+    store.write_current_epoch(Epoch::new(4)).expect("enter the epoch");
+    let intact = read(&disk, LAST_LOG);
+    remove(&disk, LAST_LOG);
+    let owed = Some((Epoch::new(3), zxid(1, 6)));
+    store = Store::open(disk.clone(), config());
+    store.recover(Image::default).expect_err("it is damaged");
+    store.begin_resync(0, "", owed).expect("mark");
+    zk_store::Disk::remove(&disk, "/data/resync".as_ref()).expect("remove the mark");
+    write(&disk, LAST_LOG, &intact);
+    assert_eq!(damage_of(&disk), Some(owed));
 }
