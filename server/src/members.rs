@@ -3,15 +3,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 use zk_core::config::{Configurations, HostPort, Membership, ServerLine};
 use zk_jute::ServerId;
 
 use crate::config::{Config, Home};
 use crate::ensemble_id::EnsembleIds;
+
+const RESOLVE_EVERY: Duration = Duration::from_secs(10);
 
 /// The members. One for the process.
 #[derive(Debug)]
@@ -106,6 +110,18 @@ impl Members {
         hosts.sort_unstable();
         hosts.dedup();
         hosts
+    }
+
+    /// Looks up all hosts again and again, so that the resolver has their addresses when DNS fails. A member does not dial one
+    /// that has connected to it, until that one leads. Does not return.
+    pub async fn keep_resolved(self: Arc<Self>) {
+        loop {
+            for host in self.hosts() {
+                // The resolver reports a failure, and keeps a late answer.
+                drop(timeout(Duration::from_secs(1), zk_http::resolve(&host, 0)).await);
+            }
+            sleep(RESOLVE_EVERY).await;
+        }
     }
 
     /// Keeps the configuration that came with a notification.

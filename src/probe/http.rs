@@ -13,6 +13,11 @@ use zk_plain::Plain;
 
 use super::tls::MemberTls;
 
+/// Connects to the first address of `host` that answers.
+pub(super) async fn dial(host: &str, port: u16) -> std::io::Result<TcpStream> {
+    TcpStream::connect(&zk_http::resolve(host, port).await?[..]).await
+}
+
 /// Longest accepted answer in bytes. Facts have about 1 KiB, and at most 128 digests of 100 bytes add 13 KiB.
 pub(super) const MAX_ANSWER: usize = 256 * 1024;
 
@@ -87,7 +92,7 @@ impl Question<'_> {
 
     async fn exchange(&self, address: &str) -> Result<Bytes, ProbeError> {
         let connect = |source| ProbeError::Connect { address: address.to_owned(), source };
-        let socket = TcpStream::connect((self.host, self.port)).await.map_err(connect)?;
+        let socket = dial(self.host, self.port).await.map_err(connect)?;
         match self.tls {
             Some(tls) => self.exchange_over(tls.connect(socket).await.map_err(connect)?, address).await,
             None => self.exchange_over(socket, address).await,

@@ -15,7 +15,6 @@ use k8s_openapi::jiff::fmt::rfc2822::DateTimeParser;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zk_member_api::{ChrootAnswer, ChrootRequest, Zxid};
 
@@ -189,7 +188,7 @@ impl AdminPort {
         let body = StreamBody::new(body.map_ok(Frame::data).boxed());
         let sent = timeout(limit, async {
             let request = question.request(&address).map_err(io::Error::other)?.map(|_| body);
-            let socket = timeout(SHORT, TcpStream::connect((self.host.as_str(), self.port))).await??;
+            let socket = timeout(SHORT, super::http::dial(&self.host, self.port)).await??;
             match &self.tls {
                 Some(tls) => zk_http::transfer(tls.connect(socket).await?, request).await,
                 None => zk_http::transfer(socket, request).await,

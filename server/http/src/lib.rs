@@ -1,7 +1,9 @@
 //! The HTTP server and client of `zk-server` and `zk-operator`: hyper, with a bound on all that the other side can cost.
+//! Both programs also share the resolver of host names.
 
 mod client;
 mod listen;
+mod resolver;
 mod server;
 mod slots;
 #[cfg(test)]
@@ -9,4 +11,5 @@ mod tests;
 
 pub use client::{exchange, transfer};
 pub use listen::listen;
+pub use resolver::resolve;
 pub use server::{Limits, Progress, accept_failed, serve};

@@ -5,28 +5,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout_at};
 
 use super::stream::Stream;
 use crate::config::HostPort;
 use crate::tls::Tls;
 
-/// Each address of a name once, and at least one. IPv4 comes first, because a Java server listens only there.
+/// See [`zk_http::resolve`].
 pub(crate) async fn resolve(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
-    let mut all = Vec::new();
-    for mut found in lookup_host((address.host.as_str(), address.port)).await? {
-        found.set_ip(found.ip().to_canonical());
-        if !all.contains(&found) {
-            all.push(found);
-        }
-    }
-    all.sort_by_key(SocketAddr::is_ipv6);
-    if all.is_empty() {
-        Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"))
-    } else {
-        Ok(all)
-    }
+    zk_http::resolve(&address.host, address.port).await
 }
 
 /// Waits for the next connection of a listener.

@@ -390,6 +390,7 @@ impl Server {
                 quorum.clone(),
             ));
         }
+        self.admin_thread.spawn(members.clone().keep_resolved());
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);
