@@ -310,14 +310,20 @@ struct LinkReader {
 impl LinkReader {
     async fn read(&mut self) -> io::Result<()> {
         let mut events: Vec<(LinkEvent, usize)> = Vec::new();
+        // Set while a packet is not whole. On a narrow link, one packet can take longer than a member may be silent.
+        let mut partial: Option<Progress> = None;
         loop {
             let decoded = QuorumPacket::try_decode_limited(&self.received, self.limit);
             let Ok(Some((packet, len))) = decoded else {
                 self.report_all(&mut events).await;
                 decoded.map_err(invalid)?;
+                if !self.received.is_empty() && self.unchecked.is_none() {
+                    partial.get_or_insert_with(|| Progress::new(self.id, self.driver.clone())).moved();
+                }
                 self.fill().await?;
                 continue;
             };
+            partial = None;
             self.received.advance(len);
             if let Some((remote, ids)) = self.unchecked.take() {
                 ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;

@@ -353,6 +353,29 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
     assert_eq!(reason, "closed");
 }
 
+/// Fault: only a whole packet was a sign of life, so one large write over a narrow link caused an election.
+#[tokio::test]
+async fn a_packet_that_arrives_slowly_is_reported_before_it_is_whole() {
+    let (driver, inputs) = Handle::new();
+    let members = Arc::new(Members::bare(ServerId(1)));
+    let port =
+        QuorumPort::new(config(), plain_transport(), members, driver, tokio::runtime::Handle::current());
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
+    let mut learner = TcpStream::connect(listener.local_addr().expect("address")).await.expect("connect");
+    tokio::spawn(port.serve(listener, false));
+    let wire = Writer::build(|w| packet(PacketType::Request, 0, &Bytes::from(vec![0; 10_000])).encode(w));
+    learner.write_all(&wire).await.expect("a whole packet");
+    tokio::spawn(async move {
+        for piece in wire.chunks(10) {
+            learner.write_all(piece).await.expect("a piece");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    });
+    let (_opened, inputs) = next(inputs).await;
+    let (_whole, inputs) = next(inputs).await;
+    assert!(matches!(next(inputs).await.0, Message::Link { event: LinkEvent::Progress, .. }));
+}
+
 /// Fault: `tcpKeepAlive` was set on accepted sockets only.
 #[tokio::test]
 async fn dialled_sockets_have_keep_alive_as_configured() {
