@@ -176,6 +176,11 @@ pub const ALL: &[(&str, &str)] = &[
     ("damaged_member_keeps_old_members", "a damaged member asks voters that a reconfiguration has replaced"),
     ("cut_log_returns", "a start takes a stale log with a transaction that a leader has dropped"),
     ("earlier_snapshot_ignored", "a start trusts a snapshot although the one before it has another tree"),
+    (
+        "closing_session_forgotten",
+        "a new leader serves a session that has lost a part of its ephemeral nodes",
+    ),
+    ("lone_leader_waits", "an elected member waits initLimit for voters that have chosen another leader"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

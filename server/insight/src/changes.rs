@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 
-use zk_core::pipeline::SPLIT_CXID;
+use zk_core::tree::SPLIT_CXID;
 use zk_core::znode::path::is_under;
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_member_api::Zxid;

@@ -311,7 +311,8 @@ impl Options {
 /// In half of the runs an operator changes the members. A separate generator decides, so the other runs do not change.
 fn members_change(seed: u64, standalone: bool, max_buffer: usize) -> (u64, Rules) {
     let mut prng = Prng::new(seed, "members");
-    let rules = Rules { max_buffer, ..Rules::default() };
+    let close_piece_nodes = if seed % 11 == 5 { 1 } else { Rules::default().close_piece_nodes };
+    let rules = Rules { max_buffer, close_piece_nodes, ..Rules::default() };
     if standalone || prng.chance(500) {
         return (0, rules);
     }

@@ -64,9 +64,9 @@ impl MemoryBudget {
         self.data.saturating_sub(watches.saturating_sub(self.watches / 2))
     }
 
-    /// What the watches may take beside a tree of `data` bytes. A full tree leaves room for some more than there are.
+    /// What the watches may take beside a tree of `data` bytes. They borrow only half of the free room, so data can still grow.
     pub const fn watches_beside(&self, data: usize) -> usize {
-        self.watches + self.data.saturating_sub(data)
+        self.watches + self.data.saturating_sub(data) / 2
     }
 
     /// True if writes may have to wait for the snapshot of a tree of `data` bytes, because it holds too many old nodes.

@@ -81,7 +81,7 @@ pub struct PeerConfig {
     pub election_max_ms: u64,
     pub election_finalize_ms: u64,
     /// `leader.maxTimeToWaitForEpoch`, milliseconds: how long a leader waits for a quorum to introduce itself; initLimit if that
-    /// is less, or if there is `None`.
+    /// is less, and syncLimit with `None`.
     pub epoch_wait_ms: Option<u64>,
     /// `leaderServes`: a member that leads takes in clients.
     pub leader_serves: bool,
@@ -190,6 +190,8 @@ pub struct Rules {
     pub digest_enabled: bool,
     /// `zookeeper.closeSessionTxn.enabled`.
     pub close_session_txn: bool,
+    /// Ephemeral nodes that one transaction deletes when a session ends; at least 1.
+    pub close_piece_nodes: usize,
     /// `DigestAuthenticationProvider.digestAlg`; `None` if `DigestAuthenticationProvider.enabled=false`.
     pub digest_algorithm: Option<DigestAlgorithm>,
     /// `zookeeper.DigestAuthenticationProvider.superDigest`, as `user:base64`.
@@ -240,6 +242,7 @@ impl Default for Rules {
             audit: false,
             digest_enabled: true,
             close_session_txn: true,
+            close_piece_nodes: 1_000,
             digest_algorithm: Some(DigestAlgorithm::default()),
             super_digest: None,
             x509: false,

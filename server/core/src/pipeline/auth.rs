@@ -5,6 +5,7 @@
 //! them; `world` needs no provider and `super` cannot be claimed, only granted. Everything else is an unknown scheme: no login,
 //! no valid ACL.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -101,11 +102,10 @@ pub fn host_address(address: IpAddr) -> String {
 /// [`ErrorCode::InvalidAcl`] if the list is null or empty, an entry's scheme or id is not valid, or `auth` is used without
 /// any authenticated identity.
 pub fn fixup_acl(auth: &[Id], acl: Option<&[Acl]>, rules: &Rules) -> Result<Vec<Acl>, ErrorCode> {
-    let mut unique: SmallVec<[&Acl; 4]> = SmallVec::new();
-    for entry in acl.unwrap_or_default() {
-        if !unique.contains(&entry) {
-            unique.push(entry);
-        }
+    let mut unique: SmallVec<[&Acl; 4]> = acl.unwrap_or_default().iter().collect();
+    if unique.len() > 1 {
+        let mut seen = BTreeSet::new();
+        unique.retain(|entry| seen.insert(*entry));
     }
     if unique.is_empty() {
         return Err(ErrorCode::InvalidAcl);

@@ -125,25 +125,16 @@ impl SessionTracker {
     /// Sessions whose time is over, now closing: the caller proposes a `closeSession` for each. At most 1024 a call; the
     /// rest keeps [`Self::next_deadline`] in the past.
     pub fn expired(&mut self, now: Now) -> Vec<SessionId> {
-        let now_ms = now.mono.0 / 1_000_000;
-        let mut expired = Vec::new();
-        while let Some(mut bucket) = self.buckets.first_entry().filter(|bucket| *bucket.key() <= now_ms) {
-            while expired.len() < MAX_EXPIRED_PER_CALL
-                && let Some(session) = bucket.get_mut().pop_first()
-            {
-                expired.push(session);
-            }
-            if !bucket.get().is_empty() {
-                break;
-            }
-            bucket.remove();
-        }
-        for session in &expired {
-            let entry = self.sessions.get_mut(session).expect("a bucket must hold known sessions only");
-            entry.closing = true;
-            entry.bucket_ms = None;
-        }
-        expired
+        std::iter::from_fn(|| self.next_expired(now)).take(MAX_EXPIRED_PER_CALL).collect()
+    }
+
+    /// One of [`Self::expired`].
+    pub fn next_expired(&mut self, now: Now) -> Option<SessionId> {
+        let (_, due) =
+            self.buckets.first_key_value().filter(|(bucket_ms, _)| from_ms(**bucket_ms) <= now.mono)?;
+        let session = *due.first()?;
+        self.set_closing(session);
+        Some(session)
     }
 
     /// When the next session expires unless it is touched before.

@@ -55,7 +55,10 @@ impl DataTree {
         let mut events = Events::default();
         let mut session = None;
         let (err, response) = match &logged.txn {
-            Txn::Multi(entries) => (0, self.apply_multi(&logged.header, entries, watches, &mut events)),
+            Txn::Multi(entries) => {
+                self.note_piece(logged);
+                (0, self.apply_multi(&logged.header, entries, watches, &mut events))
+            }
             Txn::CreateSession { timeout_ms } => {
                 let id = SessionId(logged.header.client_id);
                 self.add_session(id, *timeout_ms);

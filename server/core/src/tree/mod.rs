@@ -13,6 +13,7 @@ mod answer;
 mod apply;
 mod batch;
 mod change;
+mod closing;
 mod digest;
 mod ephemeral;
 mod fingerprint;
@@ -49,6 +50,7 @@ use crate::znode::path::ROOT;
 pub use answer::{Answer, Pieces};
 pub use apply::{Applied, SessionChange};
 pub use batch::NodeBatch;
+pub use closing::{CLOSING_TIMEOUT, SPLIT_CXID, first_of_piece};
 pub use digest::{DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, Mismatch, node_digest};
 pub(crate) use digest::{content_checksum, digest_with};
 pub use ephemeral::{
@@ -243,6 +245,10 @@ impl DataTree {
     /// Paths of the ephemeral nodes of `session`, in order.
     pub fn ephemerals_of(&self, session: SessionId) -> impl Iterator<Item = &Arc<str>> + '_ {
         self.ephemerals.get(&session).into_iter().flat_map(PathSet::iter)
+    }
+
+    pub fn ephemerals_count_of(&self, session: SessionId) -> usize {
+        self.ephemerals.get(&session).map_or(0, PathSet::len)
     }
 
     /// Number of ephemeral nodes.

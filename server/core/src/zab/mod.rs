@@ -18,6 +18,7 @@ pub(crate) mod learner;
 pub(crate) mod learner_handler;
 mod memory;
 mod observer_master;
+mod open_closes;
 mod own_history;
 mod packets;
 pub(crate) mod primary;

@@ -10,19 +10,19 @@ use zk_jute::{Epoch, ErrorCode, OpCode, ServerId, SessionId, Zxid};
 
 use super::base::{Base, Ctx, Epochs, RoleEnd};
 use super::clients::{Clients, PendingSession, RESUMED_CXID};
+use super::open_closes::OpenCloses;
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
 use crate::input::{ClientCommand, ClientRequest, ConnId, Room};
+use crate::mutants::mutant;
 use crate::pipeline::containers::{ContainerManager, delete_request};
 use crate::pipeline::{Prep, ProposedRequest, WriteRoom};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::{Instant, Now};
-use crate::tree::DataTree;
+use crate::tree::{CLOSING_TIMEOUT, DataTree, first_of_piece};
 
 /// Least time between two warnings that memory is full.
 const WARNING_PAUSE_MS: u64 = 60_000;
-/// Owners without a session that one step closes.
-const ORPHANS_AT_ONCE: usize = 64;
 
 /// The transactions of one request.
 pub(crate) type Proposed = SmallVec<[Arc<LoggedTxn>; 1]>;
@@ -33,6 +33,7 @@ pub(crate) struct Primary {
     prep: Prep,
     sessions: SessionTracker,
     containers: ContainerManager,
+    closes: OpenCloses,
     /// Owners of ephemeral nodes that are no open session, and when they were found. Faults of Java servers leave them.
     orphans: (Vec<SessionId>, Instant),
     last_zxid: Zxid,
@@ -53,8 +54,17 @@ impl Primary {
         if config.rules.local_sessions && config.membership.is_some() {
             sessions = sessions.beside_local_sessions();
         }
+        let mut closes = OpenCloses::default();
         for (session, timeout_ms) in tree.sessions() {
-            sessions.add(session, timeout_ms, ctx.now);
+            if timeout_ms != CLOSING_TIMEOUT {
+                sessions.add(session, timeout_ms, ctx.now);
+            } else if mutant!("closing_session_forgotten") {
+                sessions.add(session, 1_500, ctx.now);
+            } else {
+                sessions.add(session, timeout_ms, ctx.now);
+                sessions.set_closing(session);
+                closes.add(own_close(session, config.my_id), Zxid::ZERO, ctx.now.mono);
+            }
         }
         let mut prep = Prep::new(config.rules.clone());
         prep.reset(&tree);
@@ -71,6 +81,7 @@ impl Primary {
             prep,
             sessions,
             containers,
+            closes,
             orphans,
             last_zxid,
             span,
@@ -79,13 +90,17 @@ impl Primary {
         }
     }
 
-    /// Turns one request into transactions and appends them. Failed writes become error transactions: they take a
-    /// zxid too.
+    /// Turns one request into a transaction and appends it. Failed writes become error transactions: they take a
+    /// zxid too. The close of a large session goes on in [`Self::submit_due`].
     pub(crate) fn submit(
         &mut self,
         ctx: &mut Ctx<'_>,
         request: &ProposedRequest,
     ) -> Result<Proposed, RoleEnd> {
+        let is_close = request.op == OpCode::CloseSession as i32;
+        if is_close && self.closes.join(request) {
+            return Ok(Proposed::new());
+        }
         let next = self.next_zxid(ctx)?;
         self.enter_epoch(ctx, next.epoch());
         if request.session == SessionId(0) {
@@ -98,20 +113,18 @@ impl Primary {
             disk_full: ctx.base.room == Room::Critical,
             carried_max: if ctx.base.room == Room::Enough { u64::MAX } else { ctx.base.space_for_data },
         };
-        let txns = self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request);
+        let txn = Arc::new(self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request));
         self.report_memory(ctx, &tree);
         drop(tree);
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
         }
-        let mut proposed = Proposed::new();
-        for txn in txns {
-            self.last_zxid = txn.header.zxid;
-            let txn = Arc::new(txn);
-            ctx.append(Arc::clone(&txn));
-            proposed.push(txn);
+        if is_close && first_of_piece(&txn).is_some() {
+            self.closes.add(request.clone(), next, ctx.now.mono);
         }
-        Ok(proposed)
+        self.last_zxid = next;
+        ctx.append(Arc::clone(&txn));
+        Ok([txn].into())
     }
 
     /// True if writes that add data are refused because memory is full.
@@ -149,7 +162,7 @@ impl Primary {
     /// neither epoch may be behind the log.
     fn enter_epoch(&self, ctx: &mut Ctx<'_>, epoch: Epoch) {
         let goes_on = ctx.base.config.membership.is_some() || epoch == self.last_zxid.epoch();
-        if goes_on || crate::mutants::mutant!("epoch_not_entered") {
+        if goes_on || mutant!("epoch_not_entered") {
             return;
         }
         let Epochs { accepted, current } = ctx.base.epochs();
@@ -204,6 +217,7 @@ impl Primary {
     pub(crate) fn applied(&mut self, txns: &[Arc<LoggedTxn>]) {
         let Some(last) = txns.last() else { return };
         self.prep.committed(last.header.zxid);
+        self.closes.applied(last.header.zxid);
         for txn in txns {
             if txn.header.op == OpCode::CloseSession as i32 {
                 self.sessions.remove(SessionId(txn.header.client_id));
@@ -211,33 +225,43 @@ impl Primary {
         }
     }
 
-    /// Requests of the server itself: to close expired sessions, and to delete containers and TTL nodes that are due.
-    /// Until `heard_until` it is known which clients were heard from.
-    pub(crate) fn due(&mut self, ctx: &mut Ctx<'_>, heard_until: Instant) -> Vec<ProposedRequest> {
-        let owner = ctx.base.my_id();
-        let op = OpCode::CloseSession as i32;
-        let close = |session| ProposedRequest {
-            session,
-            cxid: 0,
-            op,
-            body: Bytes::new(),
-            auth: Arc::default(),
-            owner,
-        };
-        let mut requests = Vec::new();
-        for session in self.sessions.expired(Now { mono: heard_until, ..ctx.now }) {
-            let ephemerals = ctx.base.shared.tree.read().ephemerals_of(session).count();
+    /// Submits the requests of the server itself: it ends sessions, and deletes containers and TTL nodes that are due. Until
+    /// `heard_until` it is known which clients were heard from. A deadline stays in the past if a step cannot do all.
+    pub(crate) fn submit_due(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        heard_until: Instant,
+    ) -> Result<Proposed, RoleEnd> {
+        let (mut proposed, mut nodes) = (Proposed::new(), 0);
+        while nodes < ctx.base.config.rules.close_piece_nodes
+            && let Some(close) = self.next_close(ctx, heard_until)
+        {
+            nodes += 1 + ctx.base.shared.tree.read().ephemerals_count_of(close.session);
+            proposed.extend(self.submit(ctx, &close)?);
+        }
+        for request in self.due_deletes(ctx) {
+            proposed.extend(self.submit(ctx, &request)?);
+        }
+        Ok(proposed)
+    }
+
+    /// Expiries come first, because other clients may wait for their locks.
+    fn next_close(&mut self, ctx: &mut Ctx<'_>, heard_until: Instant) -> Option<ProposedRequest> {
+        if let Some(session) = self.sessions.next_expired(Now { mono: heard_until, ..ctx.now }) {
+            let ephemerals = ctx.base.shared.tree.read().ephemerals_count_of(session);
             ctx.observe(Observation::SessionExpired { session, ephemerals });
-            requests.push(close(session));
+            return Some(own_close(session, ctx.base.my_id()));
         }
-        let (orphans, _) = &mut self.orphans;
-        for session in orphans.drain(orphans.len().saturating_sub(ORPHANS_AT_ONCE)..) {
-            let path = ctx.base.shared.tree.read().ephemerals_of(session).next().cloned().unwrap_or_default();
-            let text =
-                format!("session {session} is not open, so its ephemeral nodes are deleted, first {path:?}");
-            ctx.observe(Observation::Note(text.into()));
-            requests.push(close(session));
-        }
+        let Some(session) = self.orphans.0.pop() else { return self.closes.take_due() };
+        let path = ctx.base.shared.tree.read().ephemerals_of(session).next().cloned().unwrap_or_default();
+        let text =
+            format!("session {session} is not open, so its ephemeral nodes are deleted, first {path:?}");
+        ctx.observe(Observation::Note(text.into()));
+        Some(own_close(session, ctx.base.my_id()))
+    }
+
+    fn due_deletes(&mut self, ctx: &mut Ctx<'_>) -> Vec<ProposedRequest> {
+        let (mut requests, owner) = (Vec::new(), ctx.base.my_id());
         if ctx.base.needs_transaction_for_space() {
             // The root cannot be deleted, so this takes a zxid and changes nothing.
             requests.push(delete_request(&Arc::from("/"), owner));
@@ -253,10 +277,19 @@ impl Primary {
         self.sessions.next_deadline()
     }
 
-    /// When [`Self::due`] looks for nodes to delete next.
+    /// When [`Self::submit_due`] has nodes to delete next.
     pub(crate) fn next_cleanup(&self) -> Instant {
         let (orphans, found) = &self.orphans;
-        if orphans.is_empty() { self.containers.next_deadline() } else { *found }
+        if orphans.is_empty() {
+            self.closes.deadline().unwrap_or_else(|| self.containers.next_deadline())
+        } else {
+            *found
+        }
+    }
+
+    /// True from the first piece of the end of `session` until its `closeSession` is proposed.
+    pub(crate) fn is_closing(&self, session: SessionId) -> bool {
+        self.closes.contains(session)
     }
 
     /// A session was heard from through a learner.
@@ -383,4 +416,10 @@ impl Primary {
     pub(crate) fn last_proposed(&self, ctx: &Ctx<'_>) -> Zxid {
         if self.last_zxid.counter() == 0 { ctx.base.journal.applied() } else { self.last_zxid }
     }
+}
+
+/// The request with which the server itself ends a session.
+fn own_close(session: SessionId, owner: ServerId) -> ProposedRequest {
+    let op = OpCode::CloseSession as i32;
+    ProposedRequest { session, cxid: 0, op, body: Bytes::new(), auth: Arc::default(), owner }
 }

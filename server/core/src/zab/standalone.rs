@@ -35,10 +35,7 @@ impl Standalone {
     }
 
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
-        for request in self.primary.due(ctx, ctx.now.mono) {
-            self.primary.submit(ctx, &request)?;
-        }
-        Ok(())
+        self.primary.submit_due(ctx, ctx.now.mono).map(drop)
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {

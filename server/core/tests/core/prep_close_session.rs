@@ -2,7 +2,7 @@
 
 use crate::prep_support::*;
 use zk_core::config::Rules;
-use zk_core::pipeline::SPLIT_CXID;
+use zk_core::tree::SPLIT_CXID;
 use zk_jute::request::Request;
 use zk_jute::txn::Txn;
 use zk_jute::{ErrorCode, OpCode};
@@ -110,4 +110,21 @@ fn a_path_longer_than_the_limit_still_goes() {
     assert_eq!(txns.len(), 3);
     leader.commit_all();
     assert_eq!(leader.tree.ephemerals_count(), 0);
+}
+
+/// Fault: the close of a million nodes was one step of 6 s, so the followers elected another leader.
+#[test]
+fn a_piece_has_a_bounded_number_of_nodes_also_without_the_list() {
+    for close_session_txn in [true, false] {
+        let mut leader =
+            Leader::with_rules(Rules { close_session_txn, close_piece_nodes: 3, ..Rules::default() });
+        (0..6).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
+        leader.ask(&delete("/0", -1));
+        (6..9).for_each(|n| drop(leader.ask(&create_flags(&format!("/{n}"), 1))));
+        let sizes = |txn: &Txn| if let Txn::Multi(entries) = txn { entries.len() } else { 0 };
+        let txns = leader.ask_many(&Request::CloseSession);
+        assert_eq!(txns.iter().map(|txn| sizes(&txn.txn)).collect::<Vec<_>>(), [3, 3, 0]);
+        leader.commit_all();
+        assert_eq!((leader.tree.ephemerals_count(), leader.tree.session_timeout(SESSION)), (0, None));
+    }
 }

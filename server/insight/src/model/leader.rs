@@ -37,12 +37,10 @@ impl Leader {
         let auth = [counter::own_id()].into();
         let request = ProposedRequest { session, cxid: 1, op: request.op() as i32, body, auth, owner: ME };
         let next = self.tree.last_processed().next_in_epoch().unwrap();
-        let [txn] = &self.prep.prepare(&self.tree, &mut self.sessions, self.now, next, &request)[..] else {
-            panic!("one transaction for {request:?}");
-        };
-        assert_eq!(self.tree.apply(txn, &mut WatchManager::default()).digest_mismatch, None);
+        let txn = self.prep.prepare(&self.tree, &mut self.sessions, self.now, next, &request);
+        assert_eq!(self.tree.apply(&txn, &mut WatchManager::default()).digest_mismatch, None);
         self.prep.committed(next);
-        txn.clone()
+        txn
     }
 
     /// In a multi that has just failed, a Java leader logs the operations before the failure as if they had worked.

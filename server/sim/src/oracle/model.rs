@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_core::tree::SPLIT_CXID;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
@@ -45,6 +46,8 @@ pub struct Model {
     ever: BTreeSet<SessionId>,
     /// The transaction that ended each session.
     ends: BTreeMap<SessionId, Zxid>,
+    /// The first piece of each session that ends in pieces, until it has ended.
+    closing: BTreeMap<SessionId, Zxid>,
     summaries: BTreeMap<Zxid, Summary>,
     /// The transactions of each session and xid. More of them than requests are a write carried out twice.
     requests: BTreeMap<(i64, i32), Vec<Zxid>>,
@@ -160,9 +163,25 @@ impl Model {
                 return Err(Violation::new("OnceOnly", text));
             }
         }
+        self.require_open(logged, err)?;
         if !failed_multi {
             self.require_session(&logged.txn, header)?;
             self.change(&logged.txn, header);
+        }
+        Ok(())
+    }
+
+    /// A session that has lost some of its ephemeral nodes neither writes nor resumes.
+    fn require_open(&mut self, logged: &LoggedTxn, err: i32) -> Result<(), Violation> {
+        let (session, zxid) = (SessionId(logged.header.client_id), logged.zxid());
+        if logged.header.cxid == SPLIT_CXID {
+            self.closing.entry(session).or_insert(zxid);
+        } else if matches!(logged.txn, Txn::CloseSession { .. }) {
+            self.closing.remove(&session);
+        } else if let Some(piece) = self.closing.get(&session).filter(|_| err == 0) {
+            let text =
+                format!("{session} goes on with {zxid}, after {piece} has deleted its ephemeral nodes");
+            return Err(Violation::new("ClosingIsFinal", text));
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]`:
+//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
+//! [close-piece NODES] [init-limit TICKS]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
@@ -43,6 +44,8 @@ impl Player {
                 "snap-count" => options.snap_count = number(words.next())?,
                 "commit-log" => options.commit_log_count = number(words.next())? as usize,
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
+                "close-piece" => options.rules.close_piece_nodes = number(words.next())? as usize,
+                "init-limit" => options.init_limit = number(words.next())?,
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,

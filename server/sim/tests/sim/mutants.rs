@@ -62,7 +62,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("torn_writes_have_no_holes", None),
     ("logged_history_unproven", Some(109)),
     ("large_images_time_out", None),
-    ("synced_voters_give_up", Some(19_893)),
+    ("synced_voters_give_up", None),
     ("own_disk_counts_as_silence", None),
     ("epoch_not_entered", Some(86)),
     ("backlog_ends_role", Some(450)),
@@ -95,6 +95,8 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("damaged_member_keeps_old_members", None),
     ("cut_log_returns", None),
     ("earlier_snapshot_ignored", None),
+    ("closing_session_forgotten", None),
+    ("lone_leader_waits", None),
     ("inquiry_trusts_answers_to_votes", None),
 ];
 

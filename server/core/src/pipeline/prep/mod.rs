@@ -21,13 +21,11 @@ mod write;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 use zk_jute::records::Id;
 use zk_jute::request::Request;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest, TxnHeader};
 use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 
-pub use self::close_session::SPLIT_CXID;
 pub use self::guard::{Guard, WriteRoom};
 pub use self::keeper::keeper_answer;
 use self::overlay::Overlay;
@@ -132,13 +130,10 @@ impl Prep {
         self.overlay.len()
     }
 
-    /// The transactions of one request, with consecutive zxids from `next_zxid`, all to be proposed at once. Nearly
-    /// always one; more only when a session with very many ephemerals closes. Never empty.
+    /// The transaction of one request. For a `closeSession` it may be only a [piece](crate::tree::first_of_piece). The
+    /// caller then prepares the request again.
     ///
-    /// `tree` must hold exactly the committed transactions. `now.wall_ms` becomes the transactions' time.
-    ///
-    /// # Panics
-    /// If the zxid's counter is exhausted before the last transaction: a leader hands over long before.
+    /// `tree` must hold exactly the committed transactions. `now.wall_ms` becomes the transaction's time.
     pub fn prepare(
         &mut self,
         tree: &DataTree,
@@ -146,7 +141,7 @@ impl Prep {
         now: Now,
         next_zxid: Zxid,
         request: &ProposedRequest,
-    ) -> SmallVec<[LoggedTxn; 1]> {
+    ) -> LoggedTxn {
         self.overlay.begin(tree);
         let mut step = Step {
             rules: &self.rules,
@@ -161,11 +156,7 @@ impl Prep {
             zxid: next_zxid,
             now,
         };
-        if request.op == OpCode::CloseSession as i32 {
-            step.close_session().into()
-        } else {
-            [step.single()].into()
-        }
+        if request.op == OpCode::CloseSession as i32 { step.close_session() } else { step.single() }
     }
 }
 

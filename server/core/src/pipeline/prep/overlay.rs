@@ -275,17 +275,19 @@ impl Overlay {
         self.record(path, zxid, (Some(before), None), before.session().map(|session| (session, false)));
     }
 
-    /// Paths of the ephemerals of `session` after everything outstanding, in order.
-    pub(super) fn ephemerals(&self, tree: &DataTree, session: SessionId) -> BTreeSet<Arc<str>> {
-        let mut paths: BTreeSet<Arc<str>> = tree.ephemerals_of(session).cloned().collect();
-        for (path, (_, gained)) in self.owned.get(&session).into_iter().flatten() {
-            if *gained {
-                paths.insert(path.clone());
-            } else {
-                paths.remove(path);
-            }
-        }
-        paths
+    /// Paths of the ephemerals of `session` after everything outstanding: all of them, or at least `enough`.
+    pub(super) fn ephemerals(
+        &self,
+        tree: &DataTree,
+        session: SessionId,
+        enough: usize,
+    ) -> BTreeSet<Arc<str>> {
+        let changed = self.owned.get(&session);
+        let gained = changed.into_iter().flatten().filter(|(_, (_, gained))| *gained).map(|(path, _)| path);
+        let kept = tree
+            .ephemerals_of(session)
+            .filter(|path| changed.is_none_or(|changed| !changed.contains_key(*path)));
+        kept.chain(gained).take(enough).cloned().collect()
     }
 
     fn record(

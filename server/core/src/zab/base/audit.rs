@@ -9,7 +9,7 @@ use zk_jute::{OpCode, Reader, SessionId};
 use super::{Base, Ctx};
 use crate::audit::Audited;
 use crate::effect::Observation;
-use crate::pipeline::SPLIT_CXID;
+use crate::tree::SPLIT_CXID;
 use crate::tree::{DataTree, EphemeralType};
 use crate::zab::trail::{Asked, changes_of};
 

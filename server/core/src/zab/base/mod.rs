@@ -38,7 +38,7 @@ use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::time::{AwakeClock, Instant, Now};
-use crate::tree::{DataTree, Mismatch};
+use crate::tree::{DataTree, Mismatch, first_of_piece};
 
 /// Bytes of a node in a snapshot, beside its path and data.
 const STORED_NODE: usize = 80;
@@ -350,10 +350,10 @@ impl Ctx<'_> {
             self.see_members(seen);
         }
         let (zxid, bytes) = (txn.header.zxid, txn.bytes.clone());
-        if is_expiry(&txn) {
+        if is_expiry(&txn) || first_of_piece(&txn).is_some() {
             // Other members may apply it before this one does, and give the locks of the session to another client.
             self.base.last_expiry = zxid;
-            self.base.clients.expiring(SessionId(txn.header.client_id), self.out);
+            self.base.clients.expiring(SessionId(txn.header.client_id), txn.header.cxid, self.out);
         }
         if txn.header.client_id == 0 && matches!(txn.txn, Txn::Error { err: 0 }) {
             self.observe(Observation::HandOverLogged(zxid.epoch()));

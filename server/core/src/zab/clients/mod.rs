@@ -20,7 +20,7 @@ use crate::input::{ClientCommand, ClientRequest, ConnId, EarlierRead};
 use crate::mutants::mutant;
 use crate::pipeline::keeper_answer;
 use crate::time::Instant;
-use crate::tree::{Applied, DataTree, PlainRead};
+use crate::tree::{Applied, DataTree, PlainRead, SPLIT_CXID};
 
 /// The xid of the transaction without effect that a leader logs when a client resumes its session.
 pub(crate) const RESUMED_CXID: i32 = i32::MIN + 1;
@@ -331,9 +331,12 @@ impl Clients {
         }
     }
 
-    /// A `closeSession` with the xid 0 is proposed. That is an expiry, unless the client itself has sent it.
-    pub(crate) fn expiring(&mut self, session: SessionId, out: &mut dyn Sink) {
-        if !self.waiting.get(&session).into_iter().flatten().any(|waiting| waiting.request.xid == 0) {
+    /// A `closeSession` with the xid 0, or a piece before one, is proposed. That is an expiry, unless the client has asked for it.
+    pub(crate) fn expiring(&mut self, session: SessionId, xid: i32, out: &mut dyn Sink) {
+        let has_asked = |Waiting { request, .. }: &Waiting| {
+            request.xid == xid || xid == SPLIT_CXID && request.op == OpCode::CloseSession as i32
+        };
+        if !self.waiting.get(&session).into_iter().flatten().any(has_asked) {
             self.moved_away(session, out);
         }
     }

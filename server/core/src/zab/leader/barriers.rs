@@ -3,8 +3,8 @@
 //! Such an answer waits until all earlier proposals are committed, and until a quorum has answered something that was sent
 //! after the question came. That is a round of PINGs, or a later proposal.
 
-use zk_jute::Zxid;
 use zk_jute::quorum::PacketType;
+use zk_jute::{SessionId, Zxid};
 
 use super::Leader;
 use super::rounds::{Answer, Barrier};
@@ -16,6 +16,15 @@ use crate::zab::clients::Clients;
 use crate::zab::packets::{bare, with_data};
 
 impl Leader {
+    /// A client that hears of the end of its session expects that its ephemeral nodes are gone.
+    pub(super) fn answer_expired(&mut self, ctx: &mut Ctx<'_>, session: SessionId, answer: Answer) {
+        if self.primary.as_ref().is_some_and(|primary| primary.is_closing(session)) {
+            self.after_close.push((session, answer));
+        } else {
+            self.answer_when_confirmed(ctx, answer);
+        }
+    }
+
     pub(super) fn answer_when_confirmed(&mut self, ctx: &mut Ctx<'_>, answer: Answer) {
         let Some(primary) = &self.primary else { return };
         let (after, round) = (primary.last_proposed(ctx), self.rounds.next());

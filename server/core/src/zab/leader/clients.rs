@@ -27,7 +27,7 @@ impl Leader {
             None => {}
             Some(ClientCommand::Reattach { session, timeout_ms }) => {
                 if !primary.revalidate(session, timeout_ms, ctx.base.my_id(), ctx) {
-                    self.answer_when_confirmed(ctx, Answer::ExpiredHere(conn));
+                    self.answer_expired(ctx, session, Answer::ExpiredHere(conn));
                     return Ok(());
                 }
                 ctx.base.clients.reattaching(session, PendingSession { conn, timeout_ms }, ctx.out);
@@ -62,7 +62,7 @@ impl Leader {
         let owner = self.handlers.get(&link).map(|handler| handler.sid).filter(|_| !self.is_resigning());
         let (Some(owner), Some(primary)) = (owner, &mut self.primary) else { return Ok(()) };
         if !primary.revalidate(session, timeout_ms, owner, ctx) {
-            self.answer_when_confirmed(ctx, Answer::ExpiredAt(link, session));
+            self.answer_expired(ctx, session, Answer::ExpiredAt(link, session));
         } else if self.log_resumption(ctx, session)?.is_some() {
             self.answer_when_confirmed(ctx, Answer::ResumedAt(link, session));
         } else if let Some(handler) = self.handlers.get(&link) {

@@ -26,11 +26,11 @@ use std::sync::Arc;
 
 use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, PacketType};
 use zk_jute::txn::LoggedTxn;
-use zk_jute::{Epoch, ServerId, Zxid};
+use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 
 use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
-use self::rounds::{Barrier, Rounds};
+use self::rounds::{Answer, Barrier, Rounds};
 use super::additions::{LOGS_RESUMPTIONS, PROVEN, TreeReport};
 use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::io_stream::IoKind;
@@ -72,6 +72,8 @@ pub(crate) struct Leader {
     initial_end: Zxid,
     /// When the current phase must be over; unused in broadcast.
     deadline: Instant,
+    /// When the voters that are connected must be a quorum; unused in broadcast.
+    alone_until: Option<Instant>,
     pub handlers: BTreeMap<LinkId, LearnerHandler>,
     /// The epoch in which each voter's history ends, from its notifications while it looked for a leader. Bound: the
     /// voters.
@@ -87,6 +89,8 @@ pub(crate) struct Leader {
     rounds: Rounds,
     /// Bound: part of the requests outstanding, and the handshakes.
     barriers: VecDeque<Barrier>,
+    /// Answers that wait for the `closeSession` of a session that ends in pieces. Bound: the handshakes during that close.
+    after_close: Vec<(SessionId, Answer)>,
     pub reconfig: ReconfigState,
     /// Set while the leader hands over: it takes no new requests.
     handover: Option<Handover>,
@@ -111,14 +115,14 @@ pub(crate) struct Handover {
 impl Leader {
     pub(crate) fn start(ctx: &mut Ctx<'_>, vote: Vote) -> Result<Self, RoleEnd> {
         let limit = ctx.base.ticks_ms(ctx.base.config.init_limit);
-        let patience = ctx.base.config.epoch_wait_ms.map_or(limit, |wait| wait.min(limit));
-        let deadline = ctx.now.mono.plus_ms(patience);
+        let deadline = ctx.now.mono.plus_ms(limit);
         let mut leader = Self {
             phase: Phase::Discovery,
             vote,
             epoch: Epoch::ZERO,
             initial_end: ctx.base.journal.appended(),
             deadline,
+            alone_until: Some(Self::end_of_patience(ctx)),
             handlers: BTreeMap::new(),
             claims: BTreeMap::new(),
             primary: None,
@@ -127,6 +131,7 @@ impl Leader {
             holds_until: ctx.base.clients.hold.as_ref().map_or(ctx.now.mono, |hold| hold.until),
             rounds: Rounds::default(),
             barriers: VecDeque::new(),
+            after_close: Vec::new(),
             reconfig: ReconfigState::begin(ctx),
             handover: None,
             withheld: BTreeMap::new(),
@@ -134,6 +139,22 @@ impl Leader {
         };
         leader.choose_epoch(ctx)?;
         Ok(leader)
+    }
+
+    /// `initLimit` is the time for a transfer, and may be minutes. Voters that do not even connect have chosen another leader.
+    fn end_of_patience(ctx: &Ctx<'_>) -> Instant {
+        let config = &ctx.base.config;
+        let usual = if mutant!("lone_leader_waits") { config.init_limit } else { config.sync_limit };
+        ctx.now.mono.plus_ms(config.epoch_wait_ms.unwrap_or(ctx.base.ticks_ms(usual)))
+    }
+
+    /// The learners that have said who they are.
+    fn introduced(&self) -> impl Iterator<Item = &LearnerHandler> {
+        self.handlers.values().filter(|handler| handler.state != HandlerState::Connected)
+    }
+
+    fn has_connected_quorum(&self, ctx: &Ctx<'_>) -> bool {
+        ctx.base.quorum().is_quorum(self.introduced().map(|handler| handler.sid).chain([ctx.base.my_id()]))
     }
 
     /// zxid of this leadership's NEWLEADER.
@@ -144,15 +165,10 @@ impl Leader {
     /// When a quorum has sent FOLLOWERINFO, chooses the new epoch: one more than the highest that any of them has
     /// accepted.
     pub(crate) fn choose_epoch(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
-        if self.phase != Phase::Discovery {
+        if self.phase != Phase::Discovery || !self.has_connected_quorum(ctx) {
             return Ok(());
         }
-        let introduced = self.handlers.values().filter(|handler| handler.state != HandlerState::Connected);
-        let members = introduced.clone().map(|handler| handler.sid).chain([ctx.base.my_id()]);
-        if !ctx.base.quorum().is_quorum(members) {
-            return Ok(());
-        }
-        let highest = introduced.map(|handler| handler.accepted_epoch).max().unwrap_or_default();
+        let highest = self.introduced().map(|handler| handler.accepted_epoch).max().unwrap_or_default();
         let highest = highest.max(ctx.base.epochs().accepted);
         let Some(next) = highest.next() else {
             return Err(RoleEnd::because(format!("no epoch is left after {highest}")));
@@ -420,6 +436,10 @@ impl Leader {
                     self.phase
                 )));
             }
+            if self.alone_until.take_if(|at| *at <= ctx.now.mono).is_some() && !self.has_connected_quorum(ctx)
+            {
+                return Err(RoleEnd::without_quorum(format!("no quorum is connected in {:?}", self.phase)));
+            }
             self.ping_waiting_learners(ctx);
             let is_due = self.comparison.wakes_at.take_if(|at| *at <= ctx.now.mono).is_some();
             return if is_due { self.establish(ctx) } else { Ok(()) };
@@ -449,11 +469,11 @@ impl Leader {
 
     fn submit_due(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         let Some(primary) = &mut self.primary else { return Ok(()) };
-        let mut proposed = Vec::new();
-        for request in primary.due(ctx, self.rounds.heard_until()) {
-            proposed.extend(primary.submit(ctx, &request)?);
-        }
+        let proposed = primary.submit_due(ctx, self.rounds.heard_until())?;
         self.propose(ctx, &proposed);
+        for (session, answer) in std::mem::take(&mut self.after_close) {
+            self.answer_expired(ctx, session, answer);
+        }
         Ok(())
     }
 
@@ -491,6 +511,7 @@ impl Leader {
 
     fn remove_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<LearnerHandler> {
         let removed = self.handlers.remove(&link);
+        self.alone_until.get_or_insert(Self::end_of_patience(ctx));
         self.release_window(ctx);
         removed.inspect(|handler| ctx.base.lost_learner(handler.sid))
     }
@@ -508,7 +529,7 @@ impl Leader {
         let phase = if self.phase == Phase::Broadcast {
             self.next_ping
         } else {
-            [self.next_early_ping, self.comparison.wakes_at]
+            [self.alone_until, self.next_early_ping, self.comparison.wakes_at]
                 .into_iter()
                 .flatten()
                 .fold(self.deadline, Instant::min)

@@ -80,8 +80,10 @@ impl Leader {
             auth: self.auth[..].into(),
             owner: ME,
         };
-        let txns = self.prep.prepare(&self.tree, &mut self.sessions, self.now, self.next, &request);
-        for txn in &txns {
+        let mut txns = Vec::new();
+        while txns.last().is_none_or(|last| zk_core::tree::first_of_piece(last).is_some()) {
+            txns.push(self.prep.prepare(&self.tree, &mut self.sessions, self.now, self.next, &request));
+            let txn = &txns[txns.len() - 1];
             assert_eq!(txn.header.zxid, self.next, "zxids must be consecutive");
             assert_eq!(
                 LoggedTxn::decode(txn.bytes.clone()).as_ref(),
@@ -91,7 +93,7 @@ impl Leader {
             self.next = self.next.next_in_epoch().expect("tests stay in one epoch");
         }
         self.outstanding.extend(txns.iter().cloned());
-        txns.into_vec()
+        txns
     }
 
     /// Prepares, commits and expects success.

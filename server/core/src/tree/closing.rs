@@ -1,0 +1,38 @@
+//! Sessions that end in pieces, because they have too many ephemeral nodes for one step.
+//!
+//! A session that has lost some of its nodes must never serve a client again. So its first piece sets its timeout to
+//! [`CLOSING_TIMEOUT`]. Snapshots keep that, and each later leader goes on with the close.
+
+use zk_jute::SessionId;
+use zk_jute::txn::{LoggedTxn, Txn};
+
+use super::DataTree;
+
+/// `cxid` of the multis that precede a `closeSession`. They answer no request.
+pub const SPLIT_CXID: i32 = i32::MIN;
+/// A Java server and an earlier release let such a session expire within a tick.
+pub const CLOSING_TIMEOUT: i32 = 0;
+
+/// If `logged` is a piece of the end of its session: the first node that it deletes.
+pub fn first_of_piece(logged: &LoggedTxn) -> Option<&str> {
+    match &logged.txn {
+        Txn::Multi(entries) if logged.header.cxid == SPLIT_CXID => match entries.first()? {
+            (_, Txn::Delete { path }) => Some(path),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+impl DataTree {
+    /// Call it before a multi is applied. The xids of the C client can reach [`SPLIT_CXID`], so the owner counts too.
+    pub(super) fn note_piece(&mut self, logged: &LoggedTxn) {
+        let session = SessionId(logged.header.client_id);
+        let first = first_of_piece(logged).and_then(|path| self.node(path));
+        if first.is_some_and(|node| node.stat().ephemeral_owner == session.0)
+            && self.sessions.contains_key(&session)
+        {
+            self.sessions.insert(session, CLOSING_TIMEOUT);
+        }
+    }
+}

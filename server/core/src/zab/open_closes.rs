@@ -1,0 +1,53 @@
+//! The sessions that a leader closes in pieces. Each has one piece in flight, so other requests get their turn between two.
+
+use std::collections::VecDeque;
+
+use zk_jute::{SessionId, Zxid};
+
+use crate::pipeline::ProposedRequest;
+use crate::time::Instant;
+
+#[derive(Debug)]
+struct OpenClose {
+    request: ProposedRequest,
+    /// The last piece, and when it was proposed.
+    piece: (Zxid, Instant),
+}
+
+/// In the order of their last pieces. Bound: the sessions.
+#[derive(Debug, Default)]
+pub(super) struct OpenCloses {
+    queue: VecDeque<OpenClose>,
+    applied: Zxid,
+}
+
+impl OpenCloses {
+    /// `request` has to be prepared again when `piece` is applied.
+    pub(super) fn add(&mut self, request: ProposedRequest, piece: Zxid, now: Instant) {
+        self.queue.push_back(OpenClose { request, piece: (piece, now) });
+    }
+
+    /// If the session of `request` is being closed, its `closeSession` will answer this request. False otherwise.
+    pub(super) fn join(&mut self, request: &ProposedRequest) -> bool {
+        let open = self.queue.iter_mut().find(|open| open.request.session == request.session);
+        open.map(|open| open.request = request.clone()).is_some()
+    }
+
+    pub(super) fn contains(&self, session: SessionId) -> bool {
+        self.queue.iter().any(|open| open.request.session == session)
+    }
+
+    pub(super) const fn applied(&mut self, zxid: Zxid) {
+        self.applied = zxid;
+    }
+
+    /// Set, and in the past, while [`Self::take_due`] has a request.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let (piece, at) = self.queue.front()?.piece;
+        (piece <= self.applied).then_some(at)
+    }
+
+    pub(super) fn take_due(&mut self) -> Option<ProposedRequest> {
+        self.queue.pop_front_if(|open| open.piece.0 <= self.applied).map(|open| open.request)
+    }
+}
