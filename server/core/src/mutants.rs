@@ -181,6 +181,7 @@ pub const ALL: &[(&str, &str)] = &[
         "a new leader serves a session that has lost a part of its ephemeral nodes",
     ),
     ("lone_leader_waits", "an elected member waits initLimit for voters that have chosen another leader"),
+    ("new_voters_unknown", "an old voter cannot vote for the new voter that has the last writes"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

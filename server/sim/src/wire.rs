@@ -82,3 +82,9 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
     packet.auth_info.iter_mut().for_each(|ids| ids.retain(|id| !is_ours(&id.scheme)));
     packet
 }
+
+/// The configuration in a vote, without the proposed one, which a Java server skips.
+pub fn without_proposal(text: &[u8]) -> Bytes {
+    let lines = text.split_inclusive(|byte| *byte == b'\n');
+    lines.filter(|line| !line.starts_with(b"#proposed ")).flatten().copied().collect()
+}

@@ -97,6 +97,8 @@ pub struct Election {
     /// How long it waits when it has heard a quorum, and from then on when that time ends.
     delay_ms: u64,
     offers_at: Option<Instant>,
+    /// See [`Self::admit`].
+    proposed: Option<QuorumVerifier>,
     interval_ms: u64,
     next_broadcast: Instant,
     /// Set while a quorum supports the proposal: when it is final unless a better vote comes first.
@@ -129,6 +131,7 @@ impl Election {
             heard: None,
             delay_ms: 0,
             offers_at: None,
+            proposed: None,
             interval_ms: intervals.min_ms,
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
@@ -142,6 +145,16 @@ impl Election {
         self.heard = Some(BTreeSet::new());
         self.own.leader = NO_CANDIDATE;
         self.proposal = self.own;
+    }
+
+    /// The voters of a configuration that this member has not logged become candidates. Their own votes do not count here.
+    pub fn admit(&mut self, proposed: QuorumVerifier) {
+        self.proposed = Some(proposed);
+    }
+
+    pub fn is_candidate(&self, sid: ServerId, quorum: &QuorumVerifier) -> bool {
+        let is_new = self.proposed.as_ref().is_some_and(|proposed| proposed.is_voter(sid));
+        quorum.is_voter(sid) || is_new && sid != self.my_id
     }
 
     /// True if the proposal has changed, because `from` completes the quorum that this member waited for.
@@ -252,7 +265,7 @@ impl Election {
             let heard = quorum.is_voter(self.my_id) && notification.state == PeerState::Looking;
             return if heard { vec![ElectionAction::Answer(from)] } else { Vec::new() };
         }
-        if !quorum.is_voter(notification.leader) {
+        if !self.is_candidate(notification.leader, quorum) {
             return self.receive_from_elector(notification, quorum, now);
         }
         let vote = Vote {
@@ -319,7 +332,8 @@ impl Election {
         if self.own.zxid == Zxid::NONE || vote.zxid == Zxid::NONE || self.candidacy == Candidacy::NonVoter {
             return self.answer_if_behind(from, vote, quorum);
         }
-        let weight = quorum.weight(vote.leader);
+        let weight =
+            self.proposed.iter().chain([quorum]).map(|voters| voters.weight(vote.leader)).max().unwrap_or(0);
         if vote.leader == self.my_id && vote.round >= self.round && vote.beats(&self.own, weight) {
             return self.deny(vote, quorum, now);
         }

@@ -23,11 +23,8 @@ impl Peer {
         from: ServerId,
         notification: &Notification,
     ) -> bool {
-        let known = self
-            .announced_members
-            .as_ref()
-            .map_or(0, |told| told.version)
-            .max(self.base.members().committed.version);
+        let written = self.base.io.members_on_their_way().unwrap_or(&self.base.members().committed);
+        let known = self.announced_members.as_ref().map_or(0, |told| told.version).max(written.version);
         let text = notification.config.as_deref().unwrap_or_default();
         if !self.base.follows_reconfig() || Membership::version_of(text) <= known {
             return false;

@@ -17,6 +17,7 @@ mod members;
 mod offers;
 mod pending_act;
 mod persisted;
+mod proposed_members;
 mod read_only;
 mod refill;
 mod restore;

@@ -34,6 +34,7 @@ impl Peer {
         if notification.state == PeerState::Looking {
             self.hurry_refill(parts);
         }
+        self.learn_candidates(parts, from, notification);
         if let RoleState::Looking(election) = &mut self.role {
             let actions = election.receive(from, notification, self.base.quorum(), parts.now.mono);
             self.perform(parts, actions);
@@ -188,7 +189,7 @@ impl Peer {
             election_epoch: vote.round.to_wire(),
             peer_epoch: vote.peer_epoch,
             version: 2,
-            config: Some(self.base.committed_text()),
+            config: Some(self.members_for_vote(vote.leader)),
         }
     }
 }

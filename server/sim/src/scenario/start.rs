@@ -2,7 +2,7 @@
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
 //! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
-//! [close-piece NODES] [init-limit TICKS]`:
+//! [close-piece NODES] [init-limit TICKS] [java-like ID]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
@@ -46,6 +46,7 @@ impl Player {
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
                 "close-piece" => options.rules.close_piece_nodes = number(words.next())? as usize,
                 "init-limit" => options.init_limit = number(words.next())?,
+                "java-like" => options.java_like = Some(number(words.next())? as i64),
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,

@@ -15,7 +15,7 @@ use crate::clock::MS;
 use crate::event::Event;
 use crate::log_records::records;
 use crate::oracle::ledger::Ledger;
-use crate::storage::{CURRENT_EPOCH, DATA_DIR};
+use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH, DATA_DIR};
 use crate::wrong_tree::{with_node, without_node};
 
 /// Bytes that a zeroed block takes. Files are small here.
@@ -248,6 +248,9 @@ impl World {
             _ => None,
         };
         let Some(path) = needed.or_else(|| self.damage_prng.pick(&files)).cloned() else { return };
+        if path == ACCEPTED_EPOCH && self.node(id).damage.has_lone_epoch {
+            return;
+        }
         let harm = self.draw_harm(id, &path);
         self.do_harm(id, &path, harm);
     }

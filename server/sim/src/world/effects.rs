@@ -46,7 +46,10 @@ impl World {
                 }
             }
             Effect::CloseAllClients => self.close_clients(id),
-            Effect::SendVote { to, notification } => {
+            Effect::SendVote { to, mut notification } => {
+                if self.options.java_like == Some(to.0) {
+                    notification.config = notification.config.map(|text| wire::without_proposal(&text));
+                }
                 let vouched_for = self.node(id).vouched_for;
                 self.oracles.voted(id, &notification, vouched_for);
                 self.net.send_vote(now, id, to.0, wire::encode_vote(&notification));

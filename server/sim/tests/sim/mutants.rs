@@ -97,6 +97,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("earlier_snapshot_ignored", None),
     ("closing_session_forgotten", None),
     ("lone_leader_waits", None),
+    ("new_voters_unknown", None),
     ("inquiry_trusts_answers_to_votes", None),
 ];
 

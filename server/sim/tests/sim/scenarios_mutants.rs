@@ -112,6 +112,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("earlier_snapshot_ignored", "wrong_snapshot_after_an_idle_time", "await 1 digest mismatch"),
     ("closing_session_forgotten", "close_in_pieces_outlives_its_leader", "ClosingIsFinal"),
     ("lone_leader_waits", "elected_member_without_followers_looks_again", "3 is leading"),
+    ("new_voters_unknown", "reconfig_whose_new_voter_is_ahead", "settle: leaders []"),
     ("expiry_lost", "zk4837_expiry_in_a_partition", "TreeEquality"),
     ("expiry_lost", "zk5010_stale_ephemeral_after_diff", "TreeEquality"),
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),

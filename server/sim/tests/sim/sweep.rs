@@ -81,6 +81,12 @@ fn a_leader_in_doubt_gives_way_until_the_others_have_met() {
     assert!(run(Options::swarm(13_073_617), false).violation.is_none());
 }
 
+/// Fault: a damaged member adopted an older configuration while it wrote a newer one.
+#[test]
+fn the_configuration_of_a_damaged_member_never_goes_back() {
+    assert!(run(Options::swarm(15_032_142), false).violation.is_none());
+}
+
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
 /// damaged log, or forgot the ends of its epochs. A start wrote an epoch file from a record whose fsync had failed.
 #[test]

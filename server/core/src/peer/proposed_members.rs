@@ -1,0 +1,56 @@
+//! Lets a voter that has not logged a proposed configuration vote for one of its new voters.
+//!
+//! Only a new voter may have the last writes, and its quorum may need such a voter. So a vote for a new voter has the proposed
+//! configuration as comments. The receiver takes the candidates and their addresses from them. Its quorums do not change.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use zk_jute::ServerId;
+use zk_jute::election::Notification;
+
+use super::{CtxParts, Peer, RoleState};
+use crate::config::{Configurations, Membership, QuorumVerifier};
+use crate::effect::Effect;
+use crate::mutants::mutant;
+
+/// Begins each line. Java members and earlier releases skip comments.
+const PROPOSED: &str = "#proposed ";
+
+impl Peer {
+    /// The text of the configuration in a vote for `leader`.
+    pub(super) fn members_for_vote(&self, leader: ServerId) -> Bytes {
+        let Configurations { committed, seen } = self.base.members();
+        let seen = seen.as_ref().filter(|seen| seen.is_voter(leader) && !committed.is_voter(leader));
+        let proposed = seen.map(|seen| seen.to_text()).unwrap_or_default();
+        let comments: String = proposed.lines().flat_map(|line| [PROPOSED, line, "\n"]).collect();
+        (comments + &committed.to_text()).into()
+    }
+
+    /// Call it before the election gets a notification.
+    pub(super) fn learn_candidates(
+        &mut self,
+        parts: &mut CtxParts<'_>,
+        from: ServerId,
+        notification: &Notification,
+    ) {
+        let (RoleState::Looking(election), Configurations { committed, seen: None }) =
+            (&mut self.role, self.base.members())
+        else {
+            return;
+        };
+        let is_news =
+            committed.is_voter(from) && !election.is_candidate(notification.leader, self.base.quorum());
+        if !is_news || !self.base.follows_reconfig() || mutant!("new_voters_unknown") {
+            return;
+        }
+        let text = String::from_utf8_lossy(notification.config.as_deref().unwrap_or_default());
+        let lines: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix(PROPOSED)).collect();
+        let Ok(proposed) = Membership::parse(&lines.join("\n")) else { return };
+        if proposed.version > committed.version {
+            election.admit(QuorumVerifier::new(&proposed));
+            let known = Configurations { committed: Arc::clone(committed), seen: Some(Arc::new(proposed)) };
+            parts.out.emit(Effect::Members(known));
+        }
+    }
+}
