@@ -10,7 +10,7 @@ use super::DataTree;
 
 /// `cxid` of the multis that precede a `closeSession`. They answer no request.
 pub const SPLIT_CXID: i32 = i32::MIN;
-/// A Java server and an earlier release let such a session expire within a tick.
+/// If a Java server or an earlier release loads a snapshot with such a session, it lets the session expire within a tick.
 pub const CLOSING_TIMEOUT: i32 = 0;
 
 /// If `logged` is a piece of the end of its session: the first node that it deletes.
