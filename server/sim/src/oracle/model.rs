@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_core::tree::SPLIT_CXID;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{ErrorCode, SessionId, Zxid};
+use zk_jute::{ErrorCode, OpCode, SessionId, Zxid};
 
 use super::ledger::Entry;
 use super::violation::Violation;
@@ -124,10 +124,12 @@ impl Model {
         *self.asked.entry((session.0, xid)).or_default() += 1;
     }
 
-    /// The last write of `session` that changed something and has an xid below `xid`.
+    /// The last write of `session` that changed something and has an xid below `xid`. A `closeSession` is none: as upstream,
+    /// the leader takes it from any member, also for a session that has ended.
     pub fn last_success(&self, session: SessionId, xid: i32) -> Option<Zxid> {
         let made = self.requests.range((session.0, 0)..(session.0, xid)).flat_map(|(_, made)| made);
-        made.copied().filter(|zxid| self.summary(*zxid).is_some_and(|txn| txn.err == 0)).max()
+        let is_write = |txn: Summary| txn.err == 0 && txn.header.op != OpCode::CloseSession as i32;
+        made.copied().filter(|zxid| self.summary(*zxid).is_some_and(is_write)).max()
     }
 
     pub fn end_of(&self, session: SessionId) -> Option<Zxid> {

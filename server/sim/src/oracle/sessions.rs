@@ -48,9 +48,7 @@ impl Sessions {
     /// it, so the end of the session only has to be proposed before the client heard of it.
     pub fn judge(&self, model: &Model) -> Result<(), Violation> {
         for (session, next_xid, committed) in &self.resumptions {
-            // As upstream, the leader takes a `closeSession` from any member.
-            let is_late = |zxid: &Zxid| zxid > committed && model.end_of(*session) != Some(*zxid);
-            if let Some(zxid) = model.last_success(*session, *next_xid).filter(is_late) {
+            if let Some(zxid) = model.last_success(*session, *next_xid).filter(|zxid| zxid > committed) {
                 let text = format!(
                     "{zxid} is a write of {session} from before the connection that it got at {committed}"
                 );
