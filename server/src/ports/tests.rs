@@ -321,10 +321,8 @@ async fn next(inputs: std::sync::mpsc::Receiver<Message>) -> (Message, std::sync
     (message.expect("a message"), inputs)
 }
 
-/// Fault: a writer that waited for a peer that does not read continued to wait after its link was closed. The socket
-/// stayed open, and the link kept its place among the accepted ones.
-#[tokio::test]
-async fn a_closed_link_ends_though_its_peer_does_not_read() {
+/// A connection to a quorum port, and the messages of that port to the driver.
+async fn learner_at_a_port() -> (TcpStream, std::sync::mpsc::Receiver<Message>) {
     let (driver, inputs) = Handle::new();
     let members = Arc::new(Members::bare(ServerId(1)));
     let port =
@@ -332,7 +330,14 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
     let address = listener.local_addr().expect("address");
     tokio::spawn(port.serve(listener, false));
-    let _silent = TcpStream::connect(address).await.expect("connect");
+    (TcpStream::connect(address).await.expect("connect"), inputs)
+}
+
+/// Fault: a writer that waited for a peer that does not read continued to wait after its link was closed. The socket
+/// stayed open, and the link kept its place among the accepted ones.
+#[tokio::test]
+async fn a_closed_link_ends_though_its_peer_does_not_read() {
+    let (_silent, inputs) = learner_at_a_port().await;
     let (Message::LinkOpened { link, .. }, inputs) = next(inputs).await else { panic!("no link") };
     let megabyte = Bytes::from(vec![0; 1 << 20]);
     for zxid in 0..64 {
@@ -356,13 +361,7 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
 /// Fault: only a whole packet was a sign of life, so one large write over a narrow link caused an election.
 #[tokio::test]
 async fn a_packet_that_arrives_slowly_is_reported_before_it_is_whole() {
-    let (driver, inputs) = Handle::new();
-    let members = Arc::new(Members::bare(ServerId(1)));
-    let port =
-        QuorumPort::new(config(), plain_transport(), members, driver, tokio::runtime::Handle::current());
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
-    let mut learner = TcpStream::connect(listener.local_addr().expect("address")).await.expect("connect");
-    tokio::spawn(port.serve(listener, false));
+    let (mut learner, inputs) = learner_at_a_port().await;
     let wire = Writer::build(|w| packet(PacketType::Request, 0, &Bytes::from(vec![0; 10_000])).encode(w));
     learner.write_all(&wire).await.expect("a whole packet");
     tokio::spawn(async move {
