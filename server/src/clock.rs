@@ -20,8 +20,11 @@ impl Clock {
 
     /// The present time of both clocks.
     pub fn now(&self) -> Now {
-        let nanos = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        Now { mono: zk_core::time::Instant(nanos), wall_ms: wall_ms() }
+        Now { mono: self.mono(), wall_ms: wall_ms() }
+    }
+
+    pub fn mono(&self) -> zk_core::time::Instant {
+        zk_core::time::Instant(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
     /// The wall clock's time at `then`, milliseconds since 1970.

@@ -58,7 +58,7 @@ pub enum Message {
 
 impl Message {
     /// The lane that the message waits in, and how many client commands it holds.
-    pub(crate) const fn lane(&self) -> (Lane, usize) {
+    pub(crate) fn lane(&self) -> (Lane, usize) {
         match self {
             Self::Input(input) => (Lane::of(input), 1),
             Self::Requests { inputs, .. } => (Lane::Requests, inputs.len()),

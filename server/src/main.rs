@@ -18,6 +18,7 @@ use zk_server::{admin, incident, lifecycle, log, offline, proxy, server, status}
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    server::memory::avoid_huge_pages();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(usage) => {

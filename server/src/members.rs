@@ -113,12 +113,14 @@ impl Members {
     }
 
     /// Looks up all hosts again and again, so that the resolver has their addresses when DNS fails. A member does not dial one
-    /// that has connected to it, until that one leads. Does not return.
-    pub async fn keep_resolved(self: Arc<Self>) {
+    /// that has connected to it, until that one leads. Calls `unresolved` for a host without an address. Does not return.
+    pub async fn keep_resolved(self: Arc<Self>, unresolved: impl Fn(&str)) {
         loop {
             for host in self.hosts() {
                 // The resolver reports a failure, and keeps a late answer.
-                drop(timeout(Duration::from_secs(1), zk_http::resolve(&host, 0)).await);
+                if !matches!(timeout(Duration::from_secs(1), zk_http::resolve(&host, 0)).await, Ok(Ok(_))) {
+                    unresolved(&host);
+                }
             }
             sleep(RESOLVE_EVERY).await;
         }

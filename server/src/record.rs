@@ -64,6 +64,8 @@ impl Lists {
                 ms_ago,
                 handed_over,
                 stood_still_ms: 0,
+                busy_with: None,
+                unresolved: None,
                 fsync_ms: 0,
                 end: None,
             };
@@ -72,13 +74,13 @@ impl Lists {
     }
 
     /// The longest trouble of this kind that touches the time `at`.
-    fn longest(&self, kind: TroubleKind, at: u64) -> u64 {
+    fn longest(&self, kind: TroubleKind, at: u64) -> Option<&Trouble> {
         let touches = |trouble: &&Trouble| {
             trouble.kind == kind
                 && trouble.ms_ago + NEAR_MS >= at
                 && trouble.ms_ago.saturating_sub(trouble.lasted_ms) <= at
         };
-        self.troubles.iter().filter(touches).map(|trouble| trouble.lasted_ms).max().unwrap_or(0)
+        self.troubles.iter().filter(touches).max_by_key(|trouble| trouble.lasted_ms)
     }
 }
 
@@ -137,7 +139,7 @@ impl Record {
                 push(
                     &mut lists.troubles,
                     TROUBLES_MAX,
-                    Trouble { kind: TroubleKind::SlowDisk, ms_ago: now, lasted_ms: *lag_ms },
+                    Trouble { kind: TroubleKind::SlowDisk, ms_ago: now, lasted_ms: *lag_ms, busy_with: None },
                 );
             }
             _ => {}
@@ -152,8 +154,22 @@ impl Record {
 
     /// A trouble has just ended.
     pub(crate) fn trouble(&self, kind: TroubleKind, lasted: Duration) {
-        let trouble = Trouble { kind, ms_ago: self.clock.uptime_ms(), lasted_ms: millis(lasted) };
+        self.add_trouble(kind, lasted, None);
+    }
+
+    /// A long step of the core has just ended.
+    pub(crate) fn busy(&self, work: String, lasted: Duration) {
+        self.add_trouble(TroubleKind::StoodStill, lasted, Some(work));
+    }
+
+    fn add_trouble(&self, kind: TroubleKind, lasted: Duration, busy_with: Option<String>) {
+        let trouble = Trouble { kind, ms_ago: self.clock.uptime_ms(), lasted_ms: millis(lasted), busy_with };
         push(&mut self.lists.lock().troubles, TROUBLES_MAX, trouble);
+    }
+
+    /// If the member has no leader, and `host` has no address, that may be the cause.
+    pub(crate) fn unresolved(&self, host: &str) {
+        self.lists.lock().open().into_iter().for_each(|open| open.unresolved = Some(cut(host)));
     }
 
     /// A connection that had or wanted `session` has ended.
@@ -172,12 +188,17 @@ impl Record {
     pub(crate) fn absences(&self, last: usize) -> Vec<Absence> {
         let lists = self.lists.lock();
         let now = self.clock.uptime_ms();
-        let aged = |absence: &Absence| Absence {
-            ms_ago: now - absence.ms_ago,
-            stood_still_ms: lists.longest(TroubleKind::StoodStill, absence.ms_ago),
-            fsync_ms: lists.longest(TroubleKind::SlowFsync, absence.ms_ago),
-            end: absence.end.map(|end| Return { ms_ago: now - end.ms_ago, ..end }),
-            ..absence.clone()
+        let aged = |absence: &Absence| {
+            let [still, fsync] = [TroubleKind::StoodStill, TroubleKind::SlowFsync]
+                .map(|kind| lists.longest(kind, absence.ms_ago));
+            Absence {
+                ms_ago: now - absence.ms_ago,
+                stood_still_ms: still.map_or(0, |still| still.lasted_ms),
+                busy_with: still.and_then(|still| still.busy_with.clone()),
+                fsync_ms: fsync.map_or(0, |fsync| fsync.lasted_ms),
+                end: absence.end.map(|end| Return { ms_ago: now - end.ms_ago, ..end }),
+                ..absence.clone()
+            }
         };
         lists.absences.iter().skip(lists.absences.len().saturating_sub(last)).map(aged).collect()
     }
@@ -210,7 +231,7 @@ impl Record {
             troubles: lists
                 .troubles
                 .iter()
-                .map(|trouble| Trouble { ms_ago: now - trouble.ms_ago, ..*trouble })
+                .map(|trouble| Trouble { ms_ago: now - trouble.ms_ago, ..trouble.clone() })
                 .collect(),
             reach_ms: now - oldest.and_then(|oldest| oldest.end.as_ref()).map_or(0, |end| end.ms_ago),
         }

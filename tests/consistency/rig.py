@@ -5,8 +5,8 @@ import json
 import subprocess
 from pathlib import Path
 
-from relay import Relay, chunks
 from zkharness.ports import free_port
+from zkharness.relay import Relay, chunks
 from zkharness.servers import OURS, Ensemble, wait_until
 
 SOURCES = Path(__file__).with_name("clients")

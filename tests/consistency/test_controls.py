@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 from kazoo.exceptions import NoNodeError
-from relay import Relay
 from rig import SOURCES, WORK
 from zkharness.clients import client
+from zkharness.relay import Relay
 from zkharness.servers import wait_until
 from zkharness.tools import go
 

@@ -26,6 +26,10 @@ pub use crate::ids::IoId;
 /// reply that saw the new data.
 pub trait Sink {
     fn emit(&mut self, effect: Effect);
+
+    /// A step that cannot be cut has done one more part of its work. If the step lasts, the adapter sends the last PING of
+    /// each link [again](crate::zab::repeated_ping). A core that hangs does not call this.
+    fn working(&mut self) {}
 }
 
 impl Sink for Vec<Effect> {
@@ -192,8 +196,8 @@ pub enum ClientMessage {
     Event { zxid: Zxid, event: WatcherEvent },
     /// As [`Self::Event`], for the many events of one transaction.
     Burst { zxid: Zxid, events: Box<Burst> },
-    /// [`Self::Close`] follows. No request without an answer has left this member, and the tree is at `zxid`.
-    Farewell { zxid: Zxid },
+    /// The session of a proxy must move. No request without an answer has left this member, and none will.
+    Farewell,
     /// Close without an answer (session moved, expired or closed; or the server stops serving).
     Close,
 }
@@ -293,6 +297,9 @@ pub enum Observation {
         full: bool,
         data: usize,
         data_max: usize,
+        /// The voter with the least room, and how much of that its watches have taken.
+        tightest: ServerId,
+        watches: usize,
     },
     /// A write was refused because of a quota; the first element of its path.
     QuotaExceeded {

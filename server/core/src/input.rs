@@ -12,6 +12,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 
 use crate::acts::{Act, ActId};
+use crate::config::MemoryBudget;
 use crate::ids::IoId;
 pub use crate::ids::{ConnId, LinkId};
 use crate::replay::Replayed;
@@ -46,6 +47,8 @@ pub enum Input {
     Space(Box<Space>),
     /// The bytes of the process in memory, without the pages of files.
     Resident(usize),
+    /// The memory limit of the process has changed.
+    Resized(Box<MemoryBudget>),
 }
 
 /// The result of a disk operation.
@@ -134,8 +137,7 @@ pub enum LinkEvent {
     History(Option<Vec<LoggedTxn>>),
     /// Answers [`crate::Effect::ReadOffer`].
     Offer(Box<Offer>),
-    /// A long synchronization progresses: bytes of a snapshot, or of the history before NEWLEADER, were sent or
-    /// received. At most a few events a second. Time limits for the other side start again, as upstream's socket
+    /// Bytes of a snapshot, of a long queue or of a large packet were sent or received. At most 100 events a second. Time limits for the other side start again, as upstream's socket
     /// timeouts do.
     Progress,
     /// Connecting failed, or the link ended for any reason. The last event of a link.
@@ -156,6 +158,8 @@ pub enum ClientCommand {
     /// The session was heard from. `timeout_ms` is what this connection negotiated, which need not be what the session was
     /// created with. Sent a few times a timeout.
     Touch { session: SessionId, timeout_ms: i32 },
+    /// The client is a proxy, which can move the session after a farewell.
+    Movable,
     /// The connection is gone; the session lives on until it expires.
     Disconnected,
 }

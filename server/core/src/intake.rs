@@ -11,6 +11,7 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use crate::input::Input;
 use crate::input::{ClientCommand, LinkEvent};
 use crate::session::REVALIDATE_QUESTION;
+use crate::zab::is_beside;
 
 pub use crate::config::IntakeLimits;
 
@@ -27,7 +28,7 @@ pub struct AcceptedInputs {
 /// The order in which waiting inputs are accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lane {
-    /// Inputs that complete work, and rare ones. They never wait.
+    /// Inputs that complete work, the PINGs of heartbeat links, and rare inputs. At most one other input overtakes them.
     First,
     /// Events of links to other members, closed links included.
     Links,
@@ -37,7 +38,7 @@ pub enum Lane {
 
 impl Lane {
     /// The lane of an input.
-    pub const fn of(input: &Input) -> Self {
+    pub fn of(input: &Input) -> Self {
         match input {
             // A session must not expire because its client's requests wait for their turn.
             Input::Client { command: ClientCommand::Touch { .. }, .. } => Self::First,
@@ -51,14 +52,16 @@ impl Lane {
             | Input::Act { .. }
             | Input::Space(_)
             | Input::Resident(_)
+            | Input::Resized(_)
             | Input::Room(_) => Self::First,
         }
     }
 
     /// The lane of an event of a link.
-    pub const fn of_link(event: &LinkEvent) -> Self {
+    pub fn of_link(event: &LinkEvent) -> Self {
         match event {
             LinkEvent::Packet(packet) if matches!(packet.kind, PacketType::Request) => Self::Requests,
+            LinkEvent::Packet(packet) if packet.kind == PacketType::Ping && is_beside(packet) => Self::First,
             // A resumption must not overtake the writes of the session's earlier connection at the same learner.
             LinkEvent::Packet(QuorumPacket { kind: PacketType::Revalidate, data: Some(data), .. })
                 if data.len() == REVALIDATE_QUESTION =>
@@ -74,6 +77,9 @@ impl Lane {
 /// acknowledgements.
 const LINKS_PER_REQUEST: usize = 2;
 
+/// How often the first lane may fill again before another input is taken. Work in pieces fills it for as long as it lasts.
+const FIRST_ROUNDS: u8 = 2;
+
 /// The inputs that wait for a peer. Each lane keeps its order. The sources bound them: a connection may have only so
 /// much outstanding, and a link has a budget.
 #[derive(Debug)]
@@ -84,11 +90,21 @@ pub struct Lanes<T> {
     requests: VecDeque<(usize, T)>,
     /// How many events of links go before the next command.
     links_owed: usize,
+    /// The inputs that are left of the present round of the first lane, and the rounds since another lane had its turn.
+    round_left: usize,
+    rounds: u8,
 }
 
 impl<T> Default for Lanes<T> {
     fn default() -> Self {
-        Self { first: VecDeque::new(), links: VecDeque::new(), requests: VecDeque::new(), links_owed: 0 }
+        Self {
+            first: VecDeque::new(),
+            links: VecDeque::new(),
+            requests: VecDeque::new(),
+            links_owed: 0,
+            round_left: 0,
+            rounds: 0,
+        }
     }
 }
 
@@ -102,11 +118,28 @@ impl<T> Lanes<T> {
         }
     }
 
+    /// Puts back the `commands` of a client that the adapter has taken last and not handed to the peer.
+    pub fn put_back(&mut self, commands: usize, item: T) {
+        self.requests.push_front((commands, item));
+    }
+
     /// The next input of the kinds that the peer accepts now.
     pub fn pop(&mut self, accepted: AcceptedInputs) -> Option<T> {
-        if let Some(item) = self.first.pop_front() {
-            return Some(item);
+        if self.round_left == 0 {
+            if self.first.is_empty() || self.rounds == FIRST_ROUNDS {
+                self.rounds = 0;
+                let other = self.pop_other(accepted);
+                if other.is_some() || self.first.is_empty() {
+                    return other;
+                }
+            }
+            (self.round_left, self.rounds) = (self.first.len(), self.rounds + 1);
         }
+        self.round_left -= 1;
+        self.first.pop_front()
+    }
+
+    fn pop_other(&mut self, accepted: AcceptedInputs) -> Option<T> {
         let requests = accepted.requests && !self.requests.is_empty();
         if accepted.links
             && (self.links_owed > 0 || !requests)
@@ -152,6 +185,19 @@ mod tests {
     #[test]
     fn what_ends_work_goes_first_and_nothing_starves() {
         assert_eq!(all(filled(), ALL), ["synced", "create", "ACK 1", "ACK 2", "delete", "ACK 3"]);
+    }
+
+    /// Fault: while a large session ended, each piece was durable before its step was over, and the leader read no link.
+    #[test]
+    fn work_in_pieces_leaves_turns_to_the_other_lanes() {
+        let mut lanes = filled();
+        let pieces = std::iter::repeat_with(|| {
+            let next = lanes.pop(ALL);
+            lanes.push(Lane::First, 0, "piece");
+            next
+        });
+        let others: Vec<_> = pieces.take(9).flatten().filter(|input| *input != "piece").collect();
+        assert_eq!(others, ["synced", "create", "ACK 1"]);
     }
 
     #[test]

@@ -182,6 +182,14 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("lone_leader_waits", "an elected member waits initLimit for voters that have chosen another leader"),
     ("new_voters_unknown", "an old voter cannot vote for the new voter that has the last writes"),
+    ("close_in_one_step", "a leader deletes all ephemeral nodes of a large session in one step"),
+    ("pieces_beside_older_voters", "a session ends in pieces although the next leader may not go on with it"),
+    ("partial_packet_is_silence", "a follower takes a large packet on a narrow link for silence"),
+    ("leases_wait_behind_data", "a learner has no heartbeat link"),
+    ("lease_overtakes_expiry", "a heartbeat link renews a lease and does not announce an expiry"),
+    ("slow_quorum_is_dropped", "a leader drops all followers when its links need longer than syncLimit"),
+    ("hold_ends_early", "a member without a leader closes connections whose leases have not ended"),
+    ("old_leader_gets_a_snapshot", "a leader that stood still gets a snapshot, and closes its connections"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 
 use crate::backlog::Backlog;
+use crate::config::MemoryBudget;
 use crate::time::Instant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -54,12 +55,18 @@ pub struct Shared {
     pub backlog: Arc<Backlog>,
     /// The availability zone of this member. Empty if it is unknown.
     pub zone: RwLock<Arc<str>>,
+    /// It follows a resize of the container.
+    pub memory: RwLock<MemoryBudget>,
     /// An [`Extensions`].
     extensions: AtomicU8,
     /// A [`Service`].
     service: AtomicU8,
     /// See [`Self::confirmed`].
     confirmed: AtomicU64,
+    /// See [`Self::is_hold_long`].
+    hold_is_long: AtomicBool,
+    /// See [`Self::interruptions`].
+    interruptions: AtomicU64,
     /// Free space is below `disk.criticalBytes`.
     pub(crate) disk_full: AtomicBool,
 }
@@ -101,6 +108,25 @@ impl Shared {
 
     pub(crate) fn confirm(&self, until: Instant) {
         self.confirmed.fetch_max(until.0, Ordering::Release);
+    }
+
+    /// In a hold: true if handshakes wait no longer.
+    pub(crate) fn is_hold_long(&self) -> bool {
+        self.hold_is_long.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_hold_long(&self, is_long: bool) {
+        self.hold_is_long.store(is_long, Ordering::Release);
+    }
+
+    /// While this number stays, each change of the tree fires its watches.
+    pub(crate) fn interruptions(&self) -> u64 {
+        self.interruptions.load(Ordering::Acquire)
+    }
+
+    /// Call it before the tree changes without events.
+    pub(crate) fn interrupt_events(&self) {
+        self.interruptions.fetch_add(1, Ordering::Release);
     }
 
     /// Only the core calls this.

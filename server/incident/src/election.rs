@@ -25,11 +25,16 @@ fn or_none(member: Option<&String>) -> &str {
 
 fn account(absence: &Absence) -> String {
     let mut text = absence.reason.clone();
-    if absence.stood_still_ms > 0 {
+    if let Some(work) = &absence.busy_with {
+        text += &format!(", after it needed {} for {work}", show::span(absence.stood_still_ms));
+    } else if absence.stood_still_ms > 0 {
         text += &format!(", after it stood still for {}", show::span(absence.stood_still_ms));
     }
     if absence.fsync_ms > 0 {
         text += &format!(" (an fsync took {})", show::span(absence.fsync_ms));
+    }
+    if let Some(host) = &absence.unresolved {
+        text += &format!("; DNS gave no address for {host}");
     }
     let lasted = show::span(absence.lasted_ms());
     text + &if absence.end.is_some() {

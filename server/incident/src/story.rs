@@ -74,7 +74,10 @@ fn outages(survey: &Survey<'_>, answers: &[Answer<'_, Sessions>]) -> Vec<Outage>
     {
         let (until_ms, lasted) = (answer.time(trouble.ms_ago), show::span(trouble.lasted_ms));
         let what = match trouble.kind {
-            TroubleKind::StoodStill => format!("stood still for {lasted}"),
+            TroubleKind::StoodStill => match &trouble.busy_with {
+                Some(work) => format!("needed {lasted} for {work}"),
+                None => format!("stood still for {lasted}"),
+            },
             TroubleKind::SlowFsync => format!("needed {lasted} for an fsync"),
             TroubleKind::SlowDisk => format!("had a disk that was {lasted} behind the others"),
         };

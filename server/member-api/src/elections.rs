@@ -43,6 +43,12 @@ pub struct Absence {
     pub handed_over: bool,
     /// How long the process did not run right before.
     pub stood_still_ms: u64,
+    /// What it did meanwhile, if that was one long step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub busy_with: Option<String>,
+    /// A host name for which DNS gave no address in this time, and none was known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unresolved: Option<String>,
     /// The longest of the slow fsyncs at that time.
     pub fsync_ms: u64,
     /// None while it lasts.
@@ -152,6 +158,13 @@ fn cause(leader: Option<i64>, accounts: &[(i64, &Absence)], name: &dyn Fn(i64) -
         Cause::Fenced => format!("{leader} was fenced"),
         Cause::WrongData => "the members had to compare their data".to_owned(),
         Cause::Reconfiguration => "the members were changed".to_owned(),
+        _ if own.busy_with.is_some() => {
+            format!(
+                "{leader} was busy for {} ms with {}",
+                own.stood_still_ms,
+                own.busy_with.as_deref().unwrap_or_default()
+            )
+        }
         _ if own.stood_still_ms > 0 => {
             format!(
                 "{leader} did not run for {} ms: its process was frozen or got no CPU",
@@ -190,6 +203,8 @@ mod tests {
             ms_ago,
             handed_over: false,
             stood_still_ms: 0,
+            busy_with: None,
+            unresolved: None,
             fsync_ms: 0,
             end: end.map(|(epoch, leader, ms_ago)| Return { epoch, leader: Some(leader), ms_ago }),
         }
@@ -219,6 +234,17 @@ mod tests {
         assert!(killed.starts_with("m3 closed its connections without a hand-over"), "{killed}");
         let stopped = told(&[cut_off, Absence { handed_over: true, ..successor }, restarted]);
         assert_eq!(stopped, [("m3 handed over, and has stopped or restarted since".to_owned(), 200)]);
+    }
+
+    #[test]
+    fn a_long_step_is_no_frozen_process() {
+        let follower = absence(Cause::LeaderSilent, 900, Some((8, 1, 700)));
+        let busy = Absence {
+            stood_still_ms: 1500,
+            busy_with: Some("a multi".into()),
+            ..absence(Cause::NoQuorum, 600, Some((8, 1, 500)))
+        };
+        assert_eq!(told(&[follower.clone(), follower, busy])[0].0, "m3 was busy for 1500 ms with a multi");
     }
 
     #[test]

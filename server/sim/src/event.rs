@@ -24,6 +24,8 @@ pub enum Event {
     Boot { node: i64 },
     /// The process resumes after a pause, and gets the inputs that arrived meanwhile.
     Resume { node: i64 },
+    /// The core of this process has ended a step that took time.
+    Free { node: i64, boot: u64 },
     /// The next random fault.
     Fault,
     /// The next random damage to a file.
@@ -51,6 +53,7 @@ pub enum Event {
 pub enum Repair {
     /// All partitions and stalls.
     Network,
+    Dns,
     /// There is room on this member's disk again.
     FreeDisk(i64),
     /// This member's disk is quick again.

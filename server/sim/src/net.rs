@@ -23,6 +23,17 @@ use crate::prng::Prng;
 /// How long a connection attempt into a partition takes to fail.
 const CONNECT_TIMEOUT: Nanos = 500 * MS;
 
+/// The time between two reports that a large packet is arriving.
+const PROGRESS_EVERY: Nanos = 10 * MS;
+
+/// The state of the name servers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Dns {
+    Up,
+    Slow,
+    Down,
+}
+
 /// Which end of a link: 0 opened it, 1 accepted it.
 pub type Side = usize;
 
@@ -61,6 +72,8 @@ pub struct Network {
     blocked: BTreeSet<(i64, i64)>,
     held: BTreeSet<(i64, i64)>,
     pub delays: Delays,
+    /// Of each link, in each direction. `None` means no limit.
+    pub bytes_a_second: Option<u64>,
     prng: Prng,
     /// Events to add to the agenda; the world drains it after every call.
     pub due: Vec<(Nanos, NetEvent)>,
@@ -78,6 +91,7 @@ impl Network {
             blocked: BTreeSet::new(),
             held: BTreeSet::new(),
             delays,
+            bytes_a_second: None,
             prng,
             due: Vec::new(),
         }
@@ -133,7 +147,22 @@ impl Network {
             }
             self.push(now, link, 1 - side, Carried::Part);
         }
-        self.push(now, link, 1 - side, carried);
+        let sent = self.serialize(now, link, 1 - side, &carried);
+        self.push(sent, link, 1 - side, carried);
+    }
+
+    /// Returns when the last byte of `carried` leaves. Its receiver sees the earlier ones.
+    fn serialize(&mut self, now: Nanos, link: u64, side: Side, carried: &Carried) -> Nanos {
+        let (Carried::Packet(bytes) | Carried::Image(bytes)) = carried else { return now };
+        let Some((rate, state)) = self.bytes_a_second.zip(self.links.get_mut(&link)) else { return now };
+        let begin = now.max(state.sent_until[side]);
+        let end = begin + bytes.len() as u64 * 1_000 * MS / rate;
+        state.sent_until[side] = end;
+        let part = if matches!(carried, Carried::Image(_)) { Carried::Part } else { Carried::Bytes };
+        for at in (begin + PROGRESS_EVERY..end).step_by(PROGRESS_EVERY as usize) {
+            self.push(at, link, side, part.clone());
+        }
+        end
     }
 
     /// Both ends of a link: member, process and its own number for the link.

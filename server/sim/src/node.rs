@@ -55,6 +55,10 @@ pub struct Proc {
     pub tick_at: Option<Nanos>,
     /// Connections whose inbox was filled.
     pub waken: BTreeSet<ConnId>,
+    /// The core works until then, and takes no input.
+    pub busy_until: Nanos,
+    /// Its resolver has had an answer for the other members.
+    pub has_addresses: bool,
 }
 
 /// One member.
@@ -149,6 +153,8 @@ impl Proc {
             led: None,
             tick_at: None,
             waken: BTreeSet::new(),
+            busy_until: 0,
+            has_addresses: false,
         }
     }
 
@@ -215,7 +221,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         election_max_ms: 500,
         election_finalize_ms: 50,
         epoch_wait_ms: None,
-        leader_serves: true,
+        leader_serves: options.leader_serves,
         hold_connections: options.hold_connections,
         observer_master: options.observer_master,
         on_unusable: options.on_unusable,

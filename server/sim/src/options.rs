@@ -50,6 +50,19 @@ pub enum FaultKind {
     BreakClient,
     /// A client stands still past its session's timeout.
     StallClient,
+    /// The name servers are slow or down for a while.
+    Dns,
+    /// An administrator sends a client away, as `rebalance` does.
+    Shed,
+}
+
+/// Links and processors whose speed has a limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Slowness {
+    /// Of each link, in each direction.
+    pub bytes_a_second: u64,
+    /// The time of the core for one node of a transaction.
+    pub node_time: Nanos,
 }
 
 /// Something that an operator may ask of a member.
@@ -179,6 +192,13 @@ pub struct Options {
     pub keeper: bool,
     /// The machine that runs with `keeper.extensions=false`.
     pub plain_member: Option<i64>,
+    /// Some clients send large values then, and have large sessions.
+    pub slowness: Option<Slowness>,
+    /// The slowness is the only trouble, so no role and no connection may end.
+    pub only_busy: bool,
+    /// Otherwise leaders invite no learner to a heartbeat link, as in earlier releases.
+    pub heartbeat_links: bool,
+    pub leader_serves: bool,
     pub rules: Rules,
 }
 
@@ -199,13 +219,9 @@ impl Options {
         let least = prng.between(MS / 10, 2 * MS);
         let disk_least = prng.between(MS / 10, 4 * MS);
         let (spares, mut rules) = members_change(seed, standalone, max_buffer);
-        choose_local_sessions(seed, &mut rules);
-        let more = choose_more(seed, &mut rules);
         let (acts, act_every) = choose_acts(seed, calm);
-        let (volume, prealloc) = choose_space(seed);
-        let (sync_limit, timing) = choose_timing(seed);
-        let proxied = seed % 8 == 7 || seed % 64 == 49;
-        let options = Self {
+        let ((volume, prealloc), (sync_limit, timing)) = (choose_space(seed), choose_timing(seed));
+        Self {
             seed,
             voters,
             observers,
@@ -246,30 +262,53 @@ impl Options {
             safety: prng.between(1_500, 6_000) * MS,
             liveness: recovery_limit(voters + observers + spares),
             steps_max: 400_000,
-            more,
+            more: choose_more(seed, &mut rules),
             image_parts: choose_image_parts(seed),
             epoch_span: choose_epoch_span(seed),
             intake: choose_intake(seed),
             replay_bytes: choose_replay_bytes(seed),
             little_memory: seed % 16 == 1,
-            proxied,
+            proxied: seed % 8 == 7 || seed % 64 == 49,
             keeper: seed % 7 == 3,
             plain_member: (seed % 21 == 3 && !standalone).then_some(1 + (seed / 21 % voters) as i64),
+            slowness: None,
+            only_busy: false,
+            heartbeat_links: true,
+            leader_serves: true,
             rules,
-        };
-        options.completed(calm)
+        }
+        .completed(calm)
     }
 
     /// Adds what depends on the faults.
     fn completed(mut self, calm: bool) -> Self {
         if self.proxied && !calm {
-            self.faults.push((FaultKind::Drain, 5));
+            self.faults.extend([(FaultKind::Drain, 5), (FaultKind::Shed, 3)]);
         }
         // Without a fault no client may leave its member, also if a slow disk and a small intake delay its requests.
         if calm || self.faults.is_empty() {
             self.session_timeout_ms = 1500;
         }
         self.damage &= !self.faults.is_empty();
+        self.slowed()
+    }
+
+    /// Makes one run in ten slow, with the limits that fit its load.
+    fn slowed(mut self) -> Self {
+        self.heartbeat_links = Prng::new(self.seed, "heartbeat links").chance(750);
+        if self.seed % 10 != 4 {
+            return self;
+        }
+        self.slowness = Some(Slowness { bytes_a_second: 100_000, node_time: 2 * MS });
+        self.only_busy = self.seed % 20 == 14;
+        self.faults.push((FaultKind::Dns, 2));
+        (self.rules.max_buffer, self.rules.step_nodes) = (Rules::default().max_buffer, 5);
+        (self.session_timeout_ms, self.snap_count, self.liveness) = (1_500, 100, 2 * self.liveness);
+        if self.only_busy {
+            (self.faults, self.acts) = (vec![(FaultKind::Dns, 1)], Vec::new());
+            (self.rules.reconfig_enabled, self.spares, self.epoch_span) = (false, 0, EpochSpan::default());
+            (self.clients, self.heartbeat_links) = (self.clients.max(3), true);
+        }
         self
     }
 
@@ -311,8 +350,8 @@ impl Options {
 /// In half of the runs an operator changes the members. A separate generator decides, so the other runs do not change.
 fn members_change(seed: u64, standalone: bool, max_buffer: usize) -> (u64, Rules) {
     let mut prng = Prng::new(seed, "members");
-    let close_piece_nodes = if seed % 11 == 5 { 1 } else { Rules::default().close_piece_nodes };
-    let rules = Rules { max_buffer, close_piece_nodes, ..Rules::default() };
+    let step_nodes = if seed % 11 == 5 { 1 } else { Rules::default().step_nodes };
+    let rules = Rules { max_buffer, step_nodes, ..Rules::default() };
     if standalone || prng.chance(500) {
         return (0, rules);
     }
@@ -329,6 +368,7 @@ fn choose_local_sessions(seed: u64, rules: &mut Rules) {
 
 /// In one run of three, clients use every kind of node, and those that end by themselves do so within the run.
 fn choose_more(seed: u64, rules: &mut Rules) -> bool {
+    choose_local_sessions(seed, rules);
     let more = Prng::new(seed, "kinds of nodes").chance(333);
     if more {
         rules.extended_types = true;

@@ -73,13 +73,15 @@ pub fn decode_image(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
     }
 }
 
-/// The packet without the additions for the comparison of trees and for refills.
+/// The packet without the additions that came after the last release.
 pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
+    let ours = ["compares", "outvoted", "fits", "diverged", "refill", "pieces", "proposed", "heartbeats"];
+    without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
+}
+
+pub fn without(packet: &QuorumPacket, is_left_out: impl Fn(&str) -> bool) -> QuorumPacket {
     let mut packet = packet.clone();
-    let is_ours = |name: &str| {
-        name.starts_with("tree-") || ["compares", "outvoted", "fits", "diverged", "refill"].contains(&name)
-    };
-    packet.auth_info.iter_mut().for_each(|ids| ids.retain(|id| !is_ours(&id.scheme)));
+    packet.auth_info.iter_mut().for_each(|ids| ids.retain(|id| !is_left_out(&id.scheme)));
     packet
 }
 

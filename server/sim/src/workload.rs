@@ -8,6 +8,7 @@ use zk_jute::keeper::{Details, Filter, KeeperRequest};
 use zk_jute::records::{Acl, Id, Stat};
 use zk_jute::request::{CreateRequest, Request};
 
+use crate::options::Slowness;
 use crate::prng::Prng;
 
 const EPHEMERAL: i32 = 1;
@@ -24,6 +25,8 @@ pub struct Workload {
     prng: Prng,
     keys: u64,
     values: u64,
+    /// Requests so far for large sessions.
+    batches: u64,
     /// Containers, nodes with a time to live, ACLs and persistent watches too.
     more: bool,
 }
@@ -31,7 +34,7 @@ pub struct Workload {
 impl Workload {
     /// A workload over `keys` shared paths; with `more`, of every kind of node.
     pub const fn new(prng: Prng, keys: u64, more: bool) -> Self {
-        Self { prng, keys, values: 0, more }
+        Self { prng, keys, values: 0, batches: 0, more }
     }
 
     /// The next request of `client`.
@@ -75,6 +78,27 @@ impl Workload {
             4 => self.keeper_list(),
             5 => Request::MultiRead((0..parts).map(|_| self.keeper_read()).collect()),
             _ => self.next(client),
+        }
+    }
+
+    /// Client 0 often writes a value that takes a link 250 ms. Client 1 closes sessions with 150 ephemeral nodes.
+    pub fn heavy(&mut self, client: usize, slowness: Slowness) -> Option<Request> {
+        match client {
+            0 if self.prng.chance(500) => {
+                let mut data = self.value()?.to_vec();
+                data.resize(slowness.bytes_a_second as usize / 4, b' ');
+                Some(Request::SetData { path: "/k0".into(), data: Some(data.into()), version: -1 })
+            }
+            1 => {
+                self.batches += 1;
+                let creates = (0..10).map(|_| self.create("/es-".into(), EPHEMERAL_SEQUENTIAL)).collect();
+                Some(if self.batches.is_multiple_of(16) {
+                    Request::CloseSession
+                } else {
+                    Request::Multi(creates)
+                })
+            }
+            _ => None,
         }
     }
 

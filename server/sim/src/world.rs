@@ -8,6 +8,7 @@ mod boot;
 mod clients;
 mod connections;
 mod damage;
+mod dns;
 mod drive;
 mod effects;
 mod faults;
@@ -69,6 +70,7 @@ pub struct World {
     /// Decides on the acts of the operator.
     pub(crate) act_prng: Prng,
     pub(crate) damage_prng: Prng,
+    dns: crate::net::Dns,
     last_act: u64,
     /// Acts that were answered, refusals included.
     pub(crate) answered_acts: u64,
@@ -158,10 +160,12 @@ impl World {
         let voters: Vec<i64> = options.machines().filter(|node| options.is_voter(*node)).collect();
         let mut clock_prng = Prng::new(seed, "clock");
         let nodes = options.machines().map(|id| machine(&options, id, &mut clock_prng)).collect();
+        let mut net = Network::new(Prng::new(seed, "net"), options.delays);
+        net.bytes_a_second = options.slowness.map(|slowness| slowness.bytes_a_second);
         Self {
             agenda: Agenda::default(),
             nodes,
-            net: Network::new(Prng::new(seed, "net"), options.delays),
+            net,
             clients: Vec::new(),
             workload: Workload::new(Prng::new(seed, "workload"), options.keys, options.more),
             oracles: Oracles::new(voters),
@@ -181,6 +185,7 @@ impl World {
             operator: None,
             act_prng: Prng::new(seed, "acts"),
             damage_prng: Prng::new(seed, "damage"),
+            dns: crate::net::Dns::Up,
             last_act: 0,
             answered_acts: 0,
             options,
@@ -263,7 +268,11 @@ impl World {
             Event::History { node, boot, link, read } if self.runs(node, boot) => {
                 self.input(node, Input::Link { link, event: read.into() });
             }
-            Event::Storage { .. } | Event::Snapshot { .. } | Event::History { .. } => {}
+            Event::Free { node, boot } if self.runs(node, boot) => {
+                self.take_waiting(node);
+                self.settle(node);
+            }
+            Event::Free { .. } | Event::Storage { .. } | Event::Snapshot { .. } | Event::History { .. } => {}
             Event::Boot { node } => self.boot_if_wanted(node),
             Event::Resume { node } => self.resume(node),
             Event::Fault => self.random_fault(),
@@ -283,6 +292,7 @@ impl World {
     fn paused(&self, event: &Event) -> Option<Nanos> {
         let node = match event {
             Event::Tick { node, .. }
+            | Event::Free { node, .. }
             | Event::Storage { node, .. }
             | Event::Snapshot { node, .. }
             | Event::History { node, .. } => *node,
@@ -311,6 +321,7 @@ impl World {
         let now = self.agenda.now();
         match repair {
             Repair::Network => self.net.heal(now),
+            Repair::Dns => self.repair_dns(),
             Repair::FreeDisk(node) => {
                 self.node(node).disk.limit(None);
                 self.input(node, Input::Room(Room::Enough));
@@ -329,7 +340,8 @@ impl World {
         let local = node.clock.at(now);
         let Some(process) = &mut node.proc else { return };
         process.tick_at = None;
-        let due = process.peer.next_deadline().is_some_and(|deadline| deadline <= local.mono);
+        let due = process.busy_until <= now
+            && process.peer.next_deadline().is_some_and(|deadline| deadline <= local.mono);
         for (conn, server) in &mut process.conns {
             if server.conn.next_deadline().is_some_and(|deadline| deadline <= local.mono) {
                 server.conn.on_tick(local);

@@ -28,7 +28,7 @@ pub(super) struct ImageRoom {
 
 impl ImageRoom {
     pub(super) fn of(admin: &Admin) -> Self {
-        Self { shared: admin.shared.clone(), budget: admin.config.peer.memory, runtime: Handle::current() }
+        Self { shared: admin.shared.clone(), budget: *admin.shared.memory.read(), runtime: Handle::current() }
     }
 
     /// Sends a piece of `image`, unless the image holds too many nodes that the tree has given up. Blocks.

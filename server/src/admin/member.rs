@@ -121,7 +121,7 @@ const fn disk_state(room: Room) -> DiskState {
 
 pub(super) fn memory(admin: &Admin, facts: &Facts) -> api::MemoryFacts {
     api::MemoryFacts {
-        limit_bytes: admin.config.peer.memory.limit as u64,
+        limit_bytes: admin.shared.memory.read().limit as u64,
         data_bytes: admin.shared.tree.read().footprint() as u64,
         data_max_bytes: facts.data_max as u64,
         full: facts.memory_full,

@@ -17,7 +17,7 @@ use super::ensemble::{
 };
 use super::environment::Sources;
 use super::home::Home;
-use super::memory::read_memory;
+use super::memory::{MemorySettings, read_memory};
 use super::metrics::read_metrics;
 use super::pauses::read_pauses;
 use super::properties::{self, Origin, Property};
@@ -187,7 +187,8 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());
     let ensemble =
         members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
-    let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client);
+    let memory = read_memory(settings);
+    let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
     check_id(settings, my_id, &peer.rules);
     storage.asks_voters = asks_voters(&peer, ensemble.as_ref(), my_id);
     settings.choice("electionAlg", 3, &[("3", 3)]);
@@ -200,6 +201,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         ensemble_ids: read_ensemble_ids(settings),
         following: None,
         peer,
+        memory,
         storage,
         client,
         net,
@@ -424,6 +426,7 @@ fn read_peer(
     membership: Option<Configurations>,
     my_id: ServerId,
     client: &ClientPortConfig,
+    memory: MemorySettings,
 ) -> PeerConfig {
     let snap_kib = settings.number("snapSizeLimitInKb", 4_194_304, ANY_NEGATIVE..=1 << 40);
     // Voters tell only each other about a new leader, so an observer has to ask. Upstream's interval grows to a minute,
@@ -460,7 +463,7 @@ fn read_peer(
         observer_master: read_observer_master_port(settings).is_some(),
         on_unusable: read_on_unusable(settings),
         epoch_span: EpochSpan::default(),
-        memory: read_memory(settings),
+        memory: memory.budget(),
         intake: IntakeLimits::default(),
         seed: rand_seed(my_id),
         rules: read_rules(settings, client),

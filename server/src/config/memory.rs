@@ -10,28 +10,50 @@ use super::source::Settings;
 const LIMIT_LEAST: i64 = 16 << 20;
 const BYTES_MAX: i64 = 1 << 50;
 
-pub(super) fn read_memory(settings: &mut Settings) -> MemoryBudget {
-    let found = available(|path| std::fs::read_to_string(path).ok());
+/// `memory.limitBytes` and `memory.dataMaxBytes`.
+#[derive(Clone, Copy, Debug)]
+pub struct MemorySettings {
+    limit: Option<usize>,
+    data: Option<usize>,
+}
+
+impl MemorySettings {
+    /// The budget under the limit that the system has now.
+    pub fn budget(self) -> MemoryBudget {
+        self.budget_within(of_system())
+    }
+
+    fn budget_within(self, found: Option<usize>) -> MemoryBudget {
+        let budget =
+            self.limit.into_iter().chain(found).min().map_or_else(MemoryBudget::default, MemoryBudget::of);
+        MemoryBudget { data: self.data.unwrap_or(budget.data), ..budget }
+    }
+}
+
+pub(super) fn read_memory(settings: &mut Settings) -> MemorySettings {
+    let found = of_system();
     let bytes = |value: Option<i64>| usize::try_from(value?).ok();
-    let set = bytes(settings.number_if_set("memory.limitBytes", LIMIT_LEAST..=BYTES_MAX));
-    if let Some((set, found)) = set.zip(found).filter(|(set, found)| set > found) {
+    let limit = bytes(settings.number_if_set("memory.limitBytes", LIMIT_LEAST..=BYTES_MAX));
+    if let Some((set, found)) = limit.zip(found).filter(|(set, found)| set > found) {
         let text = format!(
             "memory.limitBytes={set} is more than the {found} bytes that the system gives this process: that is used"
         );
         settings.warn(settings.place("memory.limitBytes"), text);
     }
-    let mut budget = set.into_iter().chain(found).min().map_or_else(MemoryBudget::default, MemoryBudget::of);
-    if let Some(data) = bytes(settings.number_if_set("memory.dataMaxBytes", 1..=BYTES_MAX)) {
-        if data > budget.data {
-            let text = format!(
-                "memory.dataMaxBytes={data} is more than the {} bytes that are safe with a limit of {}: load can get this server killed",
-                budget.data, budget.limit
-            );
-            settings.warn(settings.place("memory.dataMaxBytes"), text);
-        }
-        budget.data = data;
+    let safe = MemorySettings { limit, data: None }.budget_within(found);
+    let data = bytes(settings.number_if_set("memory.dataMaxBytes", 1..=BYTES_MAX));
+    if let Some(data) = data.filter(|data| *data > safe.data) {
+        let text = format!(
+            "memory.dataMaxBytes={data} is more than the {} bytes that are safe with a limit of {}: load can get this server killed",
+            safe.data, safe.limit
+        );
+        settings.warn(settings.place("memory.dataMaxBytes"), text);
     }
-    budget
+    MemorySettings { limit, data }
+}
+
+fn of_system() -> Option<usize> {
+    available(|path| std::fs::read_to_string(path).ok())
 }
 
 /// `read` gives the text of a file of the system.

@@ -38,6 +38,7 @@ mod tls_side;
 pub use build::{Loaded, knows_old_ttls, load, load_for_client_port, written_value};
 pub use environment::Sources;
 pub use home::Home;
+pub use memory::MemorySettings;
 pub use pauses::PauseConfig;
 pub use reload::Reading;
 pub use reloadable::{Live, Reloadable, WordList};

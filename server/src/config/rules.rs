@@ -32,7 +32,7 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         audit: settings.flag("audit.enable", false),
         digest_enabled: settings.flag("digest.enabled", true),
         close_session_txn: settings.flag("closeSessionTxn.enabled", true),
-        close_piece_nodes: Rules::default().close_piece_nodes,
+        step_nodes: Rules::default().step_nodes,
         digest_algorithm,
         super_digest: settings.text("DigestAuthenticationProvider.superDigest").map(Into::into),
         x509: has_provider(settings, X509_PROVIDER) || settings.asks_for_tls(Side::Client),

@@ -34,6 +34,8 @@ pub struct Config {
     pub following: Option<Following>,
     /// The settings of the core.
     pub peer: PeerConfig,
+    /// `peer` has the budget at the start.
+    pub memory: super::memory::MemorySettings,
     pub storage: StorageConfig,
     pub client: ClientPortConfig,
     pub net: NetConfig,

@@ -9,9 +9,11 @@
 //! Other threads and tasks reach the driver through [`crate::handle`], and it reaches client connections through
 //! [`crate::mailbox`]. Only `server` imports this folder.
 
+mod keep_alive;
 mod laggards;
 mod resident;
 pub mod sink;
+mod step;
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -23,18 +25,20 @@ use zk_core::effect::{Effect, HaltReason, Sink};
 use zk_core::facts::Facts;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::intake::Lanes;
-use zk_core::time::Instant;
+use zk_core::time::{Instant, Now};
 use zk_core::{Input, Peer, Shared};
 use zk_jute::quorum::PacketType;
 use zk_member_api::insight::TroubleKind;
 
 use self::sink::DriverSink;
+use self::step::Step;
 use crate::clock::{Clock, millis};
 use crate::handle::Message;
 use crate::metrics::Metrics;
 
-/// Events handled before connections are woken and the clock is read again.
+/// Events handled before connections are woken and new messages are sorted, and the time for them.
 const BATCH: usize = 256;
+const BATCH_MS: u64 = 5;
 /// Longest sleep, so that a clock that was set back cannot stall timers.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
@@ -58,6 +62,8 @@ pub struct Driver {
     observer_master: bool,
     /// The end of the last round, or of the sleep after it.
     due: Instant,
+    /// The start of the batch, or the end of the last step.
+    now: Now,
 }
 
 impl Driver {
@@ -78,7 +84,8 @@ impl Driver {
             sink,
             receiver,
             lanes: Lanes::default(),
-            due: clock.now().mono,
+            due: clock.mono(),
+            now: clock.now(),
             clock,
             published,
             metrics,
@@ -93,7 +100,8 @@ impl Driver {
             self.gather();
             if self.sink.has_laggards() {
                 self.sink.check_laggards();
-                self.report_failed_links(self.clock.now());
+                self.now = self.clock.now();
+                self.report_failed_links();
                 self.sink.flush();
             }
             let next = self.next().or_else(|| self.wait());
@@ -101,7 +109,8 @@ impl Driver {
             self.tick_if_due();
             self.sink.flush();
             if let Some(bytes) = resident.measure(self.peer.wants_resident()) {
-                self.handle(self.clock.now(), Input::Resident(bytes));
+                self.now = self.clock.now();
+                self.handle(Input::Resident(bytes));
                 self.sink.flush();
             }
             if let Some(reason) = self.sink.take_halt() {
@@ -118,7 +127,7 @@ impl Driver {
     fn time_to_deadline(&self) -> Duration {
         let deadline = self.peer.next_deadline();
         let most = if self.sink.has_laggards() { SLEEP_FOR_LAGGARDS } else { SLEEP_MAX };
-        deadline.map_or(most, |deadline| deadline.until(self.clock.now().mono)).min(most)
+        deadline.map_or(most, |deadline| deadline.until(self.clock.mono())).min(most)
     }
 
     /// Moves the received messages to their lanes, so that a message that ends work does not wait behind one that
@@ -162,45 +171,58 @@ impl Driver {
     }
 
     fn batch(&mut self, first: Message) {
-        let now = self.clock.now();
-        self.message(now, first);
+        self.now = self.clock.now();
+        let end = self.now.mono.plus_ms(BATCH_MS);
+        self.message(first, end);
         for _ in 1..BATCH {
-            if self.sink.halted() {
+            if self.sink.halted() || self.now.mono >= end {
                 return;
             }
             let Some(message) = self.next() else { return };
-            self.message(now, message);
+            self.message(message, end);
         }
     }
 
     fn tick_if_due(&mut self) {
-        let now = self.clock.now();
-        let late = now.mono.until(std::mem::replace(&mut self.due, now.mono));
+        self.now = self.clock.now();
+        let now = self.now.mono;
+        let late = now.until(std::mem::replace(&mut self.due, now));
         if late >= LATE {
             warn!(late_ms = millis(late), "this server stood still: it was stopped, had no CPU, or was busy");
             self.sink.record.trouble(TroubleKind::StoodStill, late);
         }
-        if !self.sink.halted() && self.peer.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
-            self.handle(now, Input::Tick);
+        if !self.sink.halted() && self.peer.next_deadline().is_some_and(|deadline| deadline <= now) {
+            self.handle(Input::Tick);
         }
     }
 
-    fn message(&mut self, now: zk_core::time::Now, message: Message) {
+    /// Requests that do not fit before the `end` of the batch wait for the next one.
+    fn message(&mut self, message: Message, end: Instant) {
         match message {
-            Message::Input(input) => self.handle(now, input),
+            Message::Input(input) => self.handle(input),
             Message::Requests { queued, inputs } => {
-                self.metrics.requests_taken(inputs.len(), now.mono.ms_since(queued));
-                inputs.into_iter().for_each(|input| self.handle(now, input));
+                let (waited_ms, all, mut rest) =
+                    (self.now.mono.ms_since(queued), inputs.len(), inputs.into_iter());
+                for input in rest.by_ref() {
+                    self.handle(input);
+                    if self.now.mono >= end {
+                        break;
+                    }
+                }
+                self.metrics.requests_taken(all - rest.len(), waited_ms);
+                if rest.len() > 0 {
+                    self.lanes.put_back(rest.len(), Message::Requests { queued, inputs: rest.collect() });
+                }
             }
             Message::ClientOpened { conn, mailbox } => self.sink.add_client(conn, mailbox),
             Message::LinkOpened { id, link, event } => {
                 self.sink.add_link(id, link);
-                self.handle(now, Input::Link { link: id, event });
+                self.handle(Input::Link { link: id, event });
             }
             Message::Link { id, event, cost } => {
                 // The core has closed a link that is not known here. Its packets are dropped.
                 if self.sink.link(id).is_some() {
-                    self.packet(now, id, event);
+                    self.packet(id, event);
                 }
                 if let Some(link) = self.sink.link(id) {
                     link.release(cost);
@@ -209,12 +231,12 @@ impl Driver {
             Message::Several(_) => unreachable!("each of them has its own place in a lane"),
             Message::LinkEnded { id, reason } => {
                 if self.sink.remove_link(id) {
-                    self.handle(now, Input::Link { link: id, event: LinkEvent::Closed { reason } });
+                    self.handle(Input::Link { link: id, event: LinkEvent::Closed { reason } });
                 }
             }
             Message::Act(act, reply) => {
                 let id = self.sink.add_act(reply);
-                self.handle(now, Input::Act { id, act });
+                self.handle(Input::Act { id, act });
             }
             // The receiver is gone if the caller stopped waiting.
             Message::Expiries(reply) => drop(reply.try_send(self.peer.expiries())),
@@ -227,7 +249,7 @@ impl Driver {
     }
 
     /// Hands an event of a link to the core. As upstream, an observer master measures how long that takes.
-    fn packet(&mut self, now: zk_core::time::Now, link: LinkId, event: LinkEvent) {
+    fn packet(&mut self, link: LinkId, event: LinkEvent) {
         let kind = match &event {
             LinkEvent::Packet(packet) => Some(packet.kind),
             LinkEvent::Commits { .. } => Some(PacketType::Commit),
@@ -237,17 +259,17 @@ impl Driver {
             self.metrics.asked_revalidations.add(1);
         }
         let timed = self.observer_master && matches!(kind, Some(PacketType::Proposal | PacketType::Commit));
-        let began = timed.then(|| self.clock.now().mono);
-        self.handle(now, Input::Link { link, event });
-        if let Some(began) = began {
+        let began = self.now.mono;
+        self.handle(Input::Link { link, event });
+        if timed {
             let metrics = &self.metrics;
             let commits = kind == Some(PacketType::Commit);
             let time = if commits { &metrics.om_commit_time } else { &metrics.om_proposal_time };
-            time.record(self.clock.now().mono.ms_since(began));
+            time.record(self.now.mono.ms_since(began));
         }
     }
 
-    fn handle(&mut self, now: zk_core::time::Now, input: Input) {
+    fn handle(&mut self, input: Input) {
         if self.sink.halted() {
             return;
         }
@@ -255,17 +277,31 @@ impl Driver {
             self.sink.remove_client(*conn);
         }
         self.sink.set_lag_max(self.peer.lag_max());
-        self.peer.handle(now, input, &mut self.sink);
+        let step = Step::of(&input);
+        self.peer.handle(self.now, input, &mut self.sink);
         self.sink.check_images(|image| self.peer.has_room_for(image));
-        self.report_failed_links(now);
+        self.report_failed_links();
+        self.end_step(step);
+    }
+
+    fn end_step(&mut self, step: Step) {
+        let (end, nodes) = (self.clock.mono(), self.sink.keep_alive.end_step());
+        let took = end.until(std::mem::replace(&mut self.now.mono, end));
+        self.metrics.longest_step.record(took.as_micros() as u64, end.ms_since(Instant(0)));
+        if took >= LATE && nodes > 0 {
+            let work = step.text(nodes);
+            warn!(took_ms = millis(took), work, "one step of this server took long");
+            self.sink.record.busy(work, took);
+            self.due = end;
+        }
     }
 
     /// Links fail while effects are carried out, and the core takes an input only between two calls.
-    fn report_failed_links(&mut self, now: zk_core::time::Now) {
+    fn report_failed_links(&mut self) {
         while let Some((id, reason)) = self.sink.take_failed_link() {
             error!(link = id.0, reason, "link closed");
             self.peer.handle(
-                now,
+                self.now,
                 Input::Link { link: id, event: LinkEvent::Closed { reason } },
                 &mut self.sink,
             );

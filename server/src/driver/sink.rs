@@ -17,6 +17,7 @@ use zk_core::watch::EventKind;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
 
+use super::keep_alive::KeepAlive;
 use super::laggards::Laggards;
 use crate::audit;
 use crate::disk::handle::StorageHandle;
@@ -54,6 +55,7 @@ pub struct DriverSink {
     wake_links: Vec<LinkId>,
     lag_max: usize,
     laggards: Laggards,
+    pub(super) keep_alive: KeepAlive,
     /// Snapshots that learners have not taken yet. At most one for each link.
     images: Vec<(LinkId, TreeAge)>,
     failed_links: VecDeque<(LinkId, String)>,
@@ -68,8 +70,8 @@ impl DriverSink {
         storage: StorageHandle,
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
-        metrics: Arc<Metrics>,
-        record: Arc<Record>,
+        (metrics, record): (Arc<Metrics>, Arc<Record>),
+        heartbeat_ms: u64,
     ) -> Self {
         Self {
             clients: Clients::default(),
@@ -87,6 +89,7 @@ impl DriverSink {
             wake_links: Vec::new(),
             lag_max: 0,
             laggards: Laggards::default(),
+            keep_alive: KeepAlive::new(heartbeat_ms),
             images: Vec::new(),
             failed_links: VecDeque::new(),
             acts: HashMap::new(),
@@ -271,12 +274,8 @@ impl DriverSink {
             Observation::ElectionFinished { leader, zxid } => {
                 info!(leader = leader.0, %zxid, after_epoch, "election finished")
             }
-            Observation::EpochAccepted(epoch) => {
-                info!(epoch = epoch.get(), after_epoch, "acceptedEpoch written")
-            }
-            Observation::EpochCurrent(epoch) => {
-                info!(epoch = epoch.get(), after_epoch, "currentEpoch written")
-            }
+            Observation::EpochAccepted(new) => info!(epoch = new.get(), after_epoch, "acceptedEpoch written"),
+            Observation::EpochCurrent(new) => info!(epoch = new.get(), after_epoch, "currentEpoch written"),
             Observation::Synchronizing { peer, mode, from, to } => {
                 info!(peer = peer.0, %mode, %from, %to, after_epoch, "synchronizing a learner");
             }
@@ -313,12 +312,14 @@ impl DriverSink {
                     "members changed"
                 );
             }
-            Observation::MemoryGuard { full: true, data, data_max } => error!(
+            Observation::MemoryGuard { full: true, data, data_max, tightest, watches } => error!(
                 data_bytes = data,
                 data_max_bytes = data_max,
+                least_room_at = tightest.0,
+                taken_by_watches_bytes = watches,
                 "memory is full: refusing writes that add data. Delete znodes, or give each voter more memory"
             ),
-            Observation::MemoryGuard { full: false, data, data_max } => {
+            Observation::MemoryGuard { full: false, data, data_max, .. } => {
                 info!(data_bytes = data, data_max_bytes = data_max, "memory has room for more data again");
             }
             Observation::QuotaExceeded { namespace } => debug!(%namespace, "a quota refused a write"),
@@ -330,6 +331,12 @@ impl DriverSink {
 }
 
 impl Sink for DriverSink {
+    fn working(&mut self) {
+        if self.keep_alive.working(Instant::now) {
+            self.links.values().for_each(|link| link.repeat_ping());
+        }
+    }
+
     fn emit(&mut self, effect: Effect) {
         if self.halt.is_some() {
             return;

@@ -7,6 +7,7 @@
 mod clients;
 mod counter;
 mod handshakes;
+mod longest;
 mod queues;
 mod sets;
 mod summary;
@@ -20,6 +21,7 @@ use std::time::Instant;
 use bytes::Bytes;
 pub use counter::{BufferStats, Counter};
 pub use handshakes::Handshakes;
+pub use longest::Longest;
 use parking_lot::Mutex;
 pub use queues::{CoreQueue, DiskQueue};
 pub use sets::{RecentSummaries, SummarySet};
@@ -65,6 +67,7 @@ pub struct Metrics {
     pub latency: Summary,
     pub client_response: BufferStats,
     pub fsync_threshold_exceeded: Counter,
+    pub longest_step: Longest,
     // Summaries.
     pub fsync_time: Summary,
     pub sync_batch_size: Summary,
@@ -333,6 +336,7 @@ impl Metrics {
         self.latency.reset();
         self.client_response.reset();
         self.proposal_size.reset();
+        self.longest_step.reset();
     }
 
     /// Summaries with quantiles, by name.

@@ -32,7 +32,7 @@ pub struct ConnView {
     client: Mutex<Arc<Client>>,
     /// Set when the connection gets its session.
     mailbox: OnceLock<Arc<Mailbox>>,
-    /// The task must close the connection.
+    /// The task must send the client away.
     shed: AtomicBool,
 }
 
@@ -78,7 +78,7 @@ impl ConnView {
         self.mailbox.get().is_some()
     }
 
-    /// Makes the task close the connection. False if it has no session, or was told before.
+    /// Makes the task send the client away. False if it has no session, or was told before.
     pub(crate) fn shed(&self) -> bool {
         self.mailbox
             .get()

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use zk_core::tree::DataTree;
+use zk_core::zab::repeated_ping;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 
@@ -49,6 +50,7 @@ struct Queue {
     closing: bool,
     aborted: bool,
     unsent_snapshot: bool,
+    last_ping: Option<QuorumPacket>,
 }
 
 /// What [`Link::push`] has done.
@@ -111,6 +113,7 @@ impl Link {
         let mut queue = self.queue.lock();
         match packet.kind {
             PacketType::Diff | PacketType::Trunc | PacketType::Snap => queue.synchronizing = true,
+            PacketType::Ping => queue.last_ping = Some(packet.clone()),
             PacketType::NewLeader => queue.synchronizing = false,
             _ => {}
         }
@@ -119,6 +122,15 @@ impl Link {
         queue.bytes += cost;
         queue.items.push_back(Item::Packet(packet, cost));
         Pushed { needs_flush: !std::mem::replace(&mut queue.dirty, true), behind }
+    }
+
+    /// Shows the other side that this member lives, while its core sends no new PING.
+    pub fn repeat_ping(&self) {
+        let ping = self.queue.lock().last_ping.as_ref().and_then(repeated_ping);
+        if let Some(ping) = ping {
+            self.push(ping);
+            self.flush();
+        }
     }
 
     pub fn queued_bytes(&self) -> usize {

@@ -345,7 +345,7 @@ impl Session<'_> {
                 self.conn.reset_stats();
             }
             if self.admission.view.is_shed() {
-                self.conn.close(CloseReason::Shed);
+                self.conn.send_away(now, CloseReason::Shed);
             }
             self.conn.set_metered(self.port.admin.viewers.any());
             if self.conn.handshake_waits() && self.input.len() < READ_LITTLE {

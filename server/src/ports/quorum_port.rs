@@ -20,6 +20,7 @@ use zk_core::Input;
 use zk_core::effect::Port;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::tree::TreeBuilder;
+use zk_core::zab::opens_heartbeat_link;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::SnapshotSink;
 use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
@@ -42,8 +43,8 @@ use crate::net::{MemberTransport, dial};
 /// `Learner.connectToLeader`).
 const CONNECT_TRIES: u32 = 5;
 const CONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// Accepted links at a time: one for each id of a quorum, and as many that are still closing.
-const ACCEPTED_MAX: usize = 512;
+/// Accepted links at a time: two for each id of a quorum, and as many that are still closing.
+const ACCEPTED_MAX: usize = 1024;
 /// Offers that are read at a time.
 const OFFERS_MAX: usize = 4;
 /// Bytes read at once.
@@ -162,7 +163,8 @@ impl QuorumPort {
     /// Adds the ids of this ensemble to a packet that begins a link.
     pub fn introduce(&self, link: LinkId, packet: &mut QuorumPacket) {
         let is_first =
-            matches!(packet.kind, PacketType::FollowerInfo | PacketType::ObserverInfo | PacketType::Sync);
+            matches!(packet.kind, PacketType::FollowerInfo | PacketType::ObserverInfo | PacketType::Sync)
+                || opens_heartbeat_link(packet);
         if is_first && link.0 & LinkId::ACCEPTED == 0 {
             self.members.ensemble_ids().add_to_packet(packet);
         }

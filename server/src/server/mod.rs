@@ -6,6 +6,7 @@ mod descriptors;
 mod directories;
 mod identity;
 mod listeners;
+pub mod memory;
 mod observer_master;
 mod pauses;
 mod port_kind;
@@ -67,8 +68,6 @@ use crate::record::Record;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
-/// Huge pages make the allocator hold about 30 MiB more. A process with a lower limit than this does without them.
-const HUGE_PAGES_FROM: usize = 2 << 30;
 /// With two, a snapshot that is being received delays no vote.
 const MEMBER_THREADS: usize = 2;
 /// Bytes of answers that may wait for one client's socket.
@@ -205,10 +204,7 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity, Ports),
         if config.peer.rules.old_ttls {
             understand_old_ttls();
         }
-        if config.peer.memory.limit < HUGE_PAGES_FROM {
-            // Without the call, the server only has less memory to spare.
-            let _ = rustix::thread::disable_transparent_huge_pages(true);
-        }
+        memory::size_pages(config.peer.memory.limit);
         let security =
             PortSecurity::load(&config).map_err(|error| StartError { exit: Exit::Usage, error })?;
         directories::prepare(&mut config.storage)?;
@@ -334,8 +330,9 @@ impl Server {
         });
         let acts =
             Acts::new(driver.clone(), storage_handle.clone(), shared.clone(), &config, lifecycle.clone());
-        let (ports, for_sink) = ((election.clone(), quorum.clone()), members.clone());
-        let sink = DriverSink::new(storage_handle, ports, for_sink, metrics.clone(), record.clone());
+        let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
+        let heartbeat_ms = config.peer.timing.heartbeat_ms;
+        let sink = DriverSink::new(storage_handle, ports, members.clone(), reports, heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
         let (peer_config, for_core, for_driver) = (config.peer.clone(), shared.clone(), published.clone());
         thread::Builder::new().name("core".to_owned()).spawn(move || {
@@ -390,7 +387,9 @@ impl Server {
                 quorum.clone(),
             ));
         }
-        self.admin_thread.spawn(members.clone().keep_resolved());
+        memory::follow(config.memory, config.peer.memory.limit, self.admin.driver.clone())?;
+        let record = self.admin.record.clone();
+        self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.unresolved(host)));
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);

@@ -84,6 +84,8 @@ mod tests {
             ms_ago: 2500,
             handed_over: false,
             stood_still_ms: 0,
+            busy_with: None,
+            unresolved: None,
             fsync_ms: 0,
             end: Some(Return { epoch: epoch + 1, leader: Some(1), ms_ago: 2000 }),
         }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zk_jute::OpCode;
 
+use super::limits::Arrival;
 use super::meter::{Meter, Metered};
-use super::seat::Seat;
 use super::{ClientConn, CloseReason};
 use crate::time::Now;
 
@@ -17,16 +17,15 @@ impl ClientConn {
     /// `bytes` is the length of the whole request.
     #[inline]
     pub(super) fn count_request(&mut self, op: i32, body: &[u8], bytes: usize) {
-        if self.seat.is_none() && self.meter.is_none() || op == OpCode::Ping as i32 {
+        if !self.flow.has_seat() && self.meter.is_none() || op == OpCode::Ping as i32 {
             return;
         }
-        self.seat.iter_mut().for_each(|seat| seat.count(bytes));
+        self.flow.count(bytes);
         self.meter.iter_mut().for_each(|meter| meter.count(op, body, bytes));
     }
 
     pub(super) fn pay(&mut self, now: Now) {
-        let longest_ms = self.longest_wait_ms();
-        self.seat.iter_mut().for_each(|seat| seat.pay(self.output.total(), now.mono, longest_ms));
+        self.flow.pay(self.output.total(), now.mono, self.longest_wait_ms());
     }
 
     /// For how long the connection may leave requests in its socket.
@@ -34,33 +33,25 @@ impl ClientConn {
         u64::from(self.timeout_ms.max(0).unsigned_abs()) / TURNS_PER_TIMEOUT
     }
 
-    /// Finds the application of the connection. One that `has_logged_in` just now is closed if that application has all
-    /// its sessions.
+    /// Finds the application of the connection. If the client `has_logged_in` just now, and that application has all its sessions,
+    /// the session ends.
     pub(super) fn take_seat(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
-        self.tenants_version = tenants.version();
-        let tenant = tenants.of(&self.ids).filter(|_| self.closing().is_none());
-        let before = self.seat.take();
-        if tenant.is_none() && before.is_none() {
-            return;
+        let version = tenants.version();
+        let tenant = tenants.of(&self.ids).filter(|_| self.closing().is_none() && self.refusal.is_none());
+        if tenant.is_some() || self.flow.has_seat() {
+            let limit = |tenant: &Arc<super::Tenant>| {
+                tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
+            };
+            self.shared
+                .watches
+                .lock()
+                .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, limit(tenant))));
         }
-        let stays = before
-            .as_ref()
-            .zip(tenant.as_ref())
-            .is_some_and(|(seat, tenant)| Arc::ptr_eq(&seat.tenant, tenant));
-        let limit =
-            |tenant: &Arc<super::Tenant>| tenant.limits().watches.and_then(|most| usize::try_from(most).ok());
-        self.shared
-            .watches
-            .lock()
-            .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, limit(tenant))));
-        let Some(tenant) = tenant else { return };
-        self.seat = Seat::take(tenant.clone(), has_logged_in && !stays, self.output.total()).map(Box::new);
-        match &mut self.seat {
-            // Otherwise a login again and again would be free.
-            Some(seat) if has_logged_in => seat.count(1),
-            Some(_) => {}
-            None => self.close(CloseReason::TooManySessions(tenant.name.to_string())),
+        let arrival = if self.claimed.0 == 0 { Arrival::New } else { Arrival::Resumed };
+        let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
+        if !self.flow.take_seat((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
+            self.refuse_session(CloseReason::TooManySessions(name.to_string()));
         }
     }
 

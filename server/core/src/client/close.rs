@@ -78,6 +78,8 @@ pub enum CloseReason {
         "the client does not take its answer, and memory has no room for the old versions of znodes in it"
     )]
     HoldsOldNodes,
+    #[error("the client does not take its large answer, and other answers wait for that memory")]
+    HoldsLargeAnswer,
     #[error("the client stopped in the middle of a large request, and other requests wait for its memory")]
     StalledRequest,
     #[error("the memory for watches is full, so the client must set its watches at another server")]

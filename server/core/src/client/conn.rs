@@ -9,13 +9,12 @@ use zk_jute::keeper::Xids;
 use zk_jute::records::Id;
 use zk_jute::request::ConnectRequest;
 
-use super::credit::Credit;
+use super::departure::{Departure, Mobility};
 use super::fifo::Fifo;
+use super::flow::{FlowControl, Reading};
 use super::frame::{announced, take_frame};
-use super::limits::LimitShare;
 use super::meter::Meter;
 use super::output::Output;
-use super::seat::Seat;
 use super::stats::{ConnStats, Latencies, Tally};
 use super::unwritten::Unwritten;
 use super::xids::OpenXids;
@@ -26,9 +25,6 @@ use crate::pipeline::auth::ip_id;
 use crate::sasl::SaslServer;
 use crate::time::{Instant, Now};
 use crate::watch::remove_conn;
-
-/// Requests that a connection takes at once while the server is overloaded.
-const ROUND: usize = 32;
 
 /// While a client waits for the server, its session is renewed this many times a timeout.
 const KEEP_ALIVES_PER_TIMEOUT: u64 = 4;
@@ -45,35 +41,6 @@ pub(super) enum Phase {
         asked: Option<Instant>,
     },
     Established,
-}
-
-/// A wait for the lease, or for the end of a hold.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Wait {
-    pub since: Instant,
-    /// When the connection noticed the end of its lease. After a pause of the process that is later than the end itself.
-    pub ended: Option<Instant>,
-    /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost little.
-    pub look_at: Instant,
-}
-
-/// A paused connection has all that its client has sent; see [`super::look_ahead`].
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LookAhead {
-    /// Whole requests at the start of the input have so many bytes, and none of them is a ping.
-    pub searched: usize,
-    /// When the look began, or when bytes last came.
-    pub heard: Instant,
-}
-
-/// Whether the session can move to another member; see [`super::moving`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Mobility {
-    Fixed,
-    /// The client is a proxy.
-    Movable,
-    /// The member has stopped serving, and the inbox may have a farewell.
-    Leaving,
 }
 
 /// Requests of one connection that are not answered, and their bytes.
@@ -96,8 +63,7 @@ pub struct ClientConn {
     pub(super) shared: Arc<Shared>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) phase: Phase,
-    /// Set while requests wait; see [`super::lease`].
-    pub(super) wait: Option<Wait>,
+    pub(super) flow: FlowControl,
     /// A handshake that waits for the lease.
     pub(super) connect_request: Option<Box<ConnectRequest>>,
     /// 0 before the session is known.
@@ -108,21 +74,18 @@ pub struct ClientConn {
     /// The client may log in with this.
     pub(super) sasl: Option<SaslServer>,
     pub(super) fifo: Fifo,
-    pub(super) share: LimitShare,
-    credit: Credit,
     pub(super) output: Output,
     pub(super) unwritten: Unwritten,
     pub(super) commands: Vec<ClientCommand>,
-    /// The server has so many outstanding requests that this connection takes no more than a round at a time.
-    overloaded: bool,
-    /// Requests taken since all were answered.
-    round: usize,
     /// The last request is in: failed authentication, `closeSession`, an unknown request.
     pub(super) input_ended: bool,
     closing: Option<CloseReason>,
     /// The server had no leader when the session began, and serves only reads.
     pub(super) read_only: bool,
     pub(super) mobility: Mobility,
+    pub(super) departure: Option<Box<Departure>>,
+    /// Set while the server ends a session that it has refused.
+    pub(super) refusal: Option<Box<CloseReason>>,
     /// The client has been told of the extensions of ClickHouse Keeper.
     pub(super) speaks_keeper: bool,
     pub(super) xids: OpenXids,
@@ -136,12 +99,6 @@ pub struct ClientConn {
     pub(super) stats: ConnStats,
     /// The session that the client asked to resume, or 0.
     pub(super) claimed: SessionId,
-    pub(super) seat: Option<Box<Seat>>,
-    /// After refused writes, the connection takes no request before this time.
-    pub(super) backs_off_until: Option<Instant>,
-    pub(super) ahead: Option<LookAhead>,
-    /// The version of the table from which `seat` is.
-    pub(super) tenants_version: u64,
     pub(super) meter: Option<Box<Meter>>,
 }
 
@@ -157,15 +114,13 @@ impl ClientConn {
         Self {
             conn,
             peer_ip,
-            share: LimitShare::of(config.limits.clone()),
-            credit: Credit::new(config.request_allowance),
+            flow: FlowControl::new(&config),
             output: Output::new(config.output_max, &shared.backlog),
             unwritten: Unwritten::on(&shared.backlog),
             inbox: Arc::new(Inbox::on(&shared.backlog)),
             config,
             shared,
             phase: Phase::Handshake,
-            wait: None,
             connect_request: None,
             session: SessionId(0),
             timeout_ms: 0,
@@ -173,12 +128,12 @@ impl ClientConn {
             sasl: None,
             fifo: Fifo::default(),
             commands: Vec::new(),
-            overloaded: false,
-            round: 0,
             input_ended: false,
             closing: None,
             read_only: false,
             mobility: Mobility::Fixed,
+            departure: None,
+            refusal: None,
             speaks_keeper: false,
             xids: OpenXids::default(),
             core_knows: false,
@@ -187,10 +142,6 @@ impl ClientConn {
             last_heard: now.mono,
             stats: ConnStats::new(now),
             claimed: SessionId(0),
-            seat: None,
-            backs_off_until: None,
-            ahead: None,
-            tenants_version: 0,
             meter: None,
         }
     }
@@ -206,8 +157,8 @@ impl ClientConn {
         self.check_dialect();
         self.check_lease(now);
         self.connect_if_due(now);
-        self.backs_off_until.take_if(|until| *until <= now.mono);
-        if self.tenants_version != self.config.limits.tenants.version() {
+        self.flow.begin_round(now.mono);
+        if self.flow.tenants_version() != self.config.limits.tenants.version() {
             self.take_seat(false);
         }
         let before = input.len();
@@ -216,7 +167,7 @@ impl ClientConn {
             self.advance(now);
             self.take_messages(now);
             self.pay(now);
-            if !self.has_room_for_input() || !self.admits(input) {
+            if !self.takes_requests(input) {
                 break;
             }
             if self.read_quickly(now, input) {
@@ -241,97 +192,101 @@ impl ClientConn {
             }
         }
         self.look_ahead(now, input, before - input.len());
-        if self.mobility == Mobility::Leaving && !self.output_full() {
-            self.close(CloseReason::NotServing);
-        }
+        self.depart(now);
         self.output.end_round();
-        self.release_limits(now);
+        if self.output.is_oversized() {
+            self.unwritten.count_later(now.mono);
+        }
+        let timeout_ms = self.silence_limit_ms();
+        if self.flow.end_round(&self.fifo, &mut self.stats, now.mono, timeout_ms) {
+            self.close(CloseReason::Late);
+        }
     }
 
     pub(super) fn packet_received(&mut self, now: Now) {
-        self.credit.received();
+        self.flow.received(&self.fifo);
         self.stats.received();
         self.last_heard = now.mono;
-        self.round = if self.fifo.is_empty() { 1 } else { self.round + 1 };
     }
 
-    /// False if the next request has to wait for credit.
-    fn admits(&mut self, input: &[u8]) -> bool {
+    /// False if the next request has to wait.
+    fn takes_requests(&mut self, input: &[u8]) -> bool {
+        // Answers may have freed the memory that the request waits for.
+        let may_ask = self.flow.credit_wanted() > 0 || self.flow.reading(&self.fifo) == Reading::Requests;
+        if !self.has_room_for_request() || !may_ask {
+            return false;
+        }
         let Some((len, arrived)) = announced(input, self.packet_max()) else { return true };
-        let admitted = self.credit.admits(len, arrived, self.fifo.bytes());
+        let waited = self.flow.credit_wanted() > 0;
+        let admitted = self.flow.admits(len, arrived, &self.fifo);
         // A client without a session must not take the memory of those that have one.
         if !admitted && self.phase == Phase::Handshake {
             self.close(CloseReason::LongConnectRequest(len));
         }
-        admitted
+        admitted && (!waited || self.flow.reading(&self.fifo) == Reading::Requests)
+    }
+
+    /// Answers the pings behind requests that stay in `input`. `taken` bytes have left it since the last call.
+    fn look_ahead(&mut self, now: Now, input: &mut BytesMut, taken: usize) {
+        let looks = self.flow.reading(&self.fifo) == Reading::Pings && self.has_room_for_request();
+        let most = if looks { self.config.outstanding_max - self.fifo.len() } else { 0 };
+        for ping in self.flow.look_ahead(now.mono, (input, taken), 8 + self.xids.width.extra(), most) {
+            if self.closing.is_none() {
+                self.packet_received(now);
+                self.on_request(now, ping);
+                self.advance(now);
+            }
+        }
+    }
+
+    /// True if the socket should be read although [`Self::wants_input`] is false.
+    pub fn looks_ahead(&self) -> bool {
+        self.flow.heard_ahead().is_some()
     }
 
     /// Bytes of the budget for all requests that this connection needs before it reads on, or 0.
     pub fn credit_wanted(&self) -> usize {
-        if self.closing.is_none() { self.credit.wanted() } else { 0 }
+        if self.closing.is_none() { self.flow.credit_wanted() } else { 0 }
     }
 
     /// Gives the connection what [`Self::credit_wanted`] asked for. Call [`Self::drive`] next.
     pub const fn grant_credit(&mut self, bytes: usize) {
-        self.credit.grant(bytes);
+        self.flow.grant_credit(bytes);
     }
 
     /// Takes back the credit that the connection no longer needs.
     pub fn take_spare_credit(&mut self) -> usize {
-        self.credit.take_spare(self.fifo.bytes())
+        self.flow.take_spare_credit(&self.fifo)
     }
 
     /// The length of the request that may be received to its end, or 0.
     pub const fn admitted_len(&self) -> usize {
-        self.credit.admitted()
-    }
-
-    /// Releases what answered requests used of the server's limits.
-    fn release_limits(&mut self, now: Now) {
-        self.share.keep(self.fifo.sent(), self.fifo.large());
-        self.stats.had_to_wait(self.share.take_waits());
-        let Some(since) = self.fifo.first_held().filter(|_| self.share.waits()) else {
-            return self.share.stop_waiting();
-        };
-        let drops = self.share.request_rules().is_some_and(|rules| rules.drop_late);
-        if drops && now.mono.ms_since(since) > self.silence_limit_ms() {
-            self.close(CloseReason::Late);
-        }
+        self.flow.admitted_len()
     }
 
     /// True while a request waits because too many are at the core: [`Self::drive`] is to be called once
     /// [`super::RequestThrottle::has_place_for_another`] says so.
     pub const fn waits_for_place(&self) -> bool {
-        self.share.waits()
+        self.flow.waits_for_place()
     }
 
-    /// Sets whether the server is overloaded. Then this connection takes `ROUND` requests and waits for their
+    /// Sets whether the server is overloaded. Then this connection takes a round of requests and waits for their
     /// answers. Further requests stay in the socket, and so slow the client down.
     pub const fn set_overloaded(&mut self, overloaded: bool) {
-        self.overloaded = overloaded;
+        self.flow.set_overloaded(overloaded);
     }
 
     /// False while the socket should not be read: the session is not settled, too many requests or replies wait, or the
     /// last request is in.
     pub fn wants_input(&self) -> bool {
-        self.has_room_for_input() && self.credit.wanted() == 0
+        self.has_room_for_request() && self.flow.reading(&self.fifo) == Reading::Requests
     }
 
-    fn has_room_for_input(&self) -> bool {
-        !self.is_paused() && self.can_take_request()
-    }
-
-    /// True while requests wait for a limit of their application, or after a refusal.
-    pub(super) fn is_paused(&self) -> bool {
-        self.backs_off_until.is_some() || self.seat.as_ref().is_some_and(|seat| seat.waits_until.is_some())
-    }
-
-    pub(super) fn can_take_request(&self) -> bool {
+    fn has_room_for_request(&self) -> bool {
         self.closing.is_none()
             && !self.input_ended
             && !matches!(self.phase, Phase::Connecting { .. })
             && self.connect_request.is_none()
-            && (!self.overloaded || self.round < ROUND || self.fifo.is_empty())
             && self.fifo.len() < self.config.outstanding_max
             && self.fifo.bytes() < self.config.outstanding_bytes_max
             && !self.output_full()
@@ -370,9 +325,7 @@ impl ClientConn {
         self.inbox.close();
         self.fifo.clear();
         self.unwritten.clear();
-        self.share.keep(0, 0);
-        self.share.stop_waiting();
-        self.seat = None;
+        self.flow.close();
         remove_conn(&self.shared.watches, self.conn);
         if self.core_knows {
             self.commands.push(ClientCommand::Disconnected);
@@ -385,13 +338,13 @@ impl ClientConn {
         // Without a session only a whole packet counts, or a byte now and then would hold a place for ever.
         if self.phase == Phase::Established && self.closing.is_none() {
             self.last_heard = now.mono;
-            self.ahead.iter_mut().for_each(|ahead| ahead.heard = now.mono);
+            self.flow.bytes_came(now.mono);
             self.touch(now);
         }
     }
 
     fn heard(&self) -> Instant {
-        self.ahead.map_or(self.last_heard, |ahead| ahead.heard)
+        self.flow.heard_ahead().unwrap_or(self.last_heard)
     }
 
     /// When [`Self::on_tick`] is wanted: a connection that is silent for a session timeout is dead, and one without a
@@ -399,15 +352,15 @@ impl ClientConn {
     pub fn next_deadline(&self) -> Option<Instant> {
         let silent = self.heard().plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
-        let turn = self.seat.as_ref().and_then(|seat| seat.waits_until);
-        let others = [self.unwritten.look_at, self.lease_deadline(), turn, self.backs_off_until];
+        let flow = self.flow.next_deadline(self.fifo.next_needs_lease() || self.connect_request.is_some());
+        let others = [self.unwritten.look_at, self.lease_deadline(), flow, self.departure_deadline()];
         self.closing.is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
     }
 
     /// True while the client waits for this server. Nothing may be read from it then, so its silence says nothing.
     fn client_waits(&self) -> bool {
-        let waits_for_credit = self.credit.wanted() > 0 && !self.output_full();
-        self.phase == Phase::Established && (self.outstanding().requests > 0 || waits_for_credit)
+        let waits = || !self.fifo.is_empty() || self.flow.renews_session(&self.fifo);
+        self.phase == Phase::Established && !self.output_full() && waits()
     }
 
     /// When the session of a waiting client has to be renewed next.
@@ -422,10 +375,7 @@ impl ClientConn {
             self.touch(now);
         }
         if self.unwritten.look_at.take_if(|look| *look <= now.mono).is_some() {
-            let held = self.unwritten.count(&self.shared, now.mono);
-            if self.shared.backlog.evicts(held, now.mono.ms_since(self.last_heard)) {
-                self.close(CloseReason::HoldsOldNodes);
-            }
+            self.leave_if_hoarding(now);
         }
         let patience = self.silence_limit_ms();
         if self.closing.is_some() || now.mono < self.heard().plus_ms(patience) {
@@ -435,6 +385,26 @@ impl ClientConn {
             Phase::Handshake => CloseReason::HandshakeTimeout(patience),
             Phase::Connecting { .. } | Phase::Established => CloseReason::Idle(patience),
         });
+    }
+
+    /// Closes the connection if it holds memory that others need, and does not take its answer.
+    fn leave_if_hoarding(&mut self, now: Now) {
+        let (held, backlog) = (self.unwritten.count(&self.shared, now.mono), &self.shared.backlog);
+        let taken = self.output.total().wrapping_sub(self.output.unsent().len() as u64);
+        let heard = self.unwritten.stalled_since(taken, now.mono).max(self.last_heard);
+        if backlog.evicts(held, now.mono.ms_since(heard)) {
+            self.close(CloseReason::HoldsOldNodes);
+        } else if backlog.evicts_built(
+            self.unwritten.has_reserved(),
+            self.output.is_oversized(),
+            heard,
+            now.mono,
+        ) {
+            self.output.consume(self.output.unsent().len(), false);
+            self.close(CloseReason::HoldsLargeAnswer);
+        } else if self.unwritten.has_reserved() || self.output.is_oversized() {
+            self.unwritten.count_later(now.mono);
+        }
     }
 
     /// The state of the connection, for four-letter words and the admin server.

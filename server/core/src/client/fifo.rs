@@ -131,6 +131,11 @@ impl Fifo {
         self.sent
     }
 
+    /// When the first request came.
+    pub(super) fn oldest(&self) -> Option<Instant> {
+        self.items.front().map(|(received, _)| received.at)
+    }
+
     /// When the first of the held writes came.
     pub(super) fn first_held(&self) -> Option<Instant> {
         if self.held == 0 {

@@ -7,7 +7,8 @@ use zk_jute::proxy::{MARK, MOVE_MARK};
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
-use super::conn::{Mobility, Phase};
+use super::conn::Phase;
+use super::departure::Mobility;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::shared::Service;
@@ -32,8 +33,7 @@ impl ClientConn {
                 (self.xids.width, self.claimed) = (request.xids(), SessionId(request.session_id));
                 let mark = reader.rest();
                 if mark == MARK[..] || mark == MOVE_MARK[..] {
-                    self.mobility = Mobility::Movable;
-                    self.inbox.take_farewells();
+                    self.mobility = Mobility::Movable(self.shared.interruptions());
                 }
                 self.timeout_ms = self.config.negotiate(request.timeout_ms);
                 if mark == MOVE_MARK[..] && self.timeout_ms != request.timeout_ms {
@@ -51,8 +51,8 @@ impl ClientConn {
 
     /// Carries out the connect request, unless it has to wait.
     pub(super) fn connect_if_due(&mut self, now: Now) {
-        let due =
-            self.closing().is_none() && (self.wait.is_none() || self.shared.service() == Service::Nothing);
+        let due = self.closing().is_none()
+            && (!self.flow.lacks_lease() || self.shared.service() == Service::Nothing);
         if let Some(request) = self.connect_request.take_if(|_| due)
             && let Err(reason) = self.connect(now, &request)
         {
@@ -92,6 +92,11 @@ impl ClientConn {
         } else {
             self.refuse(request.read_only);
             return Err(CloseReason::WrongPassword(session));
+        }
+        if self.mobility != Mobility::Fixed && !self.read_only {
+            // The handshake may have waited while the member got another tree.
+            self.mobility = Mobility::Movable(self.shared.interruptions());
+            self.commands.push(ClientCommand::Movable);
         }
         Ok(())
     }

@@ -35,8 +35,6 @@ struct State {
     messages: VecDeque<ClientMessage>,
     /// No more messages are accepted.
     closed: bool,
-    /// Only a proxy has a use for [`ClientMessage::Farewell`].
-    takes_farewell: bool,
     /// Bytes of the waiting events: those that `charge` counts, and those of bursts, which count for themselves.
     own: usize,
     shared: usize,
@@ -62,7 +60,7 @@ impl Inbox {
     /// tree's write lock is released.
     pub fn push(&self, message: ClientMessage) -> bool {
         let mut state = self.state.lock();
-        if state.closed || matches!(message, ClientMessage::Farewell { .. }) && !state.takes_farewell {
+        if state.closed {
             return false;
         }
         let (own, shared) = bytes_of(&message);
@@ -80,10 +78,6 @@ impl Inbox {
         state.messages.push_back(message);
         self.len.store(state.messages.len(), Ordering::Release);
         state.messages.len() == 1
-    }
-
-    pub(super) fn take_farewells(&self) {
-        self.state.lock().takes_farewell = true;
     }
 
     /// True if nothing waits.
@@ -148,8 +142,9 @@ fn comes_before(message: &ClientMessage, seen: Zxid) -> bool {
         ClientMessage::Reply { zxid, .. }
         | ClientMessage::Event { zxid, .. }
         | ClientMessage::Burst { zxid, .. } => *zxid <= seen,
-        // The proxy repeats a read without a reply, so the reply goes first, unless the member had let go of its tree.
-        ClientMessage::Farewell { zxid } => *zxid < seen || seen == Zxid::ZERO,
-        ClientMessage::Established { .. } | ClientMessage::SessionInvalid | ClientMessage::Close => true,
+        ClientMessage::Established { .. }
+        | ClientMessage::SessionInvalid
+        | ClientMessage::Farewell
+        | ClientMessage::Close => true,
     }
 }

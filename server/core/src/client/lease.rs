@@ -4,7 +4,7 @@
 //! wait briefly for a renewal. Then the connection closes, and the client has time to resume its session elsewhere.
 //! While the member holds its connections between two leaders, requests wait too.
 
-use super::conn::{Mobility, Phase, Wait};
+use super::conn::Phase;
 use super::{ClientConn, CloseReason};
 use crate::mutants::mutant;
 use crate::shared::Service;
@@ -13,36 +13,33 @@ use crate::time::{Instant, Now};
 impl ClientConn {
     /// Begins or ends the wait, or closes the connection.
     pub(super) fn check_lease(&mut self, now: Now) {
-        let Some(timing) = self.config.timing.filter(|_| self.mobility != Mobility::Leaving) else { return };
-        let (service, before) = (self.shared.service(), self.wait.take());
-        let has_ended = self.lease_end().is_some_and(|end| end <= now.mono);
-        if service == Service::Nothing && before.is_some() {
+        let service = self.shared.service();
+        if service == Service::Nothing && (self.flow.lacks_lease() || self.departure.is_some()) {
             return self.end_service(now);
         }
-        if !has_ended
-            && (service != Service::Holding || mutant!("answers_in_hold") && self.session().is_some())
-        {
-            return;
+        let Some(timing) = self.config.timing else { return };
+        let has_ended = self.lease_end().is_some_and(|end| end <= now.mono);
+        let is_held =
+            service == Service::Holding && !(mutant!("answers_in_hold") && self.session().is_some());
+        if !has_ended && !is_held {
+            return self.flow.lease_renewed();
         }
-        let since = before.map_or(now.mono, |wait| wait.since);
-        let ended = has_ended.then(|| before.and_then(|wait| wait.ended).unwrap_or(now.mono));
-        if ended.is_some_and(|at| now.mono.ms_since(at) >= timing.renewal_ms()) {
-            return self.close(CloseReason::NoLease(now.mono.ms_since(self.shared.confirmed())));
+        if is_held && self.connect_request.is_some() && self.shared.is_hold_long() {
+            return self.close(CloseReason::NotServing);
         }
-        let pause_ms = (1 + now.mono.ms_since(since) / 8).min(timing.heartbeat_ms / 2).max(1);
-        self.wait = Some(Wait { since, ended, look_at: now.mono.plus_ms(pause_ms) });
+        self.flow.wait_for_lease(now.mono, has_ended, timing);
+        if self.flow.renewal_end(timing).is_some_and(|end| end <= now.mono) {
+            self.close(CloseReason::NoLease(now.mono.ms_since(self.shared.confirmed())));
+        }
     }
 
     /// When [`Self::check_lease`] is wanted.
     pub(super) fn lease_deadline(&self) -> Option<Instant> {
-        let renewal_ms = self.config.timing.filter(|_| self.mobility != Mobility::Leaving)?.renewal_ms();
-        let limit = self
-            .wait
-            .and_then(|wait| wait.ended)
-            .map(|at| at.plus_ms(renewal_ms))
-            .or_else(|| self.lease_end());
-        let look = self.wait.filter(|_| self.fifo.next_needs_lease() || self.connect_request.is_some());
-        limit.into_iter().chain(look.map(|wait| wait.look_at)).min()
+        let timing = self
+            .config
+            .timing
+            .filter(|_| !self.departure.as_ref().is_some_and(|departure| departure.is_final()))?;
+        self.flow.renewal_end(timing).or_else(|| self.lease_end())
     }
 
     /// `None` if the connection needs no lease. In a hold, a handshake needs none: its client relies on nothing yet.

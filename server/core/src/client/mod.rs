@@ -12,28 +12,26 @@
 //! The other modules of the crate do not import this folder.
 
 mod accounting;
-mod back_off;
 mod close;
 mod config;
 mod conn;
-mod credit;
+mod departure;
 mod dialect;
 mod eager;
 mod fifo;
+mod flow;
 mod frame;
 mod handshake;
 mod inbox;
 mod lease;
 mod limits;
 mod login;
-mod look_ahead;
 mod meter;
 mod moving;
 mod output;
 mod quick_reads;
 mod replies;
 mod requests;
-mod seat;
 mod stats;
 mod unwritten;
 mod xids;
@@ -41,8 +39,8 @@ mod xids;
 pub use close::CloseReason;
 pub use config::{ClientConfig, OUTSTANDING_BYTES_MAX};
 pub use conn::{ClientConn, Outstanding};
-pub use credit::CREDIT_LEAST;
 pub use dialect::keeper_features;
+pub use flow::CREDIT_LEAST;
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{

@@ -5,7 +5,8 @@ use zk_jute::proxy::{Farewell, RESUME_WATCHES, Watch};
 use zk_jute::request::Response;
 use zk_jute::{ErrorCode, Reader, Zxid};
 
-use super::conn::{Mobility, Phase, Wait};
+use super::conn::Phase;
+use super::departure::{Departure, Mobility};
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
@@ -17,30 +18,91 @@ use crate::watch::Arriving;
 
 /// Bytes of [`RESUME_WATCHES`] beside the watches: xid, operation and zxid.
 const REQUEST_HEAD: usize = 16;
+/// Bytes of a watch in that request, beside its path.
+const WATCH_LEAST: usize = 6;
 
 impl ClientConn {
-    /// The member serves no more. The connection of a proxy carries out nothing either, but first empties its inbox.
-    pub(super) fn end_service(&mut self, now: Now) {
-        if self.mobility == Mobility::Fixed || self.phase != Phase::Established {
-            return self.close(CloseReason::NotServing);
+    /// Ends the connection so that its client goes to another member. A proxy gets a farewell, once no write of the connection
+    /// is open. Call [`Self::drive`] next.
+    pub fn send_away(&mut self, now: Now, reason: CloseReason) {
+        if self.mobility == Mobility::Fixed || self.phase != Phase::Established || self.refusal.is_some() {
+            return self.close(reason);
         }
-        (self.mobility, self.input_ended) = (Mobility::Leaving, true);
-        self.wait = Some(Wait { since: now.mono, ended: None, look_at: now.mono });
+        let until = Some(now.mono.plus_ms(self.longest_wait_ms()));
+        self.departure
+            .get_or_insert_with(|| Box::new(Departure { reason, until, is_released: false, listed: None }));
+        self.input_ended = true;
     }
 
-    /// Closes the connection. If its watches are exactly those at `zxid`, the proxy gets them first.
-    pub(super) fn say_farewell(&mut self, now: Now, zxid: Zxid) {
+    /// The member serves no more. If it has released the connection, the inbox says so.
+    pub(super) fn end_service(&mut self, now: Now) {
+        self.send_away(now, CloseReason::NotServing);
+        self.departure.iter_mut().for_each(|departure| departure.until = None);
+    }
+
+    pub(super) fn on_farewell(&mut self, now: Now) {
+        self.end_service(now);
+        self.departure.iter_mut().for_each(|departure| departure.is_released = true);
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.departure.as_ref().is_some_and(|departure| departure.is_released)
+    }
+
+    pub(super) fn has_listed_watches(&self) -> bool {
+        self.departure.as_ref().is_some_and(|departure| departure.listed.is_some())
+    }
+
+    pub(super) fn departure_deadline(&self) -> Option<Instant> {
+        self.departure.as_ref().filter(|_| !self.output_full())?.until
+    }
+
+    /// Takes the next steps of a departure, as far as the output has room.
+    pub(super) fn depart(&mut self, now: Now) {
+        let is_due = self.closing().is_none() && !self.output_full();
+        let Some(mut departure) = self.departure.take_if(|_| is_due) else { return };
+        if departure.listed.is_none() {
+            let has_open_write = self.fifo.sent() > 0 && !departure.is_released;
+            if has_open_write && departure.until.is_some_and(|until| now.mono < until) {
+                self.departure = Some(departure);
+                return;
+            }
+            (departure.until, departure.listed) =
+                (None, (!has_open_write).then(|| self.list_watches()).flatten());
+        }
+        let Some((zxid, watches)) = departure.listed.clone() else { return self.close(departure.reason) };
+        self.departure = Some(departure);
+        while !self.output_full()
+            && let Some(message) = self.inbox.take_seen(zxid)
+        {
+            self.on_message(now, message);
+        }
+        self.check_overflow();
+        if self.closing().is_none() && !self.output_full() {
+            self.say_farewell(now, zxid, watches);
+        }
+    }
+
+    /// `None` if the watches may have missed an event, or if they are too many for one request.
+    fn list_watches(&self) -> Option<(Zxid, Bytes)> {
+        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.xids.width.extra());
         let tree = self.shared.tree.read();
-        let is_exact = self.mobility != Mobility::Fixed && tree.last_processed() == zxid;
-        let mut list = is_exact.then(|| self.shared.watches.lock().list(self.conn));
-        drop(tree);
-        if let Some(list) = list.as_mut().filter(|_| self.speaks_keeper && !mutant!("dialect_stays_behind")) {
+        let (zxid, watches) = (tree.last_processed(), self.shared.watches.lock());
+        // A persistent watch counts in both tables.
+        if self.mobility != Mobility::Movable(self.shared.interruptions())
+            || watches.count_of(self.conn) / 2 > most / WATCH_LEAST
+        {
+            return None;
+        }
+        let mut list = watches.list(self.conn);
+        drop((watches, tree));
+        if self.speaks_keeper && !mutant!("dialect_stays_behind") {
             list.insert(0, Watch::keeper_dialect());
         }
-        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.xids.width.extra());
-        let Some(watches) = list.and_then(|list| Watch::encode_list(&list, most)) else {
-            return self.close(CloseReason::NotServing);
-        };
+        Some((zxid, Watch::encode_list(&list, most)?))
+    }
+
+    fn say_farewell(&mut self, now: Now, zxid: Zxid, watches: Bytes) {
         // The client learns of a failed move no later than it would learn here that the lease has ended.
         let lease = self.lease_end().zip(self.config.timing);
         let left_ms = lease.map(|(end, timing)| end.plus_ms(timing.renewal_ms()).ms_since(now.mono));

@@ -41,6 +41,11 @@ impl Output {
         self.bytes.len() - self.sent >= self.most
     }
 
+    /// True if one large packet, such as the answer to a long `multi`, has taken the buffer far beyond its bound.
+    pub(super) const fn is_oversized(&self) -> bool {
+        self.bytes.len() - self.sent > 2 * self.most + KEPT
+    }
+
     /// Begins a round of answers, with `most` bytes if the backlog has room.
     pub(super) fn begin_round(&mut self, most: usize) {
         self.most = if self.charge.backlog().is_tight() { most.min(SMALL) } else { most };

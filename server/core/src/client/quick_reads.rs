@@ -27,7 +27,7 @@ struct First<'a> {
 impl ClientConn {
     /// False if the next packet has to take the usual way.
     pub(super) fn read_quickly(&mut self, now: Now, input: &mut BytesMut) -> bool {
-        let is_idle = self.phase == Phase::Established && self.wait.is_none() && self.fifo.is_empty();
+        let is_idle = self.phase == Phase::Established && !self.flow.lacks_lease() && self.fifo.is_empty();
         if !is_idle
             || self.xids.width == Xids::Wide
             || self.first_read(input).is_none()
@@ -42,7 +42,7 @@ impl ClientConn {
         if zxid == Zxid::ZERO || shared.service() == Service::Nothing || !self.inbox.is_empty() {
             return false;
         }
-        for _ in 0..self.seat.as_ref().map_or(AT_ONCE, |seat| seat.at_once.min(AT_ONCE)) {
+        for _ in 0..self.flow.at_once().min(AT_ONCE) {
             let Some(First { len, xid, op, read }) = self.first_read(input).filter(|_| !self.output_full())
             else {
                 break;
@@ -68,7 +68,7 @@ impl ClientConn {
         let (len, rest) = input.split_first_chunk()?;
         let len = u32::from_be_bytes(*len) as usize;
         let is_small = len <= self.config.rules.max_buffer.min(self.config.request_allowance);
-        let frame = rest.get(..len).filter(|_| is_small && self.share.large_bytes(len) == 0)?;
+        let frame = rest.get(..len).filter(|_| is_small && self.flow.large_bytes(len) == 0)?;
         let (xid, rest) = frame.split_first_chunk()?;
         let (op, body) = rest.split_first_chunk()?;
         let (xid, op) = (i32::from_be_bytes(*xid), i32::from_be_bytes(*op));

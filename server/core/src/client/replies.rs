@@ -1,12 +1,14 @@
 //! Replies and events of an established session, in the order that clients rely on (upstream `FinalRequestProcessor`,
 //! `CommitProcessor` as far as one session sees it).
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use zk_jute::request::{MultiResult, ReplyHeader, Request, Response, WatcherEvent, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
-use super::conn::Mobility;
-use super::fifo::{Gate, Read, Step};
+use super::departure::Mobility;
+use super::fifo::{Read, Step};
 use super::frame::decode;
 use super::requests::NO_ZXID;
 use super::unwritten::Reply;
@@ -16,11 +18,10 @@ use crate::input::ClientCommand;
 use crate::shared::Service;
 use crate::time::{Instant, Now};
 use crate::tree::{
-    Answer, Pieces, PlainRead, ReadContext, ReadReply, has_large_answer, process_keeper_read, process_read,
+    Answer, Pieces, PlainRead, ReadContext, ReadReply, has_large_answer, memory_for_read,
+    process_keeper_read, process_read,
 };
 
-/// A large read that waits for room in the backlog tries again after this time.
-const RETRY_MS: u64 = 20;
 /// A longer `multiRead` in the dialect of ClickHouse Keeper counts as large, and is not decoded for that question.
 const SHORT_MULTI_READ: usize = 4 << 10;
 /// The longest body that a packet can have.
@@ -32,7 +33,11 @@ impl ClientConn {
         loop {
             self.carry_out(now);
             // The answer to a write must not overtake a reply that waits for its events.
-            if self.closing().is_some() || self.unwritten.reply.is_some() || !self.release(now) {
+            if self.closing().is_some()
+                || self.unwritten.reply.is_some()
+                || self.departure.is_some()
+                || !self.release(now)
+            {
                 return;
             }
         }
@@ -40,12 +45,17 @@ impl ClientConn {
 
     fn carry_out(&mut self, now: Now) {
         while !self.output_full()
-            && self.wait.is_none()
+            && !self.withholds_reads()
             && !self.next_read_waits(now)
             && let Some((since, step)) = self.fifo.pop_local()
         {
             match step {
-                Step::Read(read) => self.read(now, since, read),
+                Step::Read(read) => {
+                    self.read(now, since, read);
+                    if !self.unwritten.is_some() {
+                        self.unwritten.reserved = None;
+                    }
+                }
                 Step::Ping => self.ping(now, since),
                 Step::ResumeWatches { xid, body } => self.resume_watches(now, since, xid, body),
                 Step::Ready(ready) => {
@@ -67,7 +77,7 @@ impl ClientConn {
     /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be next.
     fn release(&mut self, now: Now) -> bool {
         let may_pass = !self.output_full() && !self.shared.backlog.is_tight();
-        let Self { fifo, share, stats, commands, shared, .. } = self;
+        let Self { fifo, flow, stats, commands, shared, .. } = self;
         let mut tree = None;
         let passes = |read: PlainRead<'_>| {
             let tree = tree.get_or_insert_with(|| shared.tree.read());
@@ -75,36 +85,32 @@ impl ClientConn {
             (may_pass && !node.is_some_and(|node| read.is_large(node)))
                 .then(|| node.map_or(0, |node| read.data_len(node)))
         };
-        share.keep(fifo.sent(), fifo.large());
-        let gate = |since, op| {
-            if !share.take_place() {
-                return Gate::Wait;
-            }
-            let (waited, rules) = (now.mono.ms_since(since), share.request_rules());
-            let limit =
-                rules.and_then(|rules| rules.op_wait_ms).filter(|_| op != OpCode::CloseSession as i32);
-            let refused = limit.is_some_and(|limit| waited > limit);
-            if rules.is_some() {
-                stats.queued(waited, refused);
-            }
-            if refused { Gate::Refuse } else { Gate::Send }
-        };
+        flow.give_back(fifo);
+        let gate = |since, op| flow.gate(op, now.mono.ms_since(since), stats);
         fifo.release(passes, gate, |request| commands.push(ClientCommand::Request(request)))
     }
 
-    /// True if the next read has a large answer, while slow clients hold all the memory for answers.
+    /// True if no read and no ping may be answered now.
+    pub(super) fn withholds_reads(&self) -> bool {
+        self.flow.lacks_lease() || self.departure.as_ref().is_some_and(|departure| departure.is_final())
+    }
+
+    /// Reserves the memory for the answer to the next read. True if it has to wait, because other answers have taken that.
     fn next_read_waits(&mut self, now: Now) -> bool {
-        let Some(read) = self.fifo.next_read().filter(|_| self.shared.backlog.is_full()) else {
-            return false;
-        };
+        let Some(Read { op, body: Ok(body), .. }) = self.fifo.next_read() else { return false };
         let is_large = |body: &Bytes| {
-            read.op == OpCode::KeeperMultiRead && body.len() > SHORT_MULTI_READ
-                || decode(read.op, body.clone())
+            *op == OpCode::KeeperMultiRead && body.len() > SHORT_MULTI_READ
+                || decode(*op, body.clone())
                     .is_ok_and(|request| has_large_answer(&self.shared.tree.read(), &request))
         };
-        let waits = read.body.as_ref().is_ok_and(is_large);
+        let needed = memory_for_read(&self.shared, &self.config.rules, self.session, *op, body);
+        let mut waits = self.shared.backlog.is_full() && (needed > 0 || is_large(body));
+        if needed > 0 && !waits {
+            self.unwritten.reserved = self.shared.backlog.reserve(needed, now.mono);
+            waits = self.unwritten.reserved.is_none();
+        }
         if waits {
-            self.unwritten.look_at = Some(now.mono.plus_ms(RETRY_MS));
+            self.flow.wait_for_answer_memory(now.mono);
         }
         waits
     }
@@ -155,7 +161,7 @@ impl ClientConn {
     }
 
     /// A ping tells how far this server is, but only if no reply of this connection is due before that point.
-    fn ping(&mut self, now: Now, since: Instant) {
+    pub(super) fn ping(&mut self, now: Now, since: Instant) {
         let (xid, op) = (xid::PING, OpCode::Ping as i32);
         if !self.fifo.is_empty() {
             self.reply(now, since, (xid, op), self.last_zxid, (0, 0), |_| {});
@@ -246,9 +252,13 @@ impl ClientConn {
 
     /// Takes messages while the output has room.
     pub(super) fn take_messages(&mut self, now: Now) {
-        while self.closing().is_none() && !self.output_full() && !self.inbox.is_empty() {
+        while self.closing().is_none()
+            && !self.output_full()
+            && !self.inbox.is_empty()
+            && !self.has_listed_watches()
+        {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
-            let blocked = self.wait.is_some() && self.fifo.next_needs_lease();
+            let blocked = self.withholds_reads() && self.fifo.next_needs_lease();
             let is_due =
                 |message: &ClientMessage| !blocked || !matches!(message, ClientMessage::Reply { .. });
             let Some(message) = self.inbox.take_if(is_due) else { break };
@@ -260,20 +270,24 @@ impl ClientConn {
     }
 
     /// Once an event is lost, no reply may follow that shows a zxid beyond it: the client could not ask for it again.
-    fn check_overflow(&mut self) {
+    pub(super) fn check_overflow(&mut self) {
         if self.closing().is_none() && self.inbox.overflowed() {
             self.close(CloseReason::SlowReader);
         }
     }
 
-    fn on_message(&mut self, now: Now, message: ClientMessage) {
+    pub(super) fn on_message(&mut self, now: Now, message: ClientMessage) {
         match message {
             ClientMessage::Established { session, timeout_ms } => {
                 self.on_established(now, session, timeout_ms)
             }
             ClientMessage::SessionInvalid => self.on_session_invalid(),
             ClientMessage::Reply { xid, zxid, err, response } => {
-                self.back_off_if_refused(now, err, &response);
+                if self.shared.disk_full.load(Ordering::Relaxed)
+                    && has_error(ErrorCode::SystemError, err, &response)
+                {
+                    self.flow.back_off(now.mono, self.longest_wait_ms());
+                }
                 self.on_reply(now, xid, zxid, err, &response);
             }
             ClientMessage::Event { zxid, event } => self.event(zxid.0, &event),
@@ -281,8 +295,12 @@ impl ClientConn {
                 self.unwritten.burst = Some((zxid, events));
                 self.write_burst();
             }
-            ClientMessage::Farewell { zxid } => self.say_farewell(now, zxid),
-            ClientMessage::Close => self.close(CloseReason::ByServer),
+            ClientMessage::Farewell => self.on_farewell(now),
+            ClientMessage::Close if self.is_released() => {}
+            ClientMessage::Close => {
+                let refusal = self.refusal.take();
+                self.close(refusal.map_or(CloseReason::ByServer, |reason| *reason));
+            }
         }
     }
 
@@ -290,7 +308,10 @@ impl ClientConn {
         let Some((since, op, read)) = self.fifo.pop_sent(xid) else {
             return self.close(CloseReason::Internal(format!("reply to xid {xid} out of turn")));
         };
-        if moved(err, response) {
+        if let Some(refusal) = self.refusal.take_if(|_| op == OpCode::CloseSession as i32) {
+            return self.close(*refusal);
+        }
+        if has_error(ErrorCode::SessionMoved, err, response) {
             // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
             return self.close(CloseReason::SessionMoved);
         }
@@ -342,8 +363,9 @@ impl ClientConn {
     }
 }
 
-fn moved(err: i32, response: &Response) -> bool {
-    let code = ErrorCode::SessionMoved as i32;
+/// True if the request has failed with `code`, as a whole or in one of its parts.
+fn has_error(code: ErrorCode, err: i32, response: &Response) -> bool {
+    let code = code as i32;
     let in_multi = |results: &[MultiResult]| results.iter().any(|result| *result == MultiResult::Error(code));
     err == code || matches!(response, Response::Multi(results) if in_multi(results))
 }

@@ -6,7 +6,7 @@ use zk_jute::records::Id;
 use zk_jute::request::{MultiHeader, Request, RequestHeader, next_part};
 use zk_jute::{ErrorCode, OpCode, Reader, Writer};
 
-use super::conn::Mobility;
+use super::departure::Mobility;
 use super::fifo::{Read, Ready, Received, Step};
 use super::frame::decode;
 use super::{ClientConn, CloseReason, eager};
@@ -28,6 +28,8 @@ const MAX_ID_BYTES: usize = 64 << 10;
 /// Bodies below this are copied out of the buffer they came in, which is no smaller: a slice of it would hold all of it for
 /// as long as the request waits or its transaction is in memory.
 const COPIED_BELOW: usize = 64 << 10;
+/// The xid of the `closeSession` for a refused session. Its answer stays here.
+const REFUSAL_XID: i32 = i32::MIN + 2;
 /// zxid of what belongs to no transaction.
 pub(super) const NO_ZXID: i64 = -1;
 
@@ -108,11 +110,11 @@ impl ClientConn {
             Err(error) => return self.close(CloseReason::BadHeader(error)),
         };
         self.touch(now);
-        if !self.share.take_large(frame.len()) {
+        if !self.flow.take_large(frame.len()) {
             return self.close(CloseReason::LargeRequest(frame.len()));
         }
         let received =
-            Received { at: now.mono, bytes: frame.len(), large: self.share.large_bytes(frame.len()) };
+            Received { at: now.mono, bytes: frame.len(), large: self.flow.large_bytes(frame.len()) };
         if !suffices(&self.ids, &self.config.rules)
             && ![OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op)
         {
@@ -134,10 +136,14 @@ impl ClientConn {
                 self.on_write(received, xid, OpCode::CloseSession, body);
             }
             Kind::Read(code) => self.on_read(received, xid, code, Ok(body)),
+            Kind::Ping if self.ping_overtakes(now) => {
+                self.xids.answer_last_first();
+                self.ping(now, now.mono);
+            }
             Kind::Ping => self.fifo.push_local(received, Step::Ping),
             Kind::Auth => self.on_auth(received, xid, body),
             Kind::Sasl => self.on_sasl(received, xid, body),
-            Kind::ResumeWatches if self.mobility == Mobility::Movable => {
+            Kind::ResumeWatches if self.mobility != Mobility::Fixed => {
                 self.fifo.push_local(received, Step::ResumeWatches { xid, body });
             }
             // As upstream, close the connection without an answer.
@@ -151,6 +157,26 @@ impl ClientConn {
                 );
             }
         }
+    }
+
+    /// A client gives up a server that answers nothing for two thirds of its timeout. So a ping does not wait behind a request that
+    /// is already late. A standalone server has no lease, which would show that it can still answer that request.
+    fn ping_overtakes(&self, now: Now) -> bool {
+        let is_late = |since| now.mono.ms_since(since) >= self.longest_wait_ms() / 2;
+        self.config.timing.is_some()
+            && self.fifo.oldest().is_some_and(is_late)
+            && self.flow.answers_pings(&self.fifo)
+            && !self.output_full()
+    }
+
+    /// Ends the session, and then the connection. Otherwise the client would renew the session with each attempt, and keep its locks.
+    pub(super) fn refuse_session(&mut self, reason: CloseReason) {
+        if self.session().is_none() {
+            return self.close(reason);
+        }
+        (self.refusal, self.input_ended) = (Some(Box::new(reason)), true);
+        let received = Received { at: self.last_heard, bytes: 0, large: 0 };
+        self.on_write(received, REFUSAL_XID, OpCode::CloseSession, Bytes::new());
     }
 
     fn on_read(&mut self, received: Received, xid: i32, op: OpCode, body: Result<Bytes, ErrorCode>) {
@@ -178,7 +204,7 @@ impl ClientConn {
         let (session, body, auth) = (self.session, detached(body), self.ids.clone());
         received.bytes += auth.iter().map(Id::text_len).sum::<usize>();
         let request = ClientRequest { session, xid, op: op as i32, body, auth, reads: Vec::new() };
-        let at_once = !self.fifo.holds() && self.share.take_place();
+        let at_once = !self.fifo.holds() && self.flow.take_place();
         if let Some(request) = self.fifo.push_write(received, request, at_once) {
             self.commands.push(ClientCommand::Request(request));
         }
@@ -205,7 +231,7 @@ impl ClientConn {
             self.stats.asked_for_ensemble(&auth, &self.config.rules, proved.is_ok());
         }
         match proved.and_then(|ids| self.add_ids(ids)) {
-            Ok(()) if self.closing().is_some() => {}
+            Ok(()) if self.closing().is_some() || self.refusal.is_some() => {}
             Ok(()) => self.answer(received, ready(xid, op, 0, ErrorCode::Ok)),
             Err(Refusal::Failed) => {
                 self.input_ended = true;

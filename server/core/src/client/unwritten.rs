@@ -6,7 +6,7 @@ use zk_jute::Zxid;
 use zk_jute::request::WatcherEvent;
 
 use crate::Shared;
-use crate::backlog::{Backlog, Charge};
+use crate::backlog::{Backlog, Charge, Reservation};
 use crate::time::Instant;
 use crate::tree::{Answer, Pieces};
 use crate::watch::Burst;
@@ -49,7 +49,11 @@ pub(super) struct Unwritten {
     pub body: Option<Pieces>,
     /// When the connection has to look at the backlog again.
     pub look_at: Option<Instant>,
+    /// For the present answer.
+    pub reserved: Option<Reservation>,
     counted: Option<Count>,
+    /// The bytes that the socket had taken at the last look, and the first look that found so many.
+    taken: (u64, Instant),
     charge: Charge,
 }
 
@@ -60,7 +64,9 @@ impl Unwritten {
             reply: None,
             body: None,
             look_at: None,
+            reserved: None,
             counted: None,
+            taken: (0, Instant(0)),
             charge: Charge::on(backlog),
         }
     }
@@ -69,10 +75,22 @@ impl Unwritten {
         self.burst.is_some() || self.reply.is_some() || self.body.is_some()
     }
 
+    pub(super) const fn has_reserved(&self) -> bool {
+        self.reserved.is_some()
+    }
+
     pub(super) fn clear(&mut self) {
         (self.burst, self.reply, self.body, self.look_at) = (None, None, None, None);
-        self.counted = None;
+        (self.counted, self.reserved) = (None, None);
         self.charge.set(0);
+    }
+
+    /// Since when the socket has taken no more than `taken` bytes. The time before an answer was ready is no stall of its client.
+    pub(super) const fn stalled_since(&mut self, taken: u64, now: Instant) -> Instant {
+        if self.taken.0 != taken {
+            self.taken = (taken, now);
+        }
+        self.taken.1
     }
 
     /// Something waits. If it still does a little later, it is counted.
@@ -80,7 +98,7 @@ impl Unwritten {
         self.look_at.get_or_insert(now.plus_ms(LOOK_EVERY_MS));
     }
 
-    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes.
+    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes. Reserved bytes do not count.
     pub(super) fn count(&mut self, shared: &Shared, now: Instant) -> usize {
         let waiting = self.reply.as_ref().and_then(|reply| match &reply.result {
             Ok(Answer::InPieces(pieces)) => Some(pieces),
@@ -96,6 +114,7 @@ impl Unwritten {
             Count { at: now, outdated, bytes: pieces.bytes_beside(&tree) }
         });
         let bytes = self.counted.insert(count).bytes;
+        let bytes = bytes - self.reserved.as_mut().map_or(0, |reserved| reserved.shrink_to(bytes));
         self.charge.set(bytes);
         self.count_later(now);
         bytes

@@ -25,6 +25,11 @@ impl OpenXids {
         Ok(RequestHeader { xid: i32::try_from(xid).unwrap_or(xid as i32 & i32::MAX), op })
     }
 
+    /// The next reply is that of the last request.
+    pub(super) fn answer_last_first(&mut self) {
+        self.open.rotate_right(self.open.len().min(1));
+    }
+
     /// Begins the header of the next reply, and returns the xid for the rest of it.
     pub(super) fn begin_reply(&mut self, xid: i32, w: &mut Writer<'_>) -> i32 {
         self.width.begin_header(self.open.pop_front().unwrap_or(xid.into()), w)

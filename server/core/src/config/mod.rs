@@ -190,8 +190,8 @@ pub struct Rules {
     pub digest_enabled: bool,
     /// `zookeeper.closeSessionTxn.enabled`.
     pub close_session_txn: bool,
-    /// Ephemeral nodes that one transaction deletes when a session ends; at least 1.
-    pub close_piece_nodes: usize,
+    /// The nodes after which the core ends a piece of long work, such as the close of a session; at least 1.
+    pub step_nodes: usize,
     /// `DigestAuthenticationProvider.digestAlg`; `None` if `DigestAuthenticationProvider.enabled=false`.
     pub digest_algorithm: Option<DigestAlgorithm>,
     /// `zookeeper.DigestAuthenticationProvider.superDigest`, as `user:base64`.
@@ -242,7 +242,7 @@ impl Default for Rules {
             audit: false,
             digest_enabled: true,
             close_session_txn: true,
-            close_piece_nodes: 1_000,
+            step_nodes: 1_000,
             digest_algorithm: Some(DigestAlgorithm::default()),
             super_digest: None,
             x509: false,

@@ -31,7 +31,7 @@ impl Timing {
         3 * self.heartbeat_ms
     }
 
-    /// How long a member without a leader keeps its connections: 2,000.
+    /// How long a member without a leader lets handshakes and proxies wait: 2,000.
     pub const fn hold_ms(self) -> u64 {
         self.silence_ms.saturating_mul(8) / 5
     }

@@ -5,10 +5,14 @@ use crate::input::{ClientCommand, ConnId};
 use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
 
+/// A `multi` can change a node with about so many bytes.
+const BYTES_OF_A_NODE: usize = 32;
+
 impl Peer {
     pub(super) fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
         let waits = self.defers() || !self.base.clients.deferred.is_empty();
         match command {
+            ClientCommand::Movable => _ = self.base.clients.movable.insert(conn),
             // The end of the hold renews all sessions.
             ClientCommand::Touch { .. } if self.base.clients.hold.is_some() => {}
             ClientCommand::Touch { .. } => self.take_command(parts, conn, command),
@@ -17,18 +21,24 @@ impl Peer {
         }
     }
 
-    /// Runs after each input. Ends a hold that has lasted too long, and hands deferred commands to a role with room for them.
+    /// Runs after each input. Hands deferred commands to a role with room for them, as far as one step may.
     pub(super) fn take_deferred(&mut self, parts: &mut CtxParts<'_>) {
-        if self.base.clients.hold.as_ref().is_some_and(|hold| hold.until <= parts.now.mono) {
-            parts.ctx(&mut self.base).close_clients();
-        }
-        while let Some((_, next)) = self.base.clients.deferred.front()
-            && !self.defers()
-            && (matches!(next, ClientCommand::Touch { .. }) || self.accepted_inputs().requests)
+        parts.ctx(&mut self.base).watch_hold();
+        let mut left = self.base.config.rules.step_nodes;
+        while left > 0
+            && self.has_deferred_due()
             && let Some((conn, command)) = self.base.clients.deferred.pop_front()
         {
+            let bytes = if let ClientCommand::Request(request) = &command { request.body.len() } else { 0 };
+            left = left.saturating_sub(1 + bytes / BYTES_OF_A_NODE);
             self.take_command(parts, conn, command);
         }
+    }
+
+    pub(super) fn has_deferred_due(&self) -> bool {
+        self.base.clients.deferred.front().is_some_and(|(_, next)| {
+            !self.defers() && (matches!(next, ClientCommand::Touch { .. }) || self.accepted_inputs().requests)
+        })
     }
 
     /// True between two leaders, and while a role finishes its open requests before it ends.

@@ -27,6 +27,7 @@ mod slow_disk;
 mod unusable;
 mod votes;
 mod waiting;
+mod watch_guard;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use pending_act::PendingAct;
 use read_only::ReadOnlyService;
 use refill::Refilling;
 use waiting::WaitingLinks;
+use watch_guard::WatchGuard;
 use zk_jute::ServerId;
 use zk_jute::damage::{Claim, Promised};
 use zk_jute::election::Notification;
@@ -147,6 +149,7 @@ pub struct Peer {
     /// The operator's request that has no answer yet.
     acting: Option<PendingAct>,
     handover_pause: HandoverPause,
+    watch_guard: WatchGuard,
     /// Disk failures since the last time a role served; doubles the rest.
     disk_failures: u32,
     /// Attempts to learn since the last one that led to service; lengthens the pause before the next.
@@ -174,6 +177,7 @@ impl Peer {
             drain: None,
             acting: None,
             handover_pause: HandoverPause::default(),
+            watch_guard: WatchGuard::default(),
             disk_failures: 0,
             failed_attempts: 0,
             learn_attempts: 0,
@@ -190,6 +194,7 @@ impl Peer {
         if matches!(self.role, RoleState::Halted) {
             return;
         }
+        self.base.step_left = self.base.config.rules.step_nodes;
         match input {
             Input::Persisted { io, result } => self.persisted(parts, io, result),
             Input::SnapshotDone { zxid, result } => self.snapshot_done(parts, zxid, result),
@@ -200,9 +205,14 @@ impl Peer {
             Input::Drain => self.begin_drain(parts),
             Input::Act { id, act } => self.act(parts, id, act),
             Input::Room(room) => self.room_changed(parts, room),
-            Input::Resident(bytes) => self.base.resident_measured(bytes),
+            Input::Resident(bytes) => {
+                self.base.resident_measured(bytes);
+                self.watch_guard.look(&mut parts.ctx(&mut self.base));
+            }
+            Input::Resized(budget) => self.base.resize(*budget),
             Input::Space(space) => self.space_measured(parts, &space),
         }
+        self.apply_rest(parts);
         self.leave_if_in_doubt(parts);
         self.take_deferred(parts);
         self.tick(parts);
@@ -211,6 +221,25 @@ impl Peer {
         self.leave_if_answered(parts);
         self.release_appends(parts);
         self.audit_role(parts);
+    }
+
+    /// True if an earlier step has left transactions for the next ones.
+    fn has_rest(&self) -> bool {
+        self.base.journal.has_applicable() && self.serves() == Some(true)
+    }
+
+    fn apply_rest(&mut self, parts: &mut CtxParts<'_>) {
+        if self.base.step_left == 0 || !self.has_rest() {
+            return;
+        }
+        let (mut ctx, mut flow) = (parts.ctx(&mut self.base), Ok(()));
+        match &mut self.role {
+            RoleState::Leading(leader) => flow = leader.commit(&mut ctx),
+            RoleState::Learning(learner) => learner.apply(&mut ctx),
+            RoleState::Standalone(standalone) => standalone.durable(&mut ctx),
+            _ => {}
+        }
+        self.conclude(parts, flow);
     }
 
     /// Which kinds of input the member accepts now. The others have to wait at the adapter, each kind in its order.
@@ -245,8 +274,11 @@ impl Peer {
 
     /// When [`Input::Tick`] is wanted next.
     pub fn next_deadline(&self) -> Option<Instant> {
+        if self.has_rest() || self.has_deferred_due() {
+            return Some(self.base.clock.real_now());
+        }
         let audit = self.base.trail.as_ref().and_then(Trail::deadline);
-        let hold = self.base.clients.hold.as_ref().map(|hold| hold.until);
+        let hold = self.base.clients.hold.as_ref().map(|hold| hold.long_at.unwrap_or(hold.until));
         let answers = self.drain.as_ref().and_then(|drain| drain.answers_until);
         [
             self.role_deadline(),

@@ -95,7 +95,7 @@ impl Peer {
         }
         if mutant!("apply_tail_at_load") && self.base.config.membership.is_some() {
             self.base.journal.commit_to(self.base.journal.durable());
-            parts.ctx(&mut self.base).apply_committed();
+            parts.ctx(&mut self.base).apply_all();
         }
         self.begin(parts);
     }

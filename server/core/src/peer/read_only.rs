@@ -57,7 +57,7 @@ impl ReadOnlyService {
                 // The connection refuses all other writes itself.
                 Clients::tell(conn, ClientMessage::Close, ctx.out);
             }
-            ClientCommand::Touch { .. } => {}
+            ClientCommand::Touch { .. } | ClientCommand::Movable => {}
             ClientCommand::Disconnected => ctx.base.clients.disconnected(conn),
         }
     }

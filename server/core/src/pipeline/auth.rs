@@ -100,7 +100,7 @@ pub fn host_address(address: IpAddr) -> String {
 ///
 /// # Errors
 /// [`ErrorCode::InvalidAcl`] if the list is null or empty, an entry's scheme or id is not valid, or `auth` is used without
-/// any authenticated identity.
+/// any authenticated identity. [`ErrorCode::MarshallingError`] if no transaction can hold the result.
 pub fn fixup_acl(auth: &[Id], acl: Option<&[Acl]>, rules: &Rules) -> Result<Vec<Acl>, ErrorCode> {
     let mut unique: SmallVec<[&Acl; 4]> = acl.unwrap_or_default().iter().collect();
     if unique.len() > 1 {
@@ -116,6 +116,10 @@ pub fn fixup_acl(auth: &[Id], acl: Option<&[Acl]>, rules: &Rules) -> Result<Vec<
             "auth" => expand_auth(entry.perms, auth, rules, &mut fixed)?,
             _ if is_valid(&entry.id, rules) => fixed.push(entry.clone()),
             _ => return Err(ErrorCode::InvalidAcl),
+        }
+        // Each `auth` entry can become 256, and each of those takes at least 12 bytes.
+        if fixed.len() * 12 > 2 * rules.max_buffer.max(1024) {
+            return Err(ErrorCode::MarshallingError);
         }
     }
     Ok(fixed)

@@ -4,7 +4,7 @@
 //!
 //! A candidate is only proposed: [`super::Prep`] looks again, because its node may have changed since.
 
-use std::collections::VecDeque;
+use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,6 +35,18 @@ pub struct ContainerManager {
     ttls: VecDeque<Arc<str>>,
     /// Whether TTL nodes get the larger half of the next batch. A batch may have only one place.
     ttls_favoured: bool,
+    /// Nodes that one call looks at.
+    step_nodes: usize,
+    check: Check,
+}
+
+/// How far the present look through the nodes has come. It takes the containers first.
+#[derive(Debug, Default)]
+struct Check {
+    at_ttls: bool,
+    after: Arc<str>,
+    /// The nodes of this kind that go first, with their turns.
+    due: BinaryHeap<(i64, Arc<str>)>,
 }
 
 impl ContainerManager {
@@ -53,6 +65,8 @@ impl ContainerManager {
             containers: VecDeque::new(),
             ttls: VecDeque::new(),
             ttls_favoured: false,
+            step_nodes: rules.step_nodes,
+            check: Check::default(),
         }
     }
 
@@ -63,10 +77,8 @@ impl ContainerManager {
 
     /// Paths to delete now, each through a [`delete_request`].
     pub fn due(&mut self, tree: &DataTree, now: Now) -> Vec<Arc<str>> {
-        if now.mono >= self.next_check {
+        if now.mono >= self.next_check && self.check_on(tree, now.wall_ms) {
             self.next_check = now.mono.plus_ms(self.check_ms);
-            self.containers = self.find_candidates(tree, tree.containers(), now.wall_ms);
-            self.ttls = self.find_candidates(tree, tree.ttls(), now.wall_ms);
         }
         if self.is_idle() || now.mono < self.next_batch {
             return Vec::new();
@@ -83,19 +95,26 @@ impl ContainerManager {
         self.containers.is_empty() && self.ttls.is_empty()
     }
 
-    fn find_candidates<'a>(
-        &self,
-        tree: &DataTree,
-        paths: impl Iterator<Item = &'a Arc<str>>,
-        wall_ms: i64,
-    ) -> VecDeque<Arc<str>> {
+    /// Looks at the next nodes. True if the check is complete.
+    fn check_on(&mut self, tree: &DataTree, wall_ms: i64) -> bool {
         let rounds = usize::try_from(self.check_ms / self.batch_ms).unwrap_or(usize::MAX).max(1);
-        let mut due: Vec<_> =
-            paths.filter_map(|path| Some((self.turn_of(tree.node(path)?, wall_ms)?, path))).collect();
-        if due.len() > self.batch / 2 {
-            due.sort_by_key(|(turn, _)| *turn);
+        let Check { at_ttls, after, mut due } = std::mem::take(&mut self.check);
+        for (seen, path) in (1..).zip(tree.expiring_after(at_ttls, &after)) {
+            due.extend(
+                tree.node(path).and_then(|node| self.turn_of(node, wall_ms)).map(|turn| (turn, path.clone())),
+            );
+            if due.len() > rounds.saturating_mul(self.batch) {
+                due.pop();
+            }
+            if seen == self.step_nodes {
+                self.check = Check { at_ttls, after: path.clone(), due };
+                return false;
+            }
         }
-        due.into_iter().take(rounds.saturating_mul(self.batch)).map(|(_, path)| Arc::clone(path)).collect()
+        let found = due.into_sorted_vec().into_iter().map(|(_, path)| path).collect();
+        *(if at_ttls { &mut self.ttls } else { &mut self.containers }) = found;
+        self.check.at_ttls = !at_ttls;
+        at_ttls || self.check_on(tree, wall_ms)
     }
 
     /// If the node is due, its place among the nodes of its kind: the zxid that emptied a container, or the end of a TTL.

@@ -40,6 +40,7 @@ struct Entry {
     /// Nodes that use it.
     uses: u64,
     checksum: u64,
+    footprint: usize,
 }
 
 /// The table. Cloned in O(1).
@@ -62,11 +63,12 @@ impl AclTable {
             return id;
         }
         let id = self.next_id();
-        self.footprint += acl_footprint(acl);
+        let footprint = acl_footprint(acl);
+        self.footprint += footprint;
         let acl: Arc<[Acl]> = acl.into();
         self.by_acl.insert(acl.clone(), id);
         let checksum = acl_checksum(&acl);
-        self.by_id.insert(id, Entry { acl, uses: 1, checksum });
+        self.by_id.insert(id, Entry { acl, uses: 1, checksum, footprint });
         id
     }
 
@@ -108,6 +110,10 @@ impl AclTable {
 
     pub(super) const fn footprint(&self) -> usize {
         self.footprint
+    }
+
+    pub(super) fn footprint_of(&self, id: AclId) -> usize {
+        if id == AclId::OPEN { 0 } else { self.by_id.get(&id).map_or(0, |entry| entry.footprint) }
     }
 
     /// 0 for the open list.

@@ -46,6 +46,16 @@ impl DataTree {
     /// # Panics
     /// If the transaction is not newer than the last one.
     pub fn apply(&mut self, logged: &LoggedTxn, watches: &mut WatchManager) -> Applied {
+        self.apply_with(logged, watches, &mut || {})
+    }
+
+    /// As [`Self::apply`]. It calls `working` for each node of a transaction with several.
+    pub(crate) fn apply_with(
+        &mut self,
+        logged: &LoggedTxn,
+        watches: &mut WatchManager,
+        working: &mut dyn FnMut(),
+    ) -> Applied {
         let zxid = logged.header.zxid;
         assert!(
             zxid > self.last_processed,
@@ -57,7 +67,7 @@ impl DataTree {
         let (err, response) = match &logged.txn {
             Txn::Multi(entries) => {
                 self.note_piece(logged);
-                (0, self.apply_multi(&logged.header, entries, watches, &mut events))
+                (0, self.apply_multi(&logged.header, entries, watches, &mut events, working))
             }
             Txn::CreateSession { timeout_ms } => {
                 let id = SessionId(logged.header.client_id);
@@ -67,7 +77,8 @@ impl DataTree {
             }
             Txn::CloseSession { paths } => {
                 let id = SessionId(logged.header.client_id);
-                self.close_session(id, zxid, paths.as_deref().unwrap_or_default(), watches, &mut events);
+                let outcome = Outcome { zxid: zxid.0, time: 0, watches, events: &mut events };
+                self.close_session(id, paths.as_deref().unwrap_or_default(), outcome, working);
                 session = Some(SessionChange::Closed { session: id });
                 (0, Response::Empty)
             }
@@ -218,10 +229,11 @@ impl DataTree {
         entries: &[(i32, Txn)],
         watches: &mut WatchManager,
         events: &mut Events,
+        working: &mut dyn FnMut(),
     ) -> Response {
         let failed = entries.iter().any(|(_, txn)| matches!(txn, Txn::Error { .. }));
         let mut behind = false;
-        let results = entries.iter().map(|(op, txn)| match txn {
+        let results = entries.iter().inspect(|_| working()).map(|(op, txn)| match txn {
             Txn::Error { err } => {
                 behind = true;
                 MultiResult::Error(*err)
@@ -254,7 +266,8 @@ impl DataTree {
         self.advance_to(zxid);
         let owners = self.ephemerals.keys().chain(self.sessions.keys());
         for session in owners.copied().collect::<Vec<_>>() {
-            self.close_session(session, zxid, &[], &mut WatchManager::default(), &mut Events::default());
+            let (watches, events) = (&mut WatchManager::default(), &mut Events::default());
+            self.close_session(session, &[], Outcome { zxid: zxid.0, time: 0, watches, events }, &mut || {});
         }
     }
 
@@ -262,19 +275,19 @@ impl DataTree {
     fn close_session(
         &mut self,
         session: SessionId,
-        zxid: Zxid,
         listed: &[Arc<str>],
-        watches: &mut WatchManager,
-        events: &mut Events,
+        mut outcome: Outcome<'_>,
+        working: &mut dyn FnMut(),
     ) {
         self.remove_session(session);
         let owned = self.ephemerals.remove(&session).unwrap_or_default();
-        let mut outcome = Outcome { zxid: zxid.0, time: 0, watches, events };
         for path in listed {
+            working();
             // A node that is already gone was deleted by an earlier transaction of the same batch: nothing to do.
             let _ = self.delete(path, &mut outcome);
         }
         for path in owned.iter() {
+            working();
             if self.node(path).is_some() {
                 let _ = self.delete(path, &mut outcome);
             }

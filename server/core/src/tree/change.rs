@@ -112,7 +112,8 @@ impl DataTree {
         outcome: &mut Outcome<'_>,
     ) {
         let (zxid, list) = (Zxid(outcome.zxid), |acl| SharedAcl::of(self.acls.get(acl)));
-        let change = Change { zxid, kind, acl: list(acl), parent_acl: parent_acl.map(list) };
+        let acl_bytes = self.acls.footprint_of(acl) + parent_acl.map_or(0, |acl| self.acls.footprint_of(acl));
+        let change = Change { zxid, kind, acl: list(acl), parent_acl: parent_acl.map(list), acl_bytes };
         outcome.watches.changed(change, path, outcome.events);
     }
 

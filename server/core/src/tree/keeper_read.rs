@@ -29,7 +29,7 @@ const VISITS: usize = 1 << 20;
 /// ClickHouse reads all keys of an insert at once, and that has nearly so many rows.
 const PARTS_MAX: usize = 1 << 20;
 /// Watches of one request. The core waits while they are set.
-const WATCHES_MAX: usize = 1 << 16;
+pub(super) const WATCHES_MAX: usize = 1 << 16;
 /// The parts of a `multiRead` that are read only once.
 const KEPT_PARTS: usize = 256;
 

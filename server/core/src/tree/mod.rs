@@ -29,9 +29,13 @@ mod plain_read;
 mod quota;
 mod quota_roots;
 mod read;
+mod read_context;
+mod read_memory;
+mod set_watches;
 mod walk;
 
 use std::fmt;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::shared_ptr::DefaultSharedPtr;
@@ -67,7 +71,9 @@ pub use node::Node;
 pub(crate) use plain_read::PlainRead;
 pub use quota::{QuotaError, StatsTrack};
 pub(crate) use quota_roots::QuotaRoots;
-pub use read::{ReadContext, ReadReply, has_large_answer, process_read};
+pub use read::{has_large_answer, process_read};
+pub use read_context::{ReadContext, ReadReply};
+pub(crate) use read_memory::memory_for_read;
 
 /// Where the configuration is published (upstream `ZooDefs.CONFIG_NODE`).
 pub const CONFIG_NODE: &str = "/zookeeper/config";
@@ -276,6 +282,16 @@ impl DataTree {
     /// Paths of the nodes with a time to live, in order.
     pub fn ttls(&self) -> impl Iterator<Item = &Arc<str>> + '_ {
         self.ttls.iter()
+    }
+
+    /// The paths after `after` of the containers or, with `ttls`, of the nodes with a time to live.
+    pub(crate) fn expiring_after(
+        &self,
+        ttls: bool,
+        after: &Arc<str>,
+    ) -> impl Iterator<Item = &Arc<str>> + '_ {
+        let paths = if ttls { &self.ttls } else { &self.containers };
+        paths.range((Bound::Excluded(Arc::clone(after)), Bound::Unbounded))
     }
 
     /// How many nodes were loaded with an ACL that their image did not contain (ZOOKEEPER-4689). They are closed to all

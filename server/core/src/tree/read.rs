@@ -6,48 +6,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::MutexGuard;
+use zk_jute::ErrorCode;
 use zk_jute::consts::perms;
 use zk_jute::keeper::KeeperRequest;
 use zk_jute::records::{Acl, Id};
-use zk_jute::request::{ClientInfo, Request, Response, WatcherEvent};
-use zk_jute::{ErrorCode, SessionId, Zxid};
+use zk_jute::request::{ClientInfo, Request, Response};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
 use super::footprint::acl_footprint;
 use super::node::Place;
+use super::read_context::{ReadContext, ReadReply};
+use super::set_watches::set_watches;
 use super::{CONFIG_NODE, DataTree, Node};
 use crate::Shared;
-use crate::config::Rules;
-use crate::input::ConnId;
-use crate::watch::{EventKind, WatchManager, WatchMode, WatchSet, WatcherType};
+use crate::watch::{WatchManager, WatchMode, WatchSet, WatcherType};
 use crate::znode::{check_acl, masked_acl};
 
 /// Bytes of data and names that a `multiRead` may bring, unless `jute.maxbuffer` is larger. Clients read packets of 1 MiB
 /// unless they are told otherwise.
 pub(super) const MULTI_READ_MAX: usize = 16 << 20;
-
-/// The client that reads.
-#[derive(Clone, Copy, Debug)]
-pub struct ReadContext<'a> {
-    pub conn: ConnId,
-    pub session: SessionId,
-    /// Identities of the connection at this moment. A read that sets a watch also makes them the ones that filter its
-    /// events; tell [`crate::watch::WatchManager::set_auth`] when they change later.
-    pub ids: &'a [Id],
-    pub rules: &'a Rules,
-    /// False for a client that has to keep its connect string.
-    pub sees_client_addresses: bool,
-}
-
-/// The answer to a read.
-#[derive(Debug)]
-pub struct ReadReply {
-    /// For the reply's header: what the tree had processed at that moment.
-    pub zxid: Zxid,
-    pub result: Result<Answer, ErrorCode>,
-    /// `setWatches` only: events that the client missed. They go out before the reply, with zxid -1 in their header.
-    pub events: Vec<WatcherEvent>,
-}
 
 /// True if the answer to `request` may hold much memory while its client is slow.
 pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
@@ -78,12 +55,14 @@ fn without_client_addresses(config: Node<'_>) -> Response {
 ///
 /// [`ErrorCode::Unimplemented`] if `request` is no read: those go to the core.
 pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request) -> ReadReply {
-    let mut events = Vec::new();
-    let mut read = |tree: &DataTree| {
-        let found = Reader { tree, shared, context }.answer(request, &mut events);
-        (tree.last_processed(), found)
-    };
+    let read = |tree: &DataTree| (tree.last_processed(), Reader { tree, shared, context }.answer(request));
     let (zxid, result) = match request {
+        Request::SetWatches { .. } | Request::SetWatches2 { .. } => {
+            let is_hidden = |tree: &DataTree, path: &str| {
+                matches!(Reader { tree, shared, context }.readable(path, perms::READ), Err(ErrorCode::NoAuth))
+            };
+            return set_watches(shared, context, request, is_hidden);
+        }
         // These may visit millions of nodes, and set no watches, so they read a clone of the tree.
         Request::GetAllChildrenNumber { .. } | Request::GetEphemerals { .. } | Request::MultiRead(_) => {
             let image = shared.tree.read().clone();
@@ -91,7 +70,7 @@ pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request
         }
         _ => read(&shared.tree.read()),
     };
-    ReadReply { zxid, result, events }
+    ReadReply { zxid, result, events: Vec::new() }
 }
 
 fn in_pieces(entry: Entry) -> Answer {
@@ -105,17 +84,17 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn answer(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Answer, ErrorCode> {
+    fn answer(&self, request: &Request) -> Result<Answer, ErrorCode> {
         match request {
             Request::GetData { path, watch } => self.get_data(path, *watch),
             Request::GetChildren { path, watch } => self.children(path, *watch, false).map(in_pieces),
             Request::GetChildren2 { path, watch } => self.children(path, *watch, true).map(in_pieces),
             Request::MultiRead(entries) => self.multi_read(entries).map(Answer::InPieces),
-            _ => self.respond(request, events).map(Answer::Whole),
+            _ => self.respond(request).map(Answer::Whole),
         }
     }
 
-    fn respond(&self, request: &Request, events: &mut Vec<WatcherEvent>) -> Result<Response, ErrorCode> {
+    fn respond(&self, request: &Request) -> Result<Response, ErrorCode> {
         match request {
             Request::Exists { path, watch } => self.exists(path, *watch),
             Request::GetAcl { path } => self.get_acl(path),
@@ -124,21 +103,14 @@ impl Reader<'_> {
                 Ok(Response::Number(i32::try_from(self.tree.descendants(path)).unwrap_or(i32::MAX)))
             }
             Request::GetEphemerals { prefix } => Ok(Response::Ephemerals(self.ephemerals(prefix))),
-            Request::SetWatches { relative_zxid, data, exist, child } => {
-                self.set_watches(*relative_zxid, data, exist, child, (&[], &[]), events)?;
-                Ok(Response::Empty)
-            }
-            Request::SetWatches2 { relative_zxid, data, exist, child, persistent, persistent_recursive } => {
-                let modes = (persistent.as_slice(), persistent_recursive.as_slice());
-                self.set_watches(*relative_zxid, data, exist, child, modes, events)?;
-                Ok(Response::Empty)
-            }
             Request::AddWatch { path, mode } => self.add_watch(path, *mode),
             Request::CheckWatches { path, kind } => self.check_watches(path, *kind),
             Request::RemoveWatches { path, kind } => self.remove_watches(path, *kind),
             Request::WhoAmI => Ok(Response::WhoAmI(self.context.ids.iter().map(client_info).collect())),
             Request::Ping => Ok(Response::Empty),
             Request::GetData { .. }
+            | Request::SetWatches { .. }
+            | Request::SetWatches2 { .. }
             | Request::MultiRead(_)
             | Request::GetChildren { .. }
             | Request::GetChildren2 { .. }
@@ -236,69 +208,18 @@ impl Reader<'_> {
     pub(super) fn watch_if(&self, watch: bool, set: WatchSet, path: &Arc<str>) -> Result<(), ErrorCode> {
         if watch {
             let kind = if set == WatchSet::Data { WatcherType::Data } else { WatcherType::Children };
-            self.watches(Some((path, kind)))?.add(set, path, self.context.conn, WatchMode::Standard);
+            self.watches(path, kind)?.add(set, path, self.context.conn, WatchMode::Standard);
         }
         Ok(())
     }
 
-    /// The watches, if this connection may add `one` to them, or else those of its earlier connection.
-    fn watches(&self, one: Option<(&str, WatcherType)>) -> Result<MutexGuard<'_, WatchManager>, ErrorCode> {
+    /// The watches, if this connection may add one to them.
+    fn watches(&self, path: &str, kind: WatcherType) -> Result<MutexGuard<'_, WatchManager>, ErrorCode> {
         let ReadContext { conn, session, ids, .. } = self.context;
         let mut watches = self.shared.watches.lock();
-        match one {
-            Some((path, kind)) => watches.admit_one(conn, |watches| watches.contains(path, conn, kind))?,
-            None => watches.admit_again(conn)?,
-        }
+        watches.admit_one(conn, |watches| watches.contains(path, conn, kind))?;
         watches.note_reader(conn, session, ids);
         Ok(watches)
-    }
-
-    /// A client that reconnected tells what it watches and what it saw last: what changed since is an event at once,
-    /// everything else is watched again. An event about a node that the client may not read is left out, as it is when a watch fires.
-    fn set_watches(
-        &self,
-        since: i64,
-        data: &[Arc<str>],
-        exist: &[Arc<str>],
-        child: &[Arc<str>],
-        (persistent, recursive): (&[Arc<str>], &[Arc<str>]),
-        events: &mut Vec<WatcherEvent>,
-    ) -> Result<(), ErrorCode> {
-        let (conn, mut watches) = (self.context.conn, self.watches(None)?);
-        let mut settle = |missed: Option<EventKind>, set: WatchSet, path: &Arc<str>| match missed {
-            Some(kind) if self.may_hear_of(path) => events.push(kind.event(path)),
-            Some(_) => {}
-            None => watches.add(set, path, conn, WatchMode::Standard),
-        };
-        for path in data {
-            let missed = match self.tree.node(path) {
-                None => Some(EventKind::Deleted),
-                Some(node) => (node.mzxid() > since).then_some(EventKind::DataChanged),
-            };
-            settle(missed, WatchSet::Data, path);
-        }
-        for path in exist {
-            settle(self.tree.node(path).map(|_| EventKind::Created), WatchSet::Data, path);
-        }
-        for path in child {
-            let missed = match self.tree.node(path) {
-                None => Some(EventKind::Deleted),
-                Some(node) => (node.pzxid() > since).then_some(EventKind::ChildrenChanged),
-            };
-            settle(missed, WatchSet::Child, path);
-        }
-        for path in persistent {
-            watches.add_persistent(path, conn, WatchMode::Persistent);
-        }
-        for path in recursive {
-            watches.add_persistent(path, conn, WatchMode::PersistentRecursive);
-        }
-        Ok(())
-    }
-
-    /// Whether the client may read the node. Every client may know that a node was deleted.
-    fn may_hear_of(&self, path: &str) -> bool {
-        !matches!(self.readable(path, perms::READ), Err(ErrorCode::NoAuth))
     }
 
     fn add_watch(&self, path: &Arc<str>, mode: i32) -> Result<Response, ErrorCode> {
@@ -307,7 +228,7 @@ impl Reader<'_> {
             1 => (WatchMode::PersistentRecursive, WatcherType::PersistentRecursive),
             _ => return Err(ErrorCode::MarshallingError),
         };
-        self.watches(Some((path, kind)))?.add_persistent(path, self.context.conn, mode);
+        self.watches(path, kind)?.add_persistent(path, self.context.conn, mode);
         Ok(Response::Error(0))
     }
 

@@ -13,6 +13,7 @@
 mod events;
 mod groups;
 mod moving;
+mod paths;
 mod recent;
 mod report;
 mod table;
@@ -31,13 +32,13 @@ pub use report::{WatchesSummary, by_path, by_session};
 pub use table::WatchMode;
 use table::{Modes, WatchTable};
 use zk_jute::consts::perms;
-use zk_jute::records::{Acl, Id};
-use zk_jute::{ErrorCode, SessionId};
+use zk_jute::records::Id;
+use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use crate::config::Rules;
 use crate::input::ConnId;
-use crate::znode::check_acl;
 use crate::znode::path::parent;
+use crate::znode::{AclVerdicts, SharedAcl, check_acl};
 
 /// One of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,6 +102,8 @@ pub struct WatchManager {
     refused: u64,
     groups: Groups,
     pub(crate) recent: RecentChanges,
+    /// Which connections may read the nodes of this transaction.
+    verdicts: (Zxid, AclVerdicts<ConnId>),
 }
 
 impl WatchManager {
@@ -133,8 +136,13 @@ impl WatchManager {
     /// As [`Self::admit`], for the watches that a session had at another connection. The limit of its application does
     /// not apply, because a client ignores their refusal.
     pub(crate) fn admit_again(&mut self, conn: ConnId) -> Result<(), ErrorCode> {
-        self.groups.forget_count(conn);
+        self.forget_count(conn);
         self.admit(conn)
+    }
+
+    /// `conn` adds watches that the limit of its application does not count one by one.
+    pub(crate) fn forget_count(&mut self, conn: ConnId) {
+        self.groups.forget_count(conn);
     }
 
     /// As [`Self::admit`], for one watch. `has` tells whether the connection has that watch already.
@@ -166,6 +174,14 @@ impl WatchManager {
     /// The same for all connections of an application with limits.
     pub fn count_of_tenant(&self, name: &str) -> usize {
         self.groups.conns(name).map(|conn| self.count_of(conn)).sum()
+    }
+
+    /// The connection with the most watches, its session, and their number.
+    pub(crate) fn heaviest(&self) -> Option<(ConnId, SessionId, usize)> {
+        let conns = self.data.by_conn().keys().chain(self.child.by_conn().keys());
+        let (count, conn) = conns.map(|conn| (self.count_of(*conn), *conn)).max()?;
+        // A connection without a reader is closed, and gives its watches up.
+        Some((conn, self.readers.get(&conn)?.session, count))
     }
 
     /// How many requests got no watch because of the limit.
@@ -254,7 +270,15 @@ impl WatchManager {
         self.recent.push(change, path);
     }
 
-    fn fire(&mut self, Change { kind, acl, parent_acl, .. }: &Change, path: &Arc<str>, events: &mut Events) {
+    fn fire(
+        &mut self,
+        Change { zxid, kind, acl, parent_acl, .. }: &Change,
+        path: &Arc<str>,
+        events: &mut Events,
+    ) {
+        if self.verdicts.0 != *zxid {
+            self.verdicts = (*zxid, AclVerdicts::default());
+        }
         let heard = self.data.trigger(path);
         self.deliver(*kind, path, acl, &heard, &[], events);
         if *kind == EventKind::Deleted {
@@ -267,7 +291,7 @@ impl WatchManager {
         }
     }
 
-    fn children_changed(&mut self, parent: &str, acl: &[Acl], events: &mut Events) {
+    fn children_changed(&mut self, parent: &str, acl: &SharedAcl, events: &mut Events) {
         let heard = self.child.trigger(parent);
         if !heard.is_empty() {
             self.deliver(EventKind::ChildrenChanged, &parent.into(), acl, &heard, &[], events);
@@ -276,21 +300,22 @@ impl WatchManager {
 
     /// `heard` and `told` are in order of connections.
     fn deliver(
-        &self,
+        &mut self,
         kind: EventKind,
         path: &Arc<str>,
-        acl: &[Acl],
+        acl: &SharedAcl,
         heard: &[ConnId],
         told: &[ConnId],
         events: &mut Events,
     ) {
-        let wanted =
-            heard.iter().filter(|conn| told.binary_search(conn).is_err() && self.may_read(**conn, acl));
+        let may_read = |conn: &ConnId| {
+            let ids = self.readers.get(conn).map_or(&[][..], |reader| &reader.ids);
+            check_acl(acl, perms::READ, ids, &self.rules).is_ok()
+        };
+        let verdicts = &mut self.verdicts.1;
+        let wanted = heard
+            .iter()
+            .filter(|conn| told.binary_search(conn).is_err() && verdicts.of(acl, **conn, || may_read(conn)));
         events.fire(|| kind.event(path), wanted.copied());
-    }
-
-    fn may_read(&self, conn: ConnId, acl: &[Acl]) -> bool {
-        let ids = self.readers.get(&conn).map_or(&[][..], |reader| &reader.ids);
-        check_acl(acl, perms::READ, ids, &self.rules).is_ok()
     }
 }

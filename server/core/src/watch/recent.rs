@@ -17,13 +17,13 @@ pub(crate) struct Change {
     pub acl: SharedAcl,
     /// Present if the children of the parent have changed.
     pub parent_acl: Option<SharedAcl>,
+    /// Of both lists, because the tree may give them up.
+    pub acl_bytes: usize,
 }
 
 impl Change {
-    /// The tree may have given up the ACL.
-    fn bytes(&self, path_len: usize) -> usize {
-        let acls = self.acl.bytes() + self.parent_acl.as_ref().map_or(0, SharedAcl::bytes);
-        2 * size_of::<(Self, usize)>() + path_len + acls
+    const fn bytes(&self, path_len: usize) -> usize {
+        2 * size_of::<(Self, usize)>() + path_len + self.acl_bytes
     }
 }
 

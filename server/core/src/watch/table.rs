@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 
+use super::paths::ByPath;
 use crate::input::ConnId;
 use crate::znode::path;
 
@@ -55,7 +56,7 @@ const PAIR_BYTES: usize = 64;
 /// Who watches what. Every entry stands in both maps, and empty entries in neither.
 #[derive(Debug, Default)]
 pub(super) struct WatchTable {
-    by_path: HashMap<Arc<str>, BTreeMap<ConnId, Modes>, FixedState>,
+    by_path: ByPath<BTreeMap<ConnId, Modes>>,
     by_conn: HashMap<ConnId, BTreeSet<Arc<str>>, FixedState>,
     /// Pairs of path and connection.
     total: usize,
@@ -84,14 +85,15 @@ impl WatchTable {
     }
 
     pub(super) fn add(&mut self, path: &Arc<str>, conn: ConnId, mode: WatchMode) {
+        let entry = self.by_path.shard(path).entry(path.clone());
         // The first watch of a path brings the allocation that all the others share.
-        let path = self.by_path.get_key_value(&**path).map_or(path, |(shared, _)| shared).clone();
-        let old = self.by_path.get(&path).and_then(|conns| conns.get(&conn)).copied().unwrap_or(Modes::NONE);
+        let path = entry.key().clone();
+        let conns = entry.or_default();
+        let old = conns.get(&conn).copied().unwrap_or(Modes::NONE);
         let new = old.with(mode);
         if new == old {
             return;
         }
-        let conns = self.by_path.entry(path.clone()).or_default();
         self.path_bytes += if conns.is_empty() { PATH_BYTES + path.len() } else { 0 };
         conns.insert(conn, new);
         if old == Modes::NONE {
@@ -165,14 +167,15 @@ impl WatchTable {
     fn set(&mut self, path: &str, conn: ConnId, old: Modes, new: Modes) {
         let recursive = |modes: Modes| usize::from(modes.has(WatchMode::PersistentRecursive));
         self.recursive = self.recursive + recursive(new) - recursive(old);
-        let Some(conns) = self.by_path.get_mut(path) else { return };
+        let shard = self.by_path.shard(path);
+        let Some(conns) = shard.get_mut(path) else { return };
         if new != Modes::NONE {
             conns.insert(conn, new);
             return;
         }
         self.total -= usize::from(conns.remove(&conn).is_some());
         if conns.is_empty() {
-            self.by_path.remove(path);
+            shard.remove(path);
             self.path_bytes -= PATH_BYTES + path.len();
         }
         if let Some(paths) = self.by_conn.get_mut(&conn) {
@@ -183,7 +186,7 @@ impl WatchTable {
         }
     }
 
-    pub(super) const fn by_path(&self) -> &HashMap<Arc<str>, BTreeMap<ConnId, Modes>, FixedState> {
+    pub(super) const fn by_path(&self) -> &ByPath<BTreeMap<ConnId, Modes>> {
         &self.by_path
     }
 

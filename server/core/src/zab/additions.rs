@@ -33,6 +33,20 @@ pub(super) const IN_DOUBT: Flag = Flag("tree-doubt");
 pub(super) const OUTVOTED: Flag = Flag("outvoted");
 /// NEWLEADER, and each PING of a leader with a [`TreeReport`]: its tree is proven, so a copy of it is a witness.
 pub(super) const PROVEN: Flag = Flag("tree-proven");
+/// FOLLOWERINFO: as a leader, the learner goes on with a session that ends in pieces.
+pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
+/// FOLLOWERINFO: the learner holds connections, which a snapshot would close.
+pub(super) const HOLDS: Flag = Flag("holds");
+/// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
+pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");
+/// UPTODATE, and the first PING of a heartbeat link: the leader's number for the learner's link for data.
+pub(super) const HEARTBEATS: Figure<u64> = Figure::named("heartbeats");
+/// Each later PING of a heartbeat link.
+pub(super) const BESIDE: Flag = Flag("beside");
+/// PING of a leader on a heartbeat link: its lease counts only if the learner has this transaction.
+pub(super) const LEASE_AFTER: Figure<Zxid> = Figure::named("lease-after");
+/// PING of a leader on a heartbeat link: the transaction with the zxid of the packet ends this session.
+pub(super) const EXPIRED: Figure<u64> = Figure::named("expired");
 /// PING, in both directions: the number of the heartbeat.
 pub(super) const ROUND: Figure<usize> = Figure::named("round");
 /// PING of a leader: the start of the learner's leases, in the learner's clock.
@@ -243,6 +257,14 @@ mod tests {
             (
                 TreeReport::add_some(PING, Some(REPORT)),
                 "tree-zxid=7 tree-digest=18446744073709551615 tree-rest=3 tree-doubt=1 tree-trusted=1 tree-copy=1",
+            ),
+            (
+                HEARTBEATS.add(PROPOSED.add(KNOWS_PIECES.add_if(HOLDS.add_if(PING, true), true), Zxid(5)), 6),
+                "holds=1 pieces=1 proposed=5 heartbeats=6",
+            ),
+            (
+                EXPIRED.add(LEASE_AFTER.add(BESIDE.add_if(PING, true), Zxid(7)), 8),
+                "beside=1 lease-after=7 expired=8",
             ),
         ];
         for (packet, expected) in &packets {

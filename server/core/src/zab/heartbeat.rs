@@ -4,9 +4,9 @@
 //! returns that time, set back to the last round that a quorum has answered. So a learner gets the start of its leases in
 //! its own clock, and no two clocks are compared.
 
-use zk_jute::quorum::QuorumPacket;
+use zk_jute::quorum::{PacketType, QuorumPacket};
 
-use super::additions::{CLOCK, CONFIRMED, ROUND, SILENCE, SLOW};
+use super::additions::{BESIDE, CLOCK, CONFIRMED, HEARTBEATS, ROUND, SILENCE, SLOW, WANTS_TO_LEAD};
 use crate::time::Instant;
 
 /// What a learner reads in a PING.
@@ -38,7 +38,28 @@ pub(super) fn of_round(ping: QuorumPacket, round: usize, silence_ms: Option<u64>
     SILENCE.add_some(ROUND.add(ping, round), silence_ms)
 }
 
-/// The PINGs of one learner.
+pub fn opens_heartbeat_link(packet: &QuorumPacket) -> bool {
+    packet.kind == PacketType::Ping && HEARTBEATS.read(packet).is_some()
+}
+
+/// True for the PINGs of an open heartbeat link.
+pub fn is_beside(packet: &QuorumPacket) -> bool {
+    BESIDE.is_set(packet)
+}
+
+/// The packet that shows that the sender of `sent` lives, and says nothing new. It names an old round, so it renews no lease.
+///
+/// A learner without leases gets none, because each of its answers may count for a new round.
+pub fn repeated_ping(sent: &QuorumPacket) -> Option<QuorumPacket> {
+    let repeats = sent.kind == PacketType::Ping
+        && CONFIRMED.read(sent).or_else(|| CLOCK.read(sent)).is_some()
+        && !is_beside(sent)
+        && !WANTS_TO_LEAD.is_set(sent);
+    // A Java leader reads the sessions in the data of each PING.
+    repeats.then(|| QuorumPacket { data: sent.data.as_ref().map(|_| bytes::Bytes::new()), ..sent.clone() })
+}
+
+/// The PINGs of one link of a learner.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// The first and the last round that it was sent.
@@ -56,6 +77,11 @@ pub(super) struct Answers {
 impl Answers {
     pub(super) const fn round(&self) -> usize {
         self.round
+    }
+
+    /// True if the learner has sent an answer after `clock`, by its own clock.
+    pub(super) fn came_after(&self, clock: Instant) -> bool {
+        self.clock.is_some_and(|(last, _)| last > clock)
     }
 
     /// True if the learner has leases, and so is of this release.
@@ -95,7 +121,6 @@ impl Answers {
 #[cfg(test)]
 mod tests {
     use zk_jute::Zxid;
-    use zk_jute::quorum::PacketType;
 
     use super::*;
     use crate::zab::packets::bare;
@@ -118,6 +143,17 @@ mod tests {
         assert_eq!((answers.round(), answers.has_leases()), (8, false), "a Java learner");
         answers.heard(&of_round(PING, 100, None), at(0));
         assert_eq!(answers.round(), 9, "no round counts before it is sent");
+    }
+
+    #[test]
+    fn only_a_ping_of_a_link_with_leases_is_repeated_and_it_renews_no_session() {
+        let ping =
+            QuorumPacket { data: Some("sessions".into()), ..CLOCK.add(of_round(PING, 3, None), at(0)) };
+        assert_eq!(repeated_ping(&ping), Some(QuorumPacket { data: Some("".into()), ..ping.clone() }));
+        for other in [ROUND.add(PING, 1), BESIDE.add_if(ping.clone(), true), WANTS_TO_LEAD.add_if(ping, true)]
+        {
+            assert_eq!(repeated_ping(&other), None);
+        }
     }
 
     #[test]

@@ -104,6 +104,11 @@ impl Journal {
         }
     }
 
+    /// The window has this weight from the next transaction on.
+    pub(crate) const fn resize_window(&mut self, weight: usize) {
+        self.window_max.weight = weight;
+    }
+
     /// Last transaction in the tree.
     pub(crate) const fn applied(&self) -> Zxid {
         self.applied
@@ -304,14 +309,20 @@ impl Journal {
         self.entries.get(at).filter(|txn| txn.header.zxid == zxid)
     }
 
-    /// Transactions that are both committed and durable here, oldest first, to be applied now.
-    pub(crate) fn take_applicable(&mut self) -> Vec<Arc<LoggedTxn>> {
+    /// True if a transaction is both committed and durable here, and not applied.
+    pub(crate) fn has_applicable(&self) -> bool {
         let unlogged =
             crate::mutants::mutant!("commit_unlogged") || crate::mutants::mutant!("no_drain_before_election");
         let limit = if unlogged { self.committed } else { self.committed.min(self.durable) };
+        self.entries.front().is_some_and(|txn| txn.header.zxid <= limit)
+    }
+
+    /// The oldest of those transactions, to be applied now. It takes their work from `left`, until that is 0.
+    pub(crate) fn take_applicable(&mut self, left: &mut usize) -> Vec<Arc<LoggedTxn>> {
         let mut ready = Vec::new();
-        while self.entries.front().is_some_and(|txn| txn.header.zxid <= limit) {
+        while *left > 0 && self.has_applicable() {
             let Some(txn) = self.entries.pop_front() else { break };
+            *left = left.saturating_sub(txn.work());
             self.applied = txn.header.zxid;
             self.entries_size.remove(Size::of(&txn));
             self.window_weight += txn.weight();

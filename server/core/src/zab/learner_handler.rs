@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
-use zk_jute::{Epoch, Reader, ServerId, Zxid};
+use zk_jute::{Epoch, Reader, ServerId, SessionId, Zxid};
 
-use super::additions::{COMPARES, DIVERGED, IN_DOUBT, TreeReport};
+use super::additions::{COMPARES, DIVERGED, HEARTBEATS, IN_DOUBT, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::Answers;
+use super::heartbeat_link::HeartbeatLink;
 use super::packets::{bare, with_data};
 use super::sync_plan::{SyncPlan, plan};
 use crate::effect::{Effect, Observation, Sink, SyncMode};
@@ -64,7 +65,14 @@ pub(crate) struct LearnerHandler {
     pub acked: Zxid,
     /// Last time anything came from it.
     pub last_heard: Instant,
+    /// When this member last left the link unread, because it had no room for input.
+    unread_at: Instant,
     pub(super) answers: Answers,
+    pub(super) beside: Option<HeartbeatLink>,
+    /// See [`super::additions::KNOWS_PIECES`].
+    pub(super) knows_pieces: bool,
+    /// See [`super::additions::HOLDS`].
+    pub(super) holds: bool,
     /// It checks each digest of a DIFF before it logs the transaction.
     pub(super) compares: bool,
     /// The tree of its leader in NEWLEADER.
@@ -77,10 +85,18 @@ pub(crate) struct LearnerHandler {
     large_sync: bool,
     /// When the transfer of a large snapshot to it began.
     transfer: Option<Instant>,
-    /// The oldest proposal that is watched for its acknowledgement, and when it was sent.
-    unacked: Option<(Zxid, Instant)>,
+    /// The oldest proposal that is watched for its acknowledgement.
+    unacked: Option<Watched>,
     /// The proposal to watch next (upstream `SyncLimitCheck`).
-    next_unacked: Option<(Zxid, Instant)>,
+    next_unacked: Option<Watched>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Watched {
+    zxid: Zxid,
+    sent: Instant,
+    /// The learner's time limit counts from here.
+    owed: Instant,
 }
 
 impl LearnerHandler {
@@ -96,7 +112,11 @@ impl LearnerHandler {
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,
             last_heard: now,
+            unread_at: now,
             answers: Answers::default(),
+            beside: None,
+            knows_pieces: false,
+            holds: false,
             compares: false,
             leaders_tree: None,
             own_tree: None,
@@ -155,6 +175,29 @@ impl LearnerHandler {
         self.send(ping, ctx.out);
     }
 
+    /// Invites the learner to open a heartbeat link.
+    pub(super) fn inviting(&self, up_to_date: QuorumPacket) -> QuorumPacket {
+        HEARTBEATS.add_some(up_to_date, Some(self.link.0).filter(|_| !mutant!("leases_wait_behind_data")))
+    }
+
+    pub(super) fn ping_beside(&mut self, ctx: &mut Ctx<'_>, round: usize) {
+        self.beside.iter_mut().for_each(|beside| beside.ping(ctx, round, &self.answers));
+    }
+
+    /// The last round that it has answered on either link.
+    pub(super) fn answered_round(&self) -> usize {
+        self.answers.round().max(self.beside.as_ref().map_or(0, |beside| beside.round(&self.answers)))
+    }
+
+    pub(super) fn announce_expiry(&self, session: SessionId, zxid: Zxid, out: &mut dyn Sink) {
+        self.beside.iter().for_each(|beside| beside.announce_expiry(session, zxid, out));
+    }
+
+    /// Call it when the link for data has ended.
+    pub(super) fn close_beside(&mut self, out: &mut dyn Sink) {
+        self.beside.take().into_iter().for_each(|beside| beside.close(out));
+    }
+
     /// True if its leases are so old that it should not wait for the next heartbeat.
     pub(super) fn awaits_lease(&self, ctx: &Ctx<'_>) -> bool {
         let usual_ms = 2 * ctx.base.config.timing.heartbeat_ms;
@@ -163,8 +206,7 @@ impl LearnerHandler {
 
     /// `None` while an observer lacks an expiry. It gets one only after the commit, and would answer that session.
     fn confirmed(&self, ctx: &Ctx<'_>) -> Option<Instant> {
-        (self.last_queued >= ctx.base.last_expiry.min(ctx.base.journal.appended()))
-            .then(|| ctx.base.shared.confirmed())
+        (self.last_queued >= ctx.base.last_expiry).then(|| ctx.base.shared.confirmed())
     }
 
     /// Queues one transaction, as PROPOSAL or INFORM.
@@ -265,6 +307,7 @@ impl LearnerHandler {
         for txn in history {
             self.queue_txn(PacketType::Proposal, &txn, ctx.out);
             self.send(bare(PacketType::Commit, txn.header.zxid), ctx.out);
+            ctx.out.working();
         }
         self.acked = committed;
         self.state = HandlerState::Syncing;
@@ -282,7 +325,7 @@ impl LearnerHandler {
         if ctx.base.overfills_a_learner(self.last_logged, committed) {
             return SyncPlan::Snap;
         }
-        plan(&ctx.base.journal, self.last_logged, committed)
+        plan(&ctx.base.journal, self.last_logged, committed, self.holds)
     }
 
     /// True if the transactions that it lacks are not in memory, but may be in the logs.
@@ -330,23 +373,40 @@ impl LearnerHandler {
     /// True if no packet came from it for `limit_ms`, or if it has not acknowledged a proposal for as long.
     pub(crate) fn is_overdue(&self, now: Instant, limit_ms: u64) -> bool {
         let allowed_ms = limit_ms + if self.is_synced() { 0 } else { self.extra_time_ms() };
-        now.ms_since(self.last_heard) > allowed_ms
-            || self.unacked.is_some_and(|(_, since)| now.ms_since(since) > limit_ms)
+        now.ms_since(self.last_heard.max(self.unread_at)) > allowed_ms
+            || self.unacked.is_some_and(|watched| now.ms_since(watched.owed) > limit_ms)
+    }
+
+    /// This member does not read its links, so their silence says nothing. A learner with a heartbeat link leaves by itself if the
+    /// wait is too long.
+    pub(crate) const fn excuse_silence(&mut self, now: Instant) {
+        if self.beside.is_some() {
+            self.unread_at = now;
+        }
+    }
+
+    /// A follower is not behind while the quorum lacks a proposal too, or while its acknowledgement waits behind its requests. Only
+    /// one with leases gets that patience, because it leaves by itself if its link is silent or its disk hangs.
+    pub(crate) fn excuse_delays(&mut self, committed: Zxid, now: Instant) {
+        let logged = self.beside.as_ref().map_or(Zxid::ZERO, |beside| beside.logged);
+        let watched = [&mut self.unacked, &mut self.next_unacked].into_iter().flatten();
+        for watched in watched.filter(|watched| {
+            self.answers.has_leases() && (watched.zxid > committed || watched.zxid <= logged)
+        }) {
+            watched.owed = now;
+        }
     }
 
     /// For how many milliseconds the oldest watched proposal has not been acknowledged.
     pub(crate) fn ack_delay_ms(&self, now: Instant) -> u64 {
-        self.unacked.map_or(0, |(_, since)| now.ms_since(since))
+        self.unacked.map_or(0, |watched| now.ms_since(watched.sent))
     }
 
     /// A proposal was sent that it has to acknowledge. Two are watched at a time, so that a learner is noticed that
     /// acknowledges steadily but falls behind.
     pub(crate) fn expect_ack(&mut self, zxid: Zxid, now: Instant) {
-        if self.unacked.is_none() {
-            self.unacked = Some((zxid, now));
-        } else {
-            self.next_unacked = Some((zxid, now));
-        }
+        let place = if self.unacked.is_none() { &mut self.unacked } else { &mut self.next_unacked };
+        *place = Some(Watched { zxid, sent: now, owed: now });
     }
 
     /// Takes an acknowledgement in.
@@ -358,8 +418,8 @@ impl LearnerHandler {
             return Err(format!("ACK {zxid}, but {} was the last that it was sent", self.last_queued));
         }
         self.acked = self.acked.max(zxid);
-        if self.unacked.is_some_and(|(unacked, _)| unacked <= self.acked) {
-            self.unacked = self.next_unacked.take().filter(|(next, _)| *next > self.acked);
+        if self.unacked.is_some_and(|watched| watched.zxid <= self.acked) {
+            self.unacked = self.next_unacked.take().filter(|next| next.zxid > self.acked);
         }
         Ok(())
     }

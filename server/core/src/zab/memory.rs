@@ -84,6 +84,25 @@ impl Memory {
         }
     }
 
+    pub(crate) const fn resize(&mut self, budget: MemoryBudget) {
+        (self.budget, self.ceiling) = (budget, usize::MAX);
+    }
+
+    /// True if the data is about to fill its room, and `watches` bytes are more than watches could borrow now.
+    pub(crate) const fn needs_room_of(&self, watches: usize) -> bool {
+        let allowed = self.budget.watches_beside(self.tree.footprint);
+        watches > allowed + allowed / 8
+            && self.room.saturating_sub(self.tree.footprint) < self.budget.data / 8
+    }
+
+    /// The voter with the least room, or `None` for this member. Then the bytes of that room which its watches have taken.
+    pub(crate) fn tightest(&self) -> (Option<ServerId>, usize) {
+        match self.reported.iter().min_by_key(|(_, (room, _))| *room).filter(|_| self.smallest < self.room) {
+            Some((voter, (room, without_watches))) => (Some(*voter), without_watches.saturating_sub(*room)),
+            None => (None, self.budget.data.min(self.ceiling).saturating_sub(self.room)),
+        }
+    }
+
     /// True if the tree has changed so much that the process should be measured again.
     pub(crate) const fn wants_measurement(&self) -> bool {
         self.tree.footprint.abs_diff(self.measured.1) > self.budget.limit / 128

@@ -10,7 +10,9 @@
 mod additions;
 pub(crate) mod base;
 pub(crate) mod clients;
+mod handler_links;
 mod heartbeat;
+mod heartbeat_link;
 pub(crate) mod io_stream;
 pub(crate) mod journal;
 pub(crate) mod leader;
@@ -28,3 +30,5 @@ mod snapshot_policy;
 pub(crate) mod standalone;
 mod sync_plan;
 pub(crate) mod trail;
+
+pub use heartbeat::{is_beside, opens_heartbeat_link, repeated_ping};

@@ -11,6 +11,7 @@ use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use super::additions::{OUTVOTED, TreeReport};
 use super::base::Ctx;
+use super::handler_links::take_heartbeat;
 use super::heartbeat::of_round;
 use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{ForwardedRequest, bare, with_data};
@@ -81,8 +82,16 @@ impl ObserverMaster {
         }
     }
 
+    /// This member has heard that the transaction `zxid` ends `session`.
+    pub(crate) fn announce_expiry(&self, session: SessionId, zxid: Zxid, out: &mut dyn Sink) {
+        self.handlers.values().for_each(|handler| handler.announce_expiry(session, zxid, out));
+    }
+
     /// Something happened on an observer's link; returns what must go to the leader.
     pub(crate) fn link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: LinkEvent) -> Option<Forward> {
+        if let Some(touched) = take_heartbeat(&mut self.handlers, ctx, self.epoch, (link, &event)) {
+            return Some(Forward::Touches(touched));
+        }
         match event {
             LinkEvent::AcceptedObserver if self.handlers.len() < OBSERVERS_MAX => {
                 self.handlers.insert(link, LearnerHandler::new(link, ctx.now.mono));
@@ -100,7 +109,7 @@ impl ObserverMaster {
                 None
             }
             LinkEvent::Closed { .. } => {
-                self.handlers.remove(&link);
+                self.handlers.remove(&link).iter_mut().for_each(|handler| handler.close_beside(ctx.out));
                 None
             }
             LinkEvent::Progress => {
@@ -150,8 +159,8 @@ impl ObserverMaster {
             (HandlerState::Syncing, PacketType::Ack) => {
                 handler.state = HandlerState::Serving;
                 handler.own_tree = TreeReport::read(packet);
-                handler
-                    .send(OUTVOTED.add_if(bare(PacketType::UpToDate, Zxid(-1)), handler.dissents()), ctx.out);
+                let up_to_date = OUTVOTED.add_if(bare(PacketType::UpToDate, Zxid(-1)), handler.dissents());
+                handler.send(handler.inviting(up_to_date), ctx.out);
                 ping(ctx, handler, None);
             }
             (HandlerState::Serving, PacketType::Ping) => {
@@ -250,6 +259,9 @@ impl ObserverMaster {
         let serving_ms = ctx.base.ticks_ms(ctx.base.config.sync_limit);
         let syncing_ms = ctx.base.ticks_ms(ctx.base.config.init_limit + ctx.base.config.sync_limit);
         let now = ctx.now.mono;
+        if !ctx.base.accepted_inputs(false).links {
+            self.handlers.values_mut().for_each(|handler| handler.excuse_silence(now));
+        }
         let mut overdue = Vec::new();
         let report = if self.handlers.is_empty() { None } else { ctx.base.confirmed_report() };
         for handler in self.handlers.values_mut() {
@@ -258,6 +270,7 @@ impl ObserverMaster {
                 overdue.push(handler.link);
             } else if handler.state == HandlerState::Serving {
                 ping(ctx, handler, report);
+                handler.ping_beside(ctx, 1);
             }
         }
         for link in overdue {
@@ -270,14 +283,16 @@ impl ObserverMaster {
     }
 
     fn drop_observer(&mut self, ctx: &mut Ctx<'_>, link: LinkId, why: String) {
-        if let Some(handler) = self.handlers.remove(&link) {
+        if let Some(mut handler) = self.handlers.remove(&link) {
+            handler.close_beside(ctx.out);
             ctx.observe(Observation::LinkFault { peer: handler.sid, why: why.clone() });
             ctx.out.emit(Effect::Close { link, reason: why });
         }
     }
 
     pub(crate) fn close_all(&mut self, ctx: &mut Ctx<'_>, why: &str) {
-        for link in std::mem::take(&mut self.handlers).into_keys() {
+        for (link, mut handler) in std::mem::take(&mut self.handlers) {
+            handler.close_beside(ctx.out);
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
     }

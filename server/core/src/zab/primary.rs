@@ -113,7 +113,13 @@ impl Primary {
             disk_full: ctx.base.room == Room::Critical,
             carried_max: if ctx.base.room == Room::Enough { u64::MAX } else { ctx.base.space_for_data },
         };
-        let txn = Arc::new(self.prep.prepare(&tree, &mut self.sessions, ctx.now, next, request));
+        let txn = Arc::new(self.prep.prepare_with(
+            &tree,
+            &mut self.sessions,
+            (ctx.now, next),
+            request,
+            &mut || ctx.out.working(),
+        ));
         self.report_memory(ctx, &tree);
         drop(tree);
         if let Some(namespace) = self.prep.take_exceeded_quota() {
@@ -143,7 +149,9 @@ impl Primary {
         if full {
             self.next_warning = ctx.now.mono.plus_ms(WARNING_PAUSE_MS);
         }
-        ctx.observe(Observation::MemoryGuard { full, data: tree.footprint(), data_max });
+        let (voter, watches) = ctx.base.memory.tightest();
+        let tightest = voter.unwrap_or(ctx.base.my_id());
+        ctx.observe(Observation::MemoryGuard { full, data: tree.footprint(), data_max, tightest, watches });
     }
 
     /// The zxid of the next transaction. A standalone server goes on in the next epoch when the counter is used up, as
@@ -208,6 +216,11 @@ impl Primary {
         self.last_zxid = zxid;
     }
 
+    /// See [`Prep::allow_pieces`].
+    pub(crate) const fn allow_pieces(&mut self, allowed: bool) {
+        self.prep.allow_pieces(allowed);
+    }
+
     /// Sets the configuration after the next `reconfig`, or the error code that it gets.
     pub(crate) fn set_next_members(&mut self, next: Result<Membership, ErrorCode>) {
         self.prep.set_next_members(next);
@@ -233,7 +246,7 @@ impl Primary {
         heard_until: Instant,
     ) -> Result<Proposed, RoleEnd> {
         let (mut proposed, mut nodes) = (Proposed::new(), 0);
-        while nodes < ctx.base.config.rules.close_piece_nodes
+        while nodes < ctx.base.config.rules.step_nodes
             && let Some(close) = self.next_close(ctx, heard_until)
         {
             nodes += 1 + ctx.base.shared.tree.read().ephemerals_count_of(close.session);
@@ -347,6 +360,7 @@ impl Primary {
                 self.sessions.touch(session, timeout_ms, ctx.now);
                 Ok(Proposed::new())
             }
+            ClientCommand::Movable => Ok(Proposed::new()),
             ClientCommand::Disconnected => {
                 ctx.base.clients.disconnected(conn);
                 Ok(Proposed::new())

@@ -15,9 +15,10 @@ impl Standalone {
     /// Everything in the log is committed, because there are no other members.
     pub(crate) fn start(ctx: &mut Ctx<'_>) -> Self {
         ctx.base.journal.commit_to(ctx.base.journal.durable());
-        ctx.apply_committed();
+        ctx.apply_all();
         let last = ctx.base.journal.appended();
-        let primary = Primary::new(ctx, last);
+        let mut primary = Primary::new(ctx, last);
+        primary.allow_pieces(true);
         ctx.start_serving(last.epoch(), true);
         Self { primary }
     }

@@ -26,8 +26,8 @@ impl SyncPlan {
     }
 }
 
-/// Decides for a learner whose last logged zxid is `peer`, when our history ends at `end`.
-pub(crate) fn plan(journal: &Journal, peer: Zxid, end: Zxid) -> SyncPlan {
+/// Decides for a learner whose last logged zxid is `peer`, when our history ends at `end`. `holds`: the learner holds connections.
+pub(crate) fn plan(journal: &Journal, peer: Zxid, end: Zxid, holds: bool) -> SyncPlan {
     let base = journal.history_base();
     if peer.0 < 0 {
         return SyncPlan::Snap;
@@ -53,6 +53,8 @@ pub(crate) fn plan(journal: &Journal, peer: Zxid, end: Zxid) -> SyncPlan {
     match next {
         // The learner has transactions of this epoch that were never committed.
         Some(next) if next.epoch() == peer.epoch() && known.counter() != 0 => SyncPlan::Trunc { to: known },
+        // It has `known`, because one leader proposed both.
+        _ if holds && known.epoch() == peer.epoch() && known.counter() != 0 => SyncPlan::Trunc { to: known },
         // Cutting across epochs is what Java learners cannot do.
         _ => SyncPlan::Snap,
     }
@@ -78,7 +80,7 @@ mod tests {
         let end = journal.appended();
         journal.logged(end);
         journal.commit_to(end);
-        journal.take_applicable();
+        journal.take_applicable(&mut { usize::MAX });
         journal
     }
 
@@ -102,8 +104,9 @@ mod tests {
             (-1, SyncPlan::Snap),
         ];
         for (peer, expected) in cases {
-            assert_eq!(plan(&journal, Zxid(peer), end), expected, "peer {}", Zxid(peer));
+            assert_eq!(plan(&journal, Zxid(peer), end, false), expected, "peer {}", Zxid(peer));
         }
+        assert_eq!(plan(&journal, Zxid(E1 + 4), end, true), SyncPlan::Trunc { to: Zxid(E1 + 3) });
     }
 
     #[test]
@@ -112,8 +115,8 @@ mod tests {
         let mut journal = Journal::new(THREE);
         journal.replace_history(Zxid(E2 + 5));
         journal.installed(Zxid(E2 + 5), Zxid(E2 + 5));
-        assert_eq!(plan(&journal, Zxid(E2 + 4), Zxid(E2 + 5)), SyncPlan::Log);
-        assert_eq!(plan(&journal, Zxid::ZERO, Zxid(E2 + 5)), SyncPlan::Snap);
-        assert_eq!(plan(&journal, Zxid(E2 + 5), Zxid(E2 + 5)), SyncPlan::Diff { from: Zxid(E2 + 5) });
+        assert_eq!(plan(&journal, Zxid(E2 + 4), Zxid(E2 + 5), false), SyncPlan::Log);
+        assert_eq!(plan(&journal, Zxid::ZERO, Zxid(E2 + 5), false), SyncPlan::Snap);
+        assert_eq!(plan(&journal, Zxid(E2 + 5), Zxid(E2 + 5), false), SyncPlan::Diff { from: Zxid(E2 + 5) });
     }
 }

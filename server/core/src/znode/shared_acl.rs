@@ -1,8 +1,12 @@
 //! The ACL of a node, held outside of its tree.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use zk_jute::records::Acl;
+
+/// A list with so many entries is quicker to check than to look up.
+const SHORT: usize = 16;
 
 pub(crate) static OPEN_ACL: LazyLock<Arc<[Acl]>> = LazyLock::new(|| [Acl::open()].into());
 
@@ -19,11 +23,6 @@ impl SharedAcl {
     pub(crate) fn copy(acl: &[Acl]) -> Self {
         Self((*acl != **OPEN_ACL).then(|| acl.into()))
     }
-
-    /// Bytes that it may keep in memory.
-    pub(crate) fn bytes(&self) -> usize {
-        self.0.iter().flat_map(|acl| acl.iter()).map(|entry| 32 + entry.id.text_len()).sum()
-    }
 }
 
 impl std::ops::Deref for SharedAcl {
@@ -31,5 +30,25 @@ impl std::ops::Deref for SharedAcl {
 
     fn deref(&self) -> &[Acl] {
         self.0.as_ref().unwrap_or(&OPEN_ACL)
+    }
+}
+
+/// The results of checks against long ACLs, so that a transaction checks each only once for each `K`.
+#[derive(Debug)]
+pub(crate) struct AclVerdicts<K>(BTreeMap<(usize, K), (SharedAcl, bool)>);
+
+impl<K> Default for AclVerdicts<K> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<K: Ord> AclVerdicts<K> {
+    pub(crate) fn of(&mut self, acl: &SharedAcl, key: K, check: impl FnOnce() -> bool) -> bool {
+        if acl.len() <= SHORT {
+            return check();
+        }
+        // The entry keeps the list, so no other list gets its address.
+        self.0.entry((acl.as_ptr().addr(), key)).or_insert_with(|| (acl.clone(), check())).1
     }
 }

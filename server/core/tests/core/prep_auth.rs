@@ -222,3 +222,27 @@ fn every_due_node_gets_its_turn_although_more_become_due_than_the_rate_allows() 
         }
     }
 }
+
+/// Fault: one step looked at all containers.
+#[test]
+fn a_check_looks_at_a_few_containers_in_each_step() {
+    let mut leader = Leader::new();
+    for n in 0..5 {
+        leader.ok(&create_ttl(&format!("/t{n}"), 5, 1));
+    }
+    let mut manager = ContainerManager::new(&Rules { step_nodes: 2, ..Rules::default() }, leader.now);
+    (leader.now.mono, leader.now.wall_ms) = (manager.next_deadline(), leader.now.wall_ms + 10);
+    assert_eq!([(); 3].map(|()| manager.due(&leader.tree, leader.now).len()), [0, 0, 5]);
+    assert!(manager.next_deadline() > leader.now.mono);
+}
+
+/// Fault: a request of a megabyte became 15 million entries before its size was checked.
+#[test]
+fn an_acl_grows_no_further_than_a_transaction_can_hold() {
+    let id =
+        |scheme: &str, n: usize| zk_jute::records::Id { scheme: scheme.into(), id: format!("u{n}:x").into() };
+    let ids: Vec<_> = (0..256).map(|n| id("digest", n)).collect();
+    let acl: Vec<_> = (0..1_000).map(|n| Acl { perms: 1, id: id("auth", n) }).collect();
+    let fixed = fixup_acl(&ids, Some(&acl), &Rules::default());
+    assert_eq!(fixed.map(|acl| acl.len()), Err(ErrorCode::MarshallingError));
+}

@@ -116,8 +116,7 @@ fn a_path_longer_than_the_limit_still_goes() {
 #[test]
 fn a_piece_has_a_bounded_number_of_nodes_also_without_the_list() {
     for close_session_txn in [true, false] {
-        let mut leader =
-            Leader::with_rules(Rules { close_session_txn, close_piece_nodes: 3, ..Rules::default() });
+        let mut leader = Leader::with_rules(Rules { close_session_txn, step_nodes: 3, ..Rules::default() });
         (0..6).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
         leader.ask(&delete("/0", -1));
         (6..9).for_each(|n| drop(leader.ask(&create_flags(&format!("/{n}"), 1))));

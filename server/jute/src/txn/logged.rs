@@ -49,6 +49,11 @@ impl LoggedTxn {
         2 * self.bytes.len() + self.txn.entries() * PARSED_ENTRY
     }
 
+    /// What it takes to apply this transaction, in changes of small nodes.
+    pub const fn work(&self) -> usize {
+        self.txn.entries() + self.bytes.len() / 4096
+    }
+
     /// Serializes a new transaction.
     ///
     /// `txn` becomes what the bytes decode to. The two differ only for text outside the basic plane (in ACL ids; paths

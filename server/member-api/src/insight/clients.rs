@@ -108,12 +108,15 @@ pub struct Expiry {
 }
 
 /// A time in which a member was slow.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trouble {
     pub kind: TroubleKind,
     /// The age of its end.
     pub ms_ago: u64,
     pub lasted_ms: u64,
+    /// With [`TroubleKind::StoodStill`]: the work of one long step. Earlier commands could not read another kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub busy_with: Option<String>,
 }
 
 /// What was slow.

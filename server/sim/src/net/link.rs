@@ -18,6 +18,8 @@ pub enum Carried {
     Packet(Bytes),
     /// A part of a large database, of which both ends learn that it moves.
     Part,
+    /// A part of a large packet, of which only its receiver learns.
+    Bytes,
     /// A serialized database with its signature.
     Image(Bytes),
     Closed(String),
@@ -50,6 +52,8 @@ pub(super) struct Link {
     pub(super) scheduled: [usize; 2],
     /// Nothing may overtake: the latest arrival time given out.
     pub(super) last_arrival: [Nanos; 2],
+    /// When the last byte so far has left its sender.
+    pub(super) sent_until: [Nanos; 2],
     /// It broke: nothing but the news of that travels any more.
     pub(super) broken: bool,
     /// The attempt to connect failed.
@@ -63,6 +67,7 @@ impl Link {
             queues: Default::default(),
             scheduled: [0; 2],
             last_arrival: [now; 2],
+            sent_until: [now; 2],
             broken: false,
             unreachable: false,
         }

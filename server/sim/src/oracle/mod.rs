@@ -6,6 +6,7 @@
 //! The world and the scenarios import this folder. It imports neither.
 
 pub mod acks;
+pub mod busy;
 pub mod committed;
 pub mod epochs;
 pub mod fences;
@@ -62,6 +63,7 @@ pub struct Oracles {
     pub epochs: Epochs,
     pub fences: Fences,
     pub acks: Acks,
+    pub busy: busy::Busy,
     pub streams: Streams,
     pub trees: Trees,
     pub replies: Replies,

@@ -86,7 +86,7 @@ fn kind_of(delivery: &Delivery) -> String {
     match carried {
         Carried::Open(_) => "Open".to_owned(),
         Carried::Opened => "Opened".to_owned(),
-        Carried::Part => "Part".to_owned(),
+        Carried::Part | Carried::Bytes => "Part".to_owned(),
         Carried::Image(_) => "Image".to_owned(),
         Carried::Closed(_) => "Closed".to_owned(),
         Carried::Packet(bytes) => {

@@ -2,7 +2,7 @@
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
 //! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
-//! [close-piece NODES] [init-limit TICKS] [java-like ID]`:
+//! [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
@@ -12,7 +12,7 @@ use zk_core::intake::IntakeLimits;
 
 use crate::clock::MS;
 use crate::net::Delays;
-use crate::options::Options;
+use crate::options::{Options, Slowness};
 use crate::storage::INITIALIZE;
 use crate::world::World;
 
@@ -44,7 +44,7 @@ impl Player {
                 "snap-count" => options.snap_count = number(words.next())?,
                 "commit-log" => options.commit_log_count = number(words.next())? as usize,
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
-                "close-piece" => options.rules.close_piece_nodes = number(words.next())? as usize,
+                "close-piece" => options.rules.step_nodes = number(words.next())? as usize,
                 "init-limit" => options.init_limit = number(words.next())?,
                 "java-like" => options.java_like = Some(number(words.next())? as i64),
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
@@ -53,6 +53,12 @@ impl Player {
                 "usual-ticks" => {
                     (options.tick_ms, options.timing) = (2_000, Timing::of(2_000, 5));
                     options.session_timeout_ms = 30_000;
+                }
+                "heartbeat-links" => options.heartbeat_links = true,
+                "leader-serves-not" => options.leader_serves = false,
+                "slow" => {
+                    let (bytes_a_second, node_time) = (number(words.next())?, number(words.next())? * MS);
+                    options.slowness = Some(Slowness { bytes_a_second, node_time });
                 }
                 "no-hold" => options.hold_connections = false,
                 "purge" => options.purge = true,
@@ -129,6 +135,7 @@ fn plain(voters: u64) -> Options {
         keeper: false,
         plain_member: None,
         damage: false,
+        heartbeat_links: false,
         ..Options::swarm(0)
     }
 }

@@ -1,7 +1,7 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `pause N.. for MS`, `wipe N`, `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
+//!   `restart N..`, `pause N.. for MS`, `wipe N`, `shed N` (it sends its clients away), `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
 //!   `accept-loss` (from now on, trees may differ from the history),
 //!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
@@ -47,8 +47,8 @@ impl Player {
             return self.expectation(what, rest);
         }
         match *verb {
-            "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "plain" | "lose"
-            | "change-acl" | "accept-loss" | "ask" => self.member_verb(verb, rest, later),
+            "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "shed" | "plain"
+            | "lose" | "change-acl" | "accept-loss" | "ask" => self.member_verb(verb, rest, later),
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
             | "cut-power" | "damage" | "damage-txn" | "copy-files" | "write-back" | "shorten"
@@ -85,6 +85,7 @@ impl Player {
                 self.world.wipe(id(member)?);
                 Ok(())
             }
+            ("shed", [member]) => id(member).map(|id| self.world.shed(id)),
             ("plain", [member]) => id(member).map(|id| self.world.options.plain_member = Some(id)),
             ("lose", [member, path]) => self.falsify(id(member)?, |tree| without_node(tree, path)),
             ("change-acl", [member, path]) => self.falsify(id(member)?, |tree| with_other_acl(tree, path)),

@@ -39,7 +39,8 @@ impl World {
         if client.stalled_until > now {
             return;
         }
-        let patience = client.timeout_ms as u64 * MS;
+        // A real client waits for as long as its pings are answered.
+        let patience = if self.options.only_busy { Nanos::MAX } else { client.timeout_ms as u64 * MS };
         let waits = client.pending.front().is_some_and(|pending| now - pending.since > patience);
         match client.link {
             Link::Down if !client.scripted => self.client_connects(id, None),
@@ -62,7 +63,9 @@ impl World {
             if self.client_prng.chance(100) {
                 self.client_pings(id);
             }
-            let request = self.workload.next_in_dialect(id, self.clients[id].speaks_keeper);
+            let heavy = self.options.slowness.and_then(|slowness| self.workload.heavy(id, slowness));
+            let request =
+                heavy.unwrap_or_else(|| self.workload.next_in_dialect(id, self.clients[id].speaks_keeper));
             self.client_requests(id, request);
         } else if idle {
             self.client_pings(id);

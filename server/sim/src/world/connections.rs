@@ -64,6 +64,18 @@ impl World {
         Some((None, conn))
     }
 
+    /// An administrator sends the connections of `id` away.
+    pub(crate) fn shed(&mut self, id: i64) {
+        let now = self.agenda.now();
+        let node = self.node_mut(id);
+        let Some(process) = node.proc.as_mut().filter(|_| node.paused_until.is_none()) else { return };
+        for (conn, server) in process.conns.iter_mut().filter(|(_, server)| server.conn.session().is_some()) {
+            server.conn.send_away(node.clock.at(now), CloseReason::Shed);
+            process.waken.insert(*conn);
+        }
+        self.settle(id);
+    }
+
     /// Lets every connection that has news go on, until none has.
     pub(super) fn drive_conns(&mut self, id: i64) {
         while let Some(process) = &mut self.node_mut(id).proc {
@@ -89,12 +101,15 @@ impl World {
         let more = server.conn.output_full();
         server.conn.consume_output(output.len());
         let reason = server.conn.closing().cloned();
-        let closed = reason.is_some();
+        let (closed, had_session) = (reason.is_some(), server.conn.session().is_some());
         let (client, connection) = (server.client, server.connection);
         if closed && let Some(process) = &mut node.proc {
             process.conns.remove(&conn);
         } else if more && let Some(process) = &mut node.proc {
             process.waken.insert(conn);
+        }
+        if let Some(reason) = reason.as_ref().filter(|_| had_session) {
+            self.oracles.check(self.oracles.busy.closed(id, reason));
         }
         if let Some(CloseReason::Internal(text)) = reason {
             let text = format!("{id} closed a connection of client {client}: {text}");

@@ -1,7 +1,7 @@
 //! One input into one peer, and everything that follows from it at the same moment.
 
 use bytes::Bytes;
-use zk_core::effect::Port;
+use zk_core::effect::{Effect, PersistOp, Port, Sink};
 use zk_core::facts::Facts;
 use zk_core::input::{Input, LinkEvent, LinkId};
 use zk_core::intake::Lane;
@@ -16,6 +16,25 @@ use crate::oracle::{Process, Violation};
 use crate::trace::FnvWriter;
 use crate::wire;
 
+/// The effects of one input, and the nodes that the core has prepared, logged and applied for it.
+#[derive(Default)]
+struct Step {
+    effects: Vec<Effect>,
+    nodes: u64,
+}
+
+impl Sink for Step {
+    fn emit(&mut self, effect: Effect) {
+        self.nodes += u64::from(matches!(effect, Effect::Persist { op: PersistOp::Append { .. }, .. }));
+        self.effects.push(effect);
+    }
+
+    /// Unlike the server, the simulator repeats no PING here. So the pieces alone must be short enough.
+    fn working(&mut self) {
+        self.nodes += 1;
+    }
+}
+
 impl World {
     /// Hands `input` to the peer of `id` and carries out what it causes.
     pub(crate) fn input(&mut self, id: i64, input: Input) {
@@ -27,8 +46,17 @@ impl World {
     pub(super) fn input_only(&mut self, id: i64, input: Input) {
         let Some(process) = &mut self.node_mut(id).proc else { return };
         process.lanes.push(Lane::of(&input), 1, input);
+        self.take_waiting(id);
+    }
+
+    /// Hands the core the inputs that it accepts, until it is busy.
+    pub(super) fn take_waiting(&mut self, id: i64) {
+        let now = self.agenda.now();
         loop {
-            let Some(process) = &mut self.node_mut(id).proc else { return };
+            let Some(process) = self.node_mut(id).proc.as_mut().filter(|process| process.busy_until <= now)
+            else {
+                return;
+            };
             let Some(next) = process.lanes.pop(process.peer.accepted_inputs()) else { return };
             self.take_in(id, next);
         }
@@ -36,12 +64,19 @@ impl World {
 
     fn take_in(&mut self, id: i64, input: Input) {
         let now = self.agenda.now();
+        let slowness = self.options.slowness;
         let text = if self.trace.keeps_lines() { describe(&input) } else { String::new() };
         let node = self.node_mut(id);
         let local = node.clock.at(now);
         let Some(process) = &mut node.proc else { return };
-        let mut effects = Vec::new();
-        process.peer.handle(local, input, &mut effects);
+        let mut step = Step::default();
+        process.peer.handle(local, input, &mut step);
+        let Step { effects, nodes } = step;
+        if let Some(slowness) = slowness.filter(|_| nodes > 0) {
+            process.busy_until = now + nodes * slowness.node_time;
+            let free = Event::Free { node: id, boot: node.boot };
+            self.agenda.after(nodes * slowness.node_time, free);
+        }
         let mut digest = FnvWriter::default();
         if self.trace.keeps_lines() {
             use std::fmt::Write as _;
@@ -108,7 +143,7 @@ impl World {
             Carried::Open(Port::Quorum) => LinkEvent::Accepted,
             Carried::Open(Port::ObserverMaster) => LinkEvent::AcceptedObserver,
             Carried::Opened => LinkEvent::Connected,
-            Carried::Part => LinkEvent::Progress,
+            Carried::Part | Carried::Bytes => LinkEvent::Progress,
             Carried::Closed(reason) => LinkEvent::Closed { reason },
             Carried::Packet(bytes) => match wire::decode_packet(&bytes) {
                 Ok(packet) => {
@@ -156,9 +191,10 @@ impl World {
         let (boot, clock) = (node.boot, node.clock);
         let Some(process) = &mut node.proc else { return };
         let conns = process.conns.values().filter_map(|server| server.conn.next_deadline()).min();
-        let deadline = [process.peer.next_deadline(), conns].into_iter().flatten().min();
-        let Some(deadline) = deadline else { return };
-        let at = clock.when(deadline);
+        let core = process.peer.next_deadline().map(|deadline| clock.when(deadline).max(process.busy_until));
+        let Some(at) = core.into_iter().chain(conns.map(|deadline| clock.when(deadline))).min() else {
+            return;
+        };
         if process.tick_at.is_none_or(|scheduled| at < scheduled) {
             process.tick_at = Some(at);
             self.agenda.at(at, Event::Tick { node: id, boot });

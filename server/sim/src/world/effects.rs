@@ -55,9 +55,9 @@ impl World {
                 self.net.send_vote(now, id, to.0, wire::encode_vote(&notification));
             }
             Effect::Connect { link, to, port } => {
-                let target = self.node(to.0);
-                let (refused, target) = (!target.is_up(), (to.0, target.boot));
-                self.net.connect(now, (id, boot, link), target, port, refused);
+                let (lookup, target) = (self.look_up(id), self.node(to.0));
+                let (refused, target) = (!target.is_up() || lookup.is_none(), (to.0, target.boot));
+                self.net.connect(now + lookup.unwrap_or(0), (id, boot, link), target, port, refused);
             }
             Effect::Send { link, packet } => self.send(id, link, &packet),
             Effect::ReadHistory { link, from, until, most } => {
@@ -108,8 +108,13 @@ impl World {
             .options
             .java_like
             .is_some_and(|java| id == java || self.net.peer_of(id, boot, link) == Some(java));
-        let bytes =
-            if is_plain { wire::encode_packet(&wire::as_java(packet)) } else { wire::encode_packet(packet) };
+        let bytes = match packet.kind {
+            _ if is_plain => wire::encode_packet(&wire::as_java(packet)),
+            PacketType::UpToDate if !self.options.heartbeat_links => {
+                wire::encode_packet(&wire::without(packet, |name| name == "heartbeats"))
+            }
+            _ => wire::encode_packet(packet),
+        };
         self.net.send(now, (id, boot), link, Carried::Packet(bytes));
     }
 
@@ -175,7 +180,8 @@ impl World {
                 self.node_mut(id).proc.iter_mut().for_each(|process| process.led = None);
                 self.step_taken(Step::RoleChanged, id, None);
             }
-            Observation::LeftRole { .. } => {
+            Observation::LeftRole { why, .. } => {
+                self.oracles.check(self.oracles.busy.left_role(id, why));
                 if let Some(process) = &mut self.node_mut(id).proc {
                     process.led = process.leading.take();
                 }
@@ -216,6 +222,8 @@ impl World {
 
     fn begins_to_serve(&mut self, id: i64, epoch: Epoch) {
         self.oracles.serves(id);
+        self.oracles.busy.is_watched |= self.options.only_busy
+            && self.options.machines().all(|id| self.facts(id).is_some_and(|facts| facts.serving));
         let role = self.facts(id).map(|facts| facts.role);
         // The tree has just taken the history in; the oracles must have it before they judge the leader.
         self.check_applied(id);

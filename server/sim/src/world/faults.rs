@@ -150,6 +150,8 @@ impl World {
                 }
             }
             FaultKind::StallClient => self.stall_client(),
+            FaultKind::Dns => self.break_dns(),
+            FaultKind::Shed => self.shed(node),
         }
     }
 

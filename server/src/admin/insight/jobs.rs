@@ -53,7 +53,8 @@ pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: Job) -> Reply<Value> {
 
 /// The tree may grow during a job, so the job gets half of what is free.
 fn free_memory(admin: &Admin) -> usize {
-    admin.config.peer.memory.beside(admin.shared.tree.read().footprint()) / 2
+    let budget = *admin.shared.memory.read();
+    budget.beside(admin.shared.tree.read().footprint()) / 2
 }
 
 /// The tree of a member that does not serve may lack the end of the log, or be gone. So its files count.
@@ -110,7 +111,7 @@ fn walk(
         if looked.elapsed() > Duration::from_millis(100) {
             looked = Instant::now();
             let present = admin.shared.tree.read().age();
-            if !admin.config.peer.memory.has_room_for(tree.age(), present) {
+            if !admin.shared.memory.read().has_room_for(tree.age(), present) {
                 return Err(
                     "too many znodes changed meanwhile, and memory has no room for their old versions"
                         .to_owned(),

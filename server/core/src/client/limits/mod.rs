@@ -15,6 +15,7 @@ pub use connections::{ConnectionRules, ConnectionThrottle, Weights};
 pub use large::LargeRequests;
 use parking_lot::RwLock;
 pub use requests::{RequestRules, RequestThrottle};
+pub(super) use tenants::Arrival;
 pub use tenants::{Tenant, TenantCounts, TenantLimits, Tenants};
 
 /// All of them.

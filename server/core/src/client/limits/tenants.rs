@@ -18,6 +18,20 @@ const BURST_NS: u64 = SECOND_NS;
 /// An application is slowed for at most this long after its flood.
 const DEBT_MAX_MS: u64 = 10_000;
 
+/// The sessions that so many members have admitted may all move to one.
+const MEMBERS_MAX: u64 = 9;
+
+/// Why a connection counts for an application.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::client) enum Arrival {
+    /// It has logged in, and has opened its session.
+    New,
+    /// It has logged in, and has resumed its session.
+    Resumed,
+    /// It counted before, or the limits have changed.
+    Present,
+}
+
 /// `None` means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct TenantLimits {
@@ -75,10 +89,15 @@ impl Tenant {
         self.account.lock().counts
     }
 
-    /// Counts one more connection. False if that `may_fail` and the limit is reached.
-    pub(in crate::client) fn enter(&self, may_fail: bool) -> bool {
+    /// Counts one more connection. False if the limit is reached.
+    pub(in crate::client) fn enter(&self, arrival: Arrival) -> bool {
         let mut account = self.account.lock();
-        let enters = !may_fail || account.limits.sessions.is_none_or(|most| account.counts.sessions < most);
+        let most = account.limits.sessions.and_then(|most| match arrival {
+            Arrival::New => Some(most),
+            Arrival::Resumed => Some(most.saturating_mul(MEMBERS_MAX)),
+            Arrival::Present => None,
+        });
+        let enters = most.is_none_or(|most| account.counts.sessions < most);
         account.counts.sessions += u64::from(enters);
         enters
     }

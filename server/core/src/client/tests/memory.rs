@@ -32,7 +32,7 @@ impl Rig {
     }
 
     /// Another connection to the same tree.
-    fn beside(&self) -> Self {
+    pub(super) fn beside(&self) -> Self {
         let mut other = Self::new();
         other.shared = self.shared.clone();
         other.conn = ClientConn::new(

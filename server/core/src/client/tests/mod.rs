@@ -1,7 +1,9 @@
 //! A connection with the real tree and watches behind it; the core is played by [`Rig::apply`] and pushed messages.
 
 mod bounds;
+mod delays;
 mod handshake;
+mod large_answers;
 mod login;
 mod memory;
 mod order;

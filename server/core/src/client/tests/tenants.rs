@@ -27,7 +27,7 @@ impl Rig {
         rig
     }
 
-    fn limit(&self, limits: Option<TenantLimits>) {
+    pub(super) fn limit(&self, limits: Option<TenantLimits>) {
         let config = &self.conn.config;
         let ids = authenticate("digest", b"app:secret", [10, 0, 0, 1].into(), &config.rules).unwrap();
         let identities = vec![ids[0].id.to_string()];
@@ -36,22 +36,35 @@ impl Rig {
 
     /// Another connection of the same member, which logs in.
     fn client(&self, number: u64, user: &str) -> Self {
+        self.client_with(number, user, &connect_request())
+    }
+
+    fn client_with(&self, number: u64, user: &str, request: &ConnectRequest) -> Self {
         let (config, shared) = (self.conn.config.clone(), self.shared.clone());
         let conn =
             ClientConn::new(ConnId(100 + number), [10, 0, 0, 1].into(), config, shared.clone(), self.now);
         let mut rig = Self { shared, conn, input: BytesMut::new(), ..*self };
-        rig.connect(&connect_request());
+        rig.connect(request);
         rig.push(ClientMessage::Established { session: SESSION, timeout_ms: TIMEOUT_MS as i32 });
         rig.log_in(user);
         rig
     }
 
-    fn log_in(&mut self, user: &str) {
+    pub(super) fn log_in(&mut self, user: &str) {
         self.send(
             -4,
             &Request::Auth { kind: 0, scheme: "digest".into(), auth: format!("{user}:secret").into() },
         );
         self.output();
+    }
+
+    /// True if the server ends the session, and then the connection without an answer.
+    fn is_refused(&mut self) -> bool {
+        let [xid] = self.sent()[..] else { return false };
+        assert_eq!(self.conn.closing(), None);
+        self.reply(xid, 0, Response::Empty);
+        self.conn.closing() == Some(&CloseReason::TooManySessions("/app".to_owned()))
+            && self.output().is_empty()
     }
 
     /// The error code of a watch for a node that does not exist.
@@ -265,10 +278,7 @@ fn only_a_new_session_beyond_the_limit_is_closed() {
     let sessions = |most| TenantLimits { sessions: Some(most), ..TenantLimits::default() };
     let member = Rig::member(sessions(2));
     let (mut first, mut second) = (member.client(0, "app"), member.client(1, "app"));
-    assert_eq!(
-        member.client(2, "app").conn.closing(),
-        Some(&CloseReason::TooManySessions("/app".to_owned()))
-    );
+    assert!(member.client(2, "app").is_refused());
     assert_eq!(member.client(3, "other").conn.closing(), None);
     member.limit(Some(sessions(1)));
     for rig in [&mut first, &mut second] {
@@ -277,9 +287,19 @@ fn only_a_new_session_beyond_the_limit_is_closed() {
         assert_eq!(rig.conn.closing(), None);
     }
     first.conn.close(CloseReason::ByServer);
-    assert!(member.client(4, "app").conn.closing().is_some());
+    assert!(member.client(4, "app").is_refused());
     drop(second);
-    assert_eq!(member.client(5, "app").conn.closing(), None);
+    assert!(!member.client(5, "app").is_refused());
+}
+
+/// Fault: it was closed at each login, renewed its session with each attempt, and so kept its locks without service.
+#[test]
+fn a_session_that_moves_here_keeps_its_place() {
+    let member = Rig::member(TenantLimits { sessions: Some(1), ..TenantLimits::default() });
+    let password = Bytes::copy_from_slice(&member.conn.config.passwords.give(SESSION));
+    let resumption = ConnectRequest { session_id: SESSION.0, password, ..connect_request() };
+    let mut moved: Vec<_> = (0..10).map(|number| member.client_with(number, "app", &resumption)).collect();
+    assert_eq!(moved.iter_mut().position(Rig::is_refused), Some(9));
 }
 
 #[test]

@@ -12,7 +12,8 @@ use zk_jute::OpCode;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};
 
 use super::Step;
-use crate::tree::SPLIT_CXID;
+use crate::mutants::mutant;
+use crate::tree::{CLOSING_TIMEOUT, SPLIT_CXID};
 
 /// Bytes of a transaction around its list: header (8 + 4 + 8 + 8 + 4), count, digest.
 pub(super) const FRAME: usize = 32 + 4 + TxnDigest::ENCODED_LEN;
@@ -28,13 +29,14 @@ impl Step<'_> {
     pub(super) fn close_session(&mut self) -> LoggedTxn {
         self.overlay.checkpoint();
         self.sessions.set_closing(self.request.session);
-        let most = self.rules.close_piece_nodes;
-        let paths = self.overlay.ephemerals(self.tree, self.request.session, most + 1);
+        let (session, max_buffer) = (self.request.session, self.rules.max_buffer);
+        let piece = if mutant!("close_in_one_step") { usize::MAX - 1 } else { self.rules.step_nodes };
+        let has_begun = self.tree.session_timeout(session) == Some(CLOSING_TIMEOUT);
+        let most = if self.allows_pieces || has_begun { piece } else { piece.max(max_buffer / LISTED) };
+        let paths = self.overlay.ephemerals(self.tree, session, most + 1);
         let listed: usize = FRAME + paths.iter().map(|path| LISTED + path.len()).sum::<usize>();
-        if paths.len() > most
-            || self.rules.close_session_txn && listed > self.rules.max_buffer && paths.len() > 1
-        {
-            return self.delete_all(&first_piece(paths, most, self.rules.max_buffer));
+        if paths.len() > most || self.rules.close_session_txn && listed > max_buffer && paths.len() > 1 {
+            return self.delete_all(&first_piece(paths, piece, max_buffer));
         }
         let paths: Vec<Arc<str>> = paths.into_iter().collect();
         self.remove_all(&paths);
@@ -53,6 +55,7 @@ impl Step<'_> {
         for path in paths {
             let node = self.overlay.get(self.tree, path).expect("an ephemeral of the session must exist");
             self.remove(path, &node);
+            (self.working)();
             // Nothing here is undone, and the notes for that would hold a copy of the parent for each node.
             self.overlay.checkpoint();
         }

@@ -70,6 +70,7 @@ impl Step<'_> {
             Request::Keeper(KeeperRequest::RemoveRecursive { limit, .. }) => {
                 // A path sorts before those below it.
                 for path in self.subtree(path, *limit as usize, allowance)?.iter().rev() {
+                    (self.working)();
                     entries.push((OpCode::Delete as i32, self.delete(path, -1)?));
                 }
             }

@@ -18,6 +18,7 @@ mod multi;
 mod overlay;
 mod write;
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -34,6 +35,7 @@ use crate::mutants::mutant;
 use crate::session::SessionTracker;
 use crate::time::Now;
 use crate::tree::{DIGEST_VERSION, DataTree};
+use crate::znode::AclVerdicts;
 
 /// Longest transaction that is proposed, in bytes: what every member reads back from its log and from its leader with
 /// upstream's defaults (`jute.maxbuffer` + `zookeeper.jute.maxbuffer.extrasize`, which is as much again and never below
@@ -73,6 +75,8 @@ pub struct Prep {
     next_members: Option<Result<Membership, ErrorCode>>,
     pub guard: Guard,
     over_quota: Option<Arc<str>>,
+    /// See [`Prep::allow_pieces`].
+    allows_pieces: bool,
 }
 
 /// What the checks of one transaction look at.
@@ -87,6 +91,10 @@ struct Step<'a> {
     request: &'a ProposedRequest,
     /// Bytes of data in the operations so far.
     carried: usize,
+    allows_pieces: bool,
+    /// By permission.
+    permitted: RefCell<AclVerdicts<i32>>,
+    working: &'a mut dyn FnMut(),
     zxid: Zxid,
     now: Now,
 }
@@ -95,7 +103,20 @@ impl Prep {
     /// Nothing outstanding.
     pub fn new(rules: Rules) -> Self {
         let overlay = Overlay::new(&rules);
-        Self { overlay, rules, next_members: None, guard: Guard::default(), over_quota: None }
+        Self {
+            overlay,
+            rules,
+            next_members: None,
+            guard: Guard::default(),
+            over_quota: None,
+            allows_pieces: true,
+        }
+    }
+
+    /// Sets whether each later leader would go on with a session that ends in pieces. Otherwise a session gets pieces only if
+    /// it does not fit into one transaction.
+    pub const fn allow_pieces(&mut self, allowed: bool) {
+        self.allows_pieces = allowed;
     }
 
     /// Sets what the next `reconfig` makes of the members, or its error. The leader calls this, because only it knows
@@ -142,6 +163,18 @@ impl Prep {
         next_zxid: Zxid,
         request: &ProposedRequest,
     ) -> LoggedTxn {
+        self.prepare_with(tree, sessions, (now, next_zxid), request, &mut || {})
+    }
+
+    /// As [`Self::prepare`]. It calls `working` for each node of a request with several.
+    pub(crate) fn prepare_with(
+        &mut self,
+        tree: &DataTree,
+        sessions: &mut SessionTracker,
+        (now, next_zxid): (Now, Zxid),
+        request: &ProposedRequest,
+        working: &mut dyn FnMut(),
+    ) -> LoggedTxn {
         self.overlay.begin(tree);
         let mut step = Step {
             rules: &self.rules,
@@ -153,6 +186,9 @@ impl Prep {
             over_quota: &mut self.over_quota,
             request,
             carried: 0,
+            allows_pieces: self.allows_pieces,
+            permitted: RefCell::default(),
+            working,
             zxid: next_zxid,
             now,
         };

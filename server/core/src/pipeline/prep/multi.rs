@@ -22,6 +22,7 @@ impl Step<'_> {
         let (mut entries, mut size, mut first_growth) = (Vec::with_capacity(ops.len()), 0, None);
         let (mut allowance, mut first_removal) = (Allowance::of_request(), None);
         for (index, op) in ops.iter().enumerate() {
+            (self.working)();
             let before = entries.len();
             let made = if op.op().is_keepers() {
                 self.keeper_part(op, &mut allowance, &mut entries)

@@ -294,7 +294,8 @@ impl Step<'_> {
     }
 
     pub(super) fn check_acl(&self, node: &NodeRecord, perm: i32) -> Result<(), ErrorCode> {
-        check_acl(&node.acl, perm, &self.request.auth, self.rules)
+        let permits = || check_acl(&node.acl, perm, &self.request.auth, self.rules).is_ok();
+        self.permitted.borrow_mut().of(&node.acl, perm, permits).then_some(()).ok_or(ErrorCode::NoAuth)
     }
 }
 

@@ -4,6 +4,7 @@ use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
 
 use super::Base;
+use crate::config::MemoryBudget;
 use crate::intake::AcceptedInputs;
 
 impl Base {
@@ -15,6 +16,13 @@ impl Base {
 
     pub(crate) fn resident_measured(&mut self, bytes: usize) {
         self.memory.measured(bytes);
+        self.count_memory();
+    }
+
+    pub(crate) fn resize(&mut self, budget: MemoryBudget) {
+        (self.config.memory, *self.shared.memory.write()) = (budget, budget);
+        self.journal.resize_window(budget.window);
+        self.memory.resize(budget);
         self.count_memory();
     }
 
@@ -42,7 +50,10 @@ impl Base {
             AcceptedInputs { requests: requests && logs && changes && proposes, links: logs }
         } else {
             let forwards = self.clients.outstanding_bytes() <= memory.forwarded_max();
-            AcceptedInputs { requests: requests && forwards, links: logs && changes }
+            AcceptedInputs {
+                requests: requests && forwards,
+                links: logs && changes && !journal.has_applicable(),
+            }
         }
     }
 }

@@ -118,6 +118,7 @@ impl Ctx<'_> {
     /// Closes all connections without a farewell, because the watches in it may have missed events.
     pub(crate) fn begin_doubt(&mut self, doubt: Doubt) {
         if self.base.doubt.replace(doubt).is_none() {
+            self.base.shared.interrupt_events();
             self.base.shared.set_serving(false);
             self.forget_clients();
             let text =

@@ -22,13 +22,19 @@ impl Base {
 impl Ctx<'_> {
     /// Closes all connections, and refuses new ones.
     pub(crate) fn close_clients(&mut self) {
-        // A connection that sees the end of the service must find this in its inbox.
-        let zxid = self.base.shared.tree.read().last_processed();
-        self.base.clients.say_farewell(zxid, self.out);
+        // A connection that sees the end of the service must find its farewell in its inbox.
+        self.base.clients.say_farewell(self.out);
         self.base.shared.set_serving(false);
         self.forget_clients();
     }
 
+    /// Closes the present connections, and leaves the service as it is.
+    fn dismiss_clients(&mut self) {
+        self.base.clients.say_farewell(self.out);
+        self.forget_clients();
+    }
+
+    /// Closes them without a farewell, because their watches may have missed events.
     pub(super) fn forget_clients(&mut self) {
         self.base.clients.clear();
         self.base.local = None;
@@ -37,15 +43,34 @@ impl Ctx<'_> {
 
     /// The role that served has ended. New handshakes wait for the next one. With `keeps`, so do the connections.
     pub(crate) fn begin_hold(&mut self, keeps: bool) {
+        self.base.shared.set_hold_long(false);
         self.base.shared.set_service(Service::Holding);
         if !keeps {
-            self.forget_clients();
+            self.dismiss_clients();
         }
+        let (now, config) = (self.now.mono, &self.base.config);
+        let long_at = now.plus_ms(config.timing.hold_ms());
+        let longest = now.plus_ms(self.base.ticks_ms(config.sync_limit)).max(long_at);
         self.base.clients.hold = Some(Hold {
-            until: self.now.mono.plus_ms(self.base.config.timing.hold_ms()),
+            until: if mutant!("hold_ends_early") { long_at } else { longest },
+            long_at: Some(long_at),
+            is_settled: false,
             epoch: self.base.epochs.current,
             configuration: self.base.published_configuration(),
         });
+    }
+
+    /// Runs after each input. Once a hold is long, clients that lose nothing by it go to other members: those in a handshake, and
+    /// those behind a proxy. Each other connection stays until its own lease ends, or the hold does.
+    pub(crate) fn watch_hold(&mut self) {
+        let Some(hold) = &mut self.base.clients.hold else { return };
+        if hold.until <= self.now.mono {
+            self.close_clients();
+        } else if hold.long_at.take_if(|at| *at <= self.now.mono).is_some() {
+            self.base.shared.set_hold_long(true);
+            self.base.clients.end_handshakes(self.out);
+            self.base.clients.say_farewell(self.out);
+        }
     }
 
     /// Closes the connections of a hold, if there is one.
@@ -55,25 +80,30 @@ impl Ctx<'_> {
         }
     }
 
-    /// A role serves in `epoch`, and has applied its leader's history. It takes `clients` or not.
-    pub(super) fn end_hold(&mut self, epoch: Epoch, clients: bool) {
+    /// A role serves in `epoch`, and has applied its leader's history. It `takes` clients or not.
+    pub(super) fn end_hold(&mut self, epoch: Epoch, takes: bool) {
         let Some(hold) = self.base.clients.hold.take() else { return };
+        if hold.configuration != self.base.published_configuration() {
+            return self.forget_clients();
+        }
         let next = hold.epoch.next() == Some(epoch);
         // The leader of an epoch in between may have moved sessions without logging that.
-        let continues = next || hold.epoch == epoch;
-        if !clients || !continues || hold.configuration != self.base.published_configuration() {
-            return self.forget_clients();
+        if !next && hold.epoch != epoch {
+            return self.dismiss_clients();
         }
         let Base { clients, local, shared, trail, .. } = &mut *self.base;
         let tree = shared.tree.read();
-        // In the same epoch, the leader may still commit the first copy. An upgrade of a local session may be lost.
+        // In the same epoch, an earlier release may still commit the first copy. An upgrade of a local session may be lost.
         let may_repeat = |session| {
             let is_local = local.as_ref().is_some_and(|local| local.tracker.contains(session));
-            (next || mutant!("repeats_in_same_epoch"))
-                && (is_local || tree.session_timeout(session).is_some())
+            (next || hold.is_settled) && (is_local || tree.session_timeout(session).is_some())
         };
         for (session, xid) in clients.repeat_unanswered(may_repeat, self.out) {
             trail.iter_mut().for_each(|trail| trail.forget(session, xid));
+        }
+        drop(tree);
+        if !takes {
+            self.dismiss_clients();
         }
     }
 }

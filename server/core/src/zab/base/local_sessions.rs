@@ -66,6 +66,7 @@ impl Ctx<'_> {
             ClientCommand::Reattach { .. }
             | ClientCommand::Touch { .. }
             | ClientCommand::Request(_)
+            | ClientCommand::Movable
             | ClientCommand::Disconnected => Some(command),
         }
     }

@@ -104,8 +104,12 @@ pub(crate) struct Base {
     pub clients: Clients,
     pub clock: AwakeClock,
     pub disk_lag: DiskLag,
-    /// The last appended transaction that ends an expired session.
+    /// The last transaction that ends an expired session. It is appended, or a heartbeat link has announced it.
     pub last_expiry: Zxid,
+    /// The [work](LoggedTxn::work) that this step may still apply.
+    pub step_left: usize,
+    /// How often this member was elected since it last served, and no quorum connected.
+    pub lonely_attempts: u32,
     /// Present with `audit.enable`.
     pub trail: Option<Trail>,
     /// Present while a role serves and `localSessionsEnabled`.
@@ -158,6 +162,7 @@ impl Base {
     pub(crate) fn new(config: PeerConfig, shared: Arc<Shared>, now: Instant) -> Self {
         let members =
             config.membership.clone().unwrap_or_else(|| Configurations::only(Membership::default()));
+        *shared.memory.write() = config.memory;
         let log_limit = Written { txns: config.snap_count, bytes: config.snap_size_limit };
         Self {
             quorum: QuorumVerifier::of(&members),
@@ -172,6 +177,8 @@ impl Base {
             clock: AwakeClock::new(now),
             disk_lag: DiskLag::default(),
             last_expiry: Zxid::ZERO,
+            step_left: 0,
+            lonely_attempts: 0,
             trail: config.rules.audit.then(Trail::default),
             local: None,
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
@@ -270,6 +277,11 @@ impl Base {
         self.no_history = false;
     }
 
+    /// A role begins with a log that may lack the last expiry.
+    pub(crate) fn forget_cut_expiry(&mut self) {
+        self.last_expiry = self.last_expiry.min(self.journal.appended());
+    }
+
     pub(crate) const fn is_writing_snapshot(&self) -> bool {
         self.snapshots.is_in_flight()
     }
@@ -304,6 +316,7 @@ impl Base {
     /// Makes `tree` the database.
     pub(crate) fn adopt_tree(&mut self, tree: DataTree, now: Now) {
         self.shared.watches.lock().recent.begin(tree.last_processed(), self.config.memory.recent_changes);
+        self.shared.interrupt_events();
         // Readers of the new tree do not wait while the old one is freed.
         let old = std::mem::replace(&mut *self.shared.tree.write(), tree);
         drop(old);
@@ -350,10 +363,10 @@ impl Ctx<'_> {
             self.see_members(seen);
         }
         let (zxid, bytes) = (txn.header.zxid, txn.bytes.clone());
-        if is_expiry(&txn) || first_of_piece(&txn).is_some() {
+        if let Some(session) = expired_by(&txn) {
             // Other members may apply it before this one does, and give the locks of the session to another client.
-            self.base.last_expiry = zxid;
-            self.base.clients.expiring(SessionId(txn.header.client_id), txn.header.cxid, self.out);
+            self.base.last_expiry = self.base.last_expiry.max(zxid);
+            self.base.clients.expiring(session, txn.header.cxid, self.out);
         }
         if txn.header.client_id == 0 && matches!(txn.txn, Txn::Error { err: 0 }) {
             self.observe(Observation::HandOverLogged(zxid.epoch()));
@@ -376,14 +389,21 @@ impl Ctx<'_> {
         }
     }
 
-    /// Applies every transaction that is committed and durable here, answers the clients that wait for them, and starts
-    /// a snapshot if one is due. Returns what was applied.
+    /// [`Self::apply_committed`] without its bound, for a role that does not serve yet.
+    pub(crate) fn apply_all(&mut self) {
+        let left = std::mem::replace(&mut self.base.step_left, usize::MAX);
+        self.apply_committed();
+        self.base.step_left = left;
+    }
+
+    /// Applies the transactions that are committed and durable here, as far as this step has room for them. Answers the clients
+    /// that wait for them, and starts a snapshot if one is due. Returns what was applied.
     ///
     /// Events and replies are emitted while the tree's write lock is held: a connection that sees the new tree already
     /// has them in its inbox.
     pub(crate) fn apply_committed(&mut self) -> Vec<Arc<LoggedTxn>> {
         self.share_if_committed();
-        let ready = self.base.journal.take_applicable();
+        let ready = self.base.journal.take_applicable(&mut self.base.step_left);
         if ready.is_empty() {
             return ready;
         }
@@ -398,7 +418,10 @@ impl Ctx<'_> {
                 if !mutant!("reads_see_later_write") {
                     self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
                 }
-                let mut applied = tree.apply(&expiry_or_mutant(txn, self.base.config.my_id), &mut watches);
+                let mut applied = {
+                    let txn = expiry_or_mutant(txn, self.base.config.my_id);
+                    tree.apply_with(&txn, &mut watches, &mut || self.out.working())
+                };
                 let zxid = txn.header.zxid;
                 if let Some((expected, actual)) = applied.digest_mismatch {
                     self.base.digest_mismatches += 1;
@@ -474,7 +497,7 @@ impl Ctx<'_> {
         }
         // A quorum has the history of this member now, so it needs no snapshot.
         (self.base.needs_image, self.base.refuted) = (false, None);
-        self.base.load.hold = None;
+        (self.base.load.hold, self.base.lonely_attempts) = (None, 0);
         self.end_hold(epoch, clients);
         self.begin_local_sessions();
         self.base.shared.set_serving(clients);
@@ -484,6 +507,11 @@ impl Ctx<'_> {
             self.snapshot_now();
         }
     }
+}
+
+/// The session that `txn` ends, although its client may still be connected.
+pub(crate) fn expired_by(txn: &LoggedTxn) -> Option<SessionId> {
+    (is_expiry(txn) || first_of_piece(txn).is_some()).then_some(SessionId(txn.header.client_id))
 }
 
 const fn is_expiry(txn: &LoggedTxn) -> bool {

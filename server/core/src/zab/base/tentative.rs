@@ -33,6 +33,7 @@ impl Base {
         // Whether the applied transactions are committed still decides what a synchronization keeps.
         self.load.tree =
             if self.is_tentative() { TreePlace::Tentative(Box::default()) } else { TreePlace::Released };
+        self.shared.interrupt_events();
         // Freeing a large tree takes long, so it happens after the lock is given back.
         let old = std::mem::take(&mut *self.shared.tree.write());
         drop(old);

@@ -1,17 +1,43 @@
 //! The requests of connections that outlive a change of leader.
 //!
 //! When the next epoch serves, a write of the last one is in the history or never will be. The synchronization has answered
-//! those in the history, which are a prefix of each session's queue. The member sends the rest again.
+//! those in the history, which are a prefix of each session's queue. The member sends the rest again. The same holds in the same epoch,
+//! once the member has applied all that the leader had proposed when it came back.
 
 use zk_jute::txn::LoggedTxn;
-use zk_jute::{OpCode, SessionId};
+use zk_jute::{Epoch, OpCode, SessionId, Zxid};
 
 use super::{Awaited, Clients, PendingSession, Waiting};
-use crate::effect::Sink;
+use crate::effect::{ClientMessage, Sink};
 use crate::input::{ClientCommand, ConnId};
 use crate::mutants::mutant;
 
 impl Clients {
+    /// A leader of `epoch` has taken this member, and `proposed` so much by then. Returns the zxid to apply before the hold ends.
+    pub(crate) fn settle(&mut self, epoch: Epoch, proposed: Option<Zxid>) -> Zxid {
+        let Some(hold) = &mut self.hold else { return Zxid::ZERO };
+        let proposed = proposed.filter(|_| hold.epoch == epoch);
+        hold.is_settled = proposed.is_some();
+        proposed.filter(|_| self.outstanding > 0 && !mutant!("repeats_in_same_epoch")).unwrap_or_default()
+    }
+
+    /// Closes the connections that wait for their sessions. A late resumption would take the session from the
+    /// next connection of its client.
+    pub(crate) fn end_handshakes(&mut self, out: &mut dyn Sink) {
+        let resuming = std::mem::take(&mut self.reattaching).into_values().map(|(pending, _)| pending);
+        for pending in std::mem::take(&mut self.creating).into_values().chain(resuming) {
+            Self::tell(pending.conn, ClientMessage::Close, out);
+        }
+        self.deferred.retain(|(conn, command)| {
+            let is_handshake =
+                matches!(command, ClientCommand::CreateSession { .. } | ClientCommand::Reattach { .. });
+            if is_handshake {
+                Self::tell(*conn, ClientMessage::Close, out);
+            }
+            !is_handshake
+        });
+    }
+
     /// The lost leader may have committed a write and not answered a sync before it. That commit confirms the sync.
     pub(super) fn answer_syncs_before(&mut self, session: SessionId, txn: &LoggedTxn, out: &mut dyn Sink) {
         let Some(queue) = self.waiting.get_mut(&session) else { return };

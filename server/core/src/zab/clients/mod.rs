@@ -6,7 +6,7 @@
 
 mod hold;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -64,6 +64,10 @@ pub(crate) struct PendingSession {
 #[derive(Debug)]
 pub(crate) struct Hold {
     pub until: Instant,
+    /// When handshakes and proxies stop waiting; `None` after that.
+    pub long_at: Option<Instant>,
+    /// The lost leader is back, and the history has answered each write that it will ever propose.
+    pub is_settled: bool,
     /// Of the lost leader.
     pub epoch: Epoch,
     /// The data of `/zookeeper/config`, which can change without a watch event.
@@ -83,6 +87,8 @@ pub(crate) struct Clients {
     creating: BTreeMap<SessionId, PendingSession>,
     /// Each with the transaction that logs the resumption, once the leader has named it.
     reattaching: BTreeMap<SessionId, (PendingSession, Option<Zxid>)>,
+    /// See [`ClientCommand::Movable`].
+    pub movable: BTreeSet<ConnId>,
     pub hold: Option<Hold>,
     /// Commands that wait for a role that takes them, in their order. The limits of the connections bound them.
     pub deferred: VecDeque<(ConnId, ClientCommand)>,
@@ -341,6 +347,15 @@ impl Clients {
         }
     }
 
+    /// The expiry of `session` is on its way to this member. An earlier answer that opens the session may be on its way too.
+    pub(crate) fn expiry_announced(&mut self, session: SessionId, out: &mut dyn Sink) {
+        self.expiring(session, SPLIT_CXID, out);
+        let resuming = self.reattaching.remove(&session).map(|(pending, _)| pending);
+        for pending in resuming.into_iter().chain(self.creating.remove(&session)) {
+            Self::tell(pending.conn, ClientMessage::Close, out);
+        }
+    }
+
     /// The session goes on at another member.
     pub(crate) fn moved_away(&mut self, session: SessionId, out: &mut dyn Sink) {
         if let Some(conn) = self.attached.remove(&session) {
@@ -357,6 +372,7 @@ impl Clients {
         {
             self.attached.remove(&session);
         }
+        self.movable.remove(&conn);
         self.creating.retain(|_, pending| pending.conn != conn);
         self.reattaching.retain(|_, (pending, _)| pending.conn != conn);
     }
@@ -371,12 +387,15 @@ impl Clients {
         self.outstanding_bytes
     }
 
-    /// Tells each connection that waits for no transaction that its session can move. Call [`Self::clear`] next.
-    pub(crate) fn say_farewell(&self, zxid: Zxid, out: &mut dyn Sink) {
-        for (session, conn) in &self.attached {
-            if !self.waiting.contains_key(session) || mutant!("farewell_with_open_writes") {
-                Self::tell(*conn, ClientMessage::Farewell { zxid }, out);
-            }
+    /// Releases each connection of a proxy that waits for no transaction, so that its session can move.
+    pub(crate) fn say_farewell(&mut self, out: &mut dyn Sink) {
+        let is_free = |session: &SessionId, conn: &mut ConnId| {
+            self.movable.contains(conn)
+                && (!self.waiting.contains_key(session) || mutant!("farewell_with_open_writes"))
+        };
+        for (_, conn) in self.attached.extract_if(.., is_free) {
+            self.sessions.remove(&conn);
+            Self::tell(conn, ClientMessage::Farewell, out);
         }
     }
 

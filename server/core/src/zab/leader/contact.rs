@@ -4,6 +4,7 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
+use crate::mutants::mutant;
 use crate::zab::additions::{PROVEN, TreeReport};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
@@ -46,7 +47,7 @@ impl Leader {
         loop {
             while let Some((sent, real)) = self.rounds.open.front().copied() {
                 let round = self.rounds.confirmed() + 1;
-                let answered = self.followers_with(ctx, |handler| handler.answers.round() >= round);
+                let answered = self.followers_with(ctx, |handler| handler.answered_round() >= round);
                 if !ctx.base.quorum().is_quorum(answered) {
                     break;
                 }
@@ -111,6 +112,16 @@ impl Leader {
                 .base
                 .quorum()
                 .is_quorum(serving().filter(|handler| handler.follower).map(|handler| handler.sid))
+    }
+
+    /// Finds out whether each voter could go on with a close in pieces. A voter that is down may come back as a Java server or an earlier release.
+    pub(super) fn note_voters(&mut self, ctx: &Ctx<'_>) {
+        let knows = |voter: &ServerId| {
+            *voter == ctx.base.my_id()
+                || self.handlers.values().any(|handler| handler.sid == *voter && handler.knows_pieces)
+        };
+        let all_know = ctx.base.quorum().voters().iter().all(knows) || mutant!("pieces_beside_older_voters");
+        self.primary.iter_mut().for_each(|primary| primary.allow_pieces(all_know));
     }
 
     /// This member, and the synced followers that pass `test`.

@@ -31,8 +31,8 @@ use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Answer, Barrier, Rounds};
-use super::additions::{LOGS_RESUMPTIONS, PROVEN, TreeReport};
-use super::base::{Base, Ctx, RoleEnd, RoleResult};
+use super::additions::{LOGS_RESUMPTIONS, PROPOSED, PROVEN, TreeReport};
+use super::base::{Base, Ctx, RoleEnd, RoleResult, expired_by};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{bare, with_data};
@@ -42,6 +42,7 @@ use crate::election::Vote;
 use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::time::Instant;
+use crate::tree::CLOSING_TIMEOUT;
 
 /// The phases of a leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,6 +117,7 @@ impl Leader {
     pub(crate) fn start(ctx: &mut Ctx<'_>, vote: Vote) -> Result<Self, RoleEnd> {
         let limit = ctx.base.ticks_ms(ctx.base.config.init_limit);
         let deadline = ctx.now.mono.plus_ms(limit);
+        ctx.base.forget_cut_expiry();
         let mut leader = Self {
             phase: Phase::Discovery,
             vote,
@@ -142,9 +144,14 @@ impl Leader {
     }
 
     /// `initLimit` is the time for a transfer, and may be minutes. Voters that do not even connect have chosen another leader.
+    /// Or they need that long to connect, so each attempt in vain doubles the time.
     fn end_of_patience(ctx: &Ctx<'_>) -> Instant {
         let config = &ctx.base.config;
-        let usual = if mutant!("lone_leader_waits") { config.init_limit } else { config.sync_limit };
+        let usual = if mutant!("lone_leader_waits") {
+            config.init_limit
+        } else {
+            config.sync_limit << ctx.base.lonely_attempts.min(16)
+        };
         ctx.now.mono.plus_ms(config.epoch_wait_ms.unwrap_or(ctx.base.ticks_ms(usual)))
     }
 
@@ -339,7 +346,7 @@ impl Leader {
         self.vote.peer_epoch = i64::from(self.epoch.get());
         ctx.base.end_doubt(ctx.base.compares_trees().then_some(self.initial_end));
         ctx.base.journal.commit_to(self.initial_end);
-        ctx.apply_committed();
+        ctx.apply_all();
         ctx.base.publish_configuration(ctx.now);
         self.primary = Some(Primary::new(ctx, self.new_leader_zxid()));
         ctx.start_serving(self.epoch, ctx.base.config.leader_serves);
@@ -351,6 +358,7 @@ impl Leader {
 
     /// Sends UPTODATE. A learner with another tree then leaves, to replace its data.
     pub(crate) fn admit(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        self.note_voters(ctx);
         let Some(up_to_date) = self.handlers.get(&link).map(|handler| self.up_to_date(handler)) else {
             return;
         };
@@ -361,7 +369,7 @@ impl Leader {
             if handler.follower && handler.acked < handler.last_queued {
                 handler.expect_ack(handler.last_queued, ctx.now.mono);
             }
-            handler.send(up_to_date, ctx.out);
+            handler.send(handler.inviting(PROPOSED.add(up_to_date, ctx.base.journal.appended())), ctx.out);
             if handler.dissents() && !mutant!("outvoted_member_serves") {
                 self.drop_learner(ctx, link, "its tree differs from ours");
             }
@@ -371,6 +379,15 @@ impl Leader {
     /// Sends new transactions to every synchronized follower.
     pub(crate) fn propose(&mut self, ctx: &mut Ctx<'_>, txns: &[Arc<LoggedTxn>]) {
         for txn in txns {
+            // Only the first piece of a close is news.
+            let is_open = |session: &SessionId| {
+                ctx.base.shared.tree.read().session_timeout(*session) != Some(CLOSING_TIMEOUT)
+            };
+            if let Some(session) = expired_by(txn).filter(is_open) {
+                self.handlers
+                    .values()
+                    .for_each(|handler| handler.announce_expiry(session, txn.zxid(), ctx.out));
+            }
             for handler in
                 self.handlers.values_mut().filter(|handler| handler.follower && handler.is_forwarding())
             {
@@ -438,6 +455,7 @@ impl Leader {
             }
             if self.alone_until.take_if(|at| *at <= ctx.now.mono).is_some() && !self.has_connected_quorum(ctx)
             {
+                ctx.base.lonely_attempts = ctx.base.lonely_attempts.saturating_add(1);
                 return Err(RoleEnd::without_quorum(format!("no quorum is connected in {:?}", self.phase)));
             }
             self.ping_waiting_learners(ctx);
@@ -458,6 +476,9 @@ impl Leader {
             self.require_contact(ctx)?;
             self.answer_dissenters(ctx);
             self.ping(ctx);
+            let round = self.rounds.next() - 1;
+            self.handlers.values_mut().for_each(|handler| handler.ping_beside(ctx, round));
+            self.note_voters(ctx);
         }
         // A session expires only when a quorum has reported its sessions after the deadline.
         let expiry = self.primary.as_ref().and_then(Primary::next_expiry);
@@ -486,7 +507,13 @@ impl Leader {
         let config = &ctx.base.config;
         let serving_ms = ctx.base.ticks_ms(config.sync_limit);
         let syncing_ms = ctx.base.ticks_ms(config.init_limit + config.sync_limit);
-        let now = ctx.now.mono;
+        let (now, committed) = (ctx.now.mono, ctx.base.journal.committed());
+        if !mutant!("slow_quorum_is_dropped") {
+            self.handlers.values_mut().for_each(|handler| handler.excuse_delays(committed, now));
+        }
+        if !self.reads_links(ctx.base) {
+            self.handlers.values_mut().for_each(|handler| handler.excuse_silence(now));
+        }
         let overdue: Vec<LinkId> = self
             .handlers
             .values()
@@ -510,7 +537,8 @@ impl Leader {
     }
 
     fn remove_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<LearnerHandler> {
-        let removed = self.handlers.remove(&link);
+        let mut removed = self.handlers.remove(&link);
+        removed.iter_mut().for_each(|handler| handler.close_beside(ctx.out));
         self.alone_until.get_or_insert(Self::end_of_patience(ctx));
         self.release_window(ctx);
         removed.inspect(|handler| ctx.base.lost_learner(handler.sid))
@@ -519,7 +547,8 @@ impl Leader {
     /// The role ends: closes every link after its queued packets were sent.
     pub(crate) fn close_all(&mut self, ctx: &mut Ctx<'_>, why: &str) {
         ctx.base.journal.keep_window(false);
-        for (link, handler) in std::mem::take(&mut self.handlers) {
+        for (link, mut handler) in std::mem::take(&mut self.handlers) {
+            handler.close_beside(ctx.out);
             ctx.base.lost_learner(handler.sid);
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }

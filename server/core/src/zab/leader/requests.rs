@@ -3,7 +3,7 @@
 //! A packet that is wrong in its state closes the link of that learner only.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
-use zk_jute::{OpCode, ServerId, Zxid};
+use zk_jute::{OpCode, ServerId, SessionId, Zxid};
 
 use super::rounds::Answer;
 use super::{Leader, Phase};
@@ -13,8 +13,9 @@ use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
-use crate::zab::additions::{COMPARES, FITS_UNTIL, TreeReport, WANTS_TO_LEAD};
+use crate::zab::additions::{COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, TreeReport, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::handler_links::take_heartbeat;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
 
@@ -30,6 +31,10 @@ type Refusal = String;
 impl Leader {
     /// Something happened on a learner's link.
     pub(crate) fn link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: LinkEvent) -> RoleResult {
+        if let Some(touched) = take_heartbeat(&mut self.handlers, ctx, self.epoch, (link, &event)) {
+            self.renew(ctx, touched);
+            return Ok(());
+        }
         match event {
             LinkEvent::Accepted => self.accept(ctx, link),
             LinkEvent::Packet(packet) => self.packet(ctx, link, &packet)?,
@@ -110,6 +115,8 @@ impl Leader {
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.follower = packet.kind == PacketType::FollowerInfo;
             handler.compares = COMPARES.is_set(packet);
+            handler.knows_pieces = KNOWS_PIECES.is_set(packet);
+            handler.holds = HOLDS.is_set(packet) && !crate::mutants::mutant!("old_leader_gets_a_snapshot");
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }
@@ -265,14 +272,18 @@ impl Leader {
 
     fn touches(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> Result<(), Refusal> {
         let touched = decode_ping(packet.data.as_ref()).map_err(|error| format!("PING: {error}"))?;
-        if let Some(primary) = &mut self.primary {
-            for (session, timeout_ms) in touched {
-                primary.touch(session, timeout_ms, ctx);
-            }
-            self.confirm(ctx);
-            self.renew_old_leases(ctx);
-        }
+        self.renew(ctx, touched);
         Ok(())
+    }
+
+    /// A learner has answered a PING, and has heard from these sessions.
+    fn renew(&mut self, ctx: &mut Ctx<'_>, touched: Vec<(SessionId, i32)>) {
+        let Some(primary) = &mut self.primary else { return };
+        for (session, timeout_ms) in touched {
+            primary.touch(session, timeout_ms, ctx);
+        }
+        self.confirm(ctx);
+        self.renew_old_leases(ctx);
     }
 
     fn request(

@@ -102,6 +102,7 @@ impl Harness {
     }
 
     fn with(&mut self, act: impl FnOnce(&mut Leader, &mut Ctx<'_>) -> RoleResult) -> RoleResult {
+        self.base.step_left = self.base.config.rules.step_nodes;
         let mut ctx = Ctx { base: &mut self.base, now: now(), out: &mut self.out };
         act(&mut self.leader, &mut ctx)
     }

@@ -1,8 +1,10 @@
 //! A learner's side of the heartbeat: it reports its sessions, gets its leases, and notices a silent leader.
 
+use zk_jute::SessionId;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use super::{Learner, Stage};
+use crate::input::LinkEvent;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
@@ -25,6 +27,19 @@ impl Learner {
         };
         confirmed.into_iter().for_each(|until| ctx.base.shared.confirm(until));
         self.report(ctx);
+    }
+
+    pub(super) fn heartbeat_event(&mut self, ctx: &mut Ctx<'_>, event: LinkEvent) {
+        let Some((session, zxid)) = self.beside.event(ctx, self.epoch, event) else { return };
+        ctx.base.last_expiry = ctx.base.last_expiry.max(zxid);
+        ctx.base.clients.expiry_announced(session, ctx.out);
+        self.master.iter().for_each(|master| master.announce_expiry(session, zxid, ctx.out));
+    }
+
+    /// The next PING of each link reports the session.
+    pub(super) fn touch(&mut self, session: SessionId, timeout_ms: i32) {
+        self.sessions.touch(session, timeout_ms);
+        self.beside.touch(session, timeout_ms);
     }
 
     /// Asks the leader to hand over to this member. False if it cannot lead, or the leader would not understand.

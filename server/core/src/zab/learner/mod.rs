@@ -5,6 +5,7 @@
 //!
 //! The files of this folder hold parts of [`Learner`]. Only [`crate::peer`] imports it.
 
+mod beside;
 mod comparison;
 mod contact;
 mod reconfig;
@@ -21,8 +22,9 @@ use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumP
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
+use self::beside::Beside;
 use self::comparison::Comparison;
-use super::additions::{COMPARES, LOGS_RESUMPTIONS, TreeReport};
+use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
@@ -107,6 +109,11 @@ pub(crate) struct Learner {
     deadline: Instant,
     last_heard: Instant,
     contact: Contact,
+    beside: Beside,
+    /// See [`super::additions::PROPOSED`].
+    proposed: Option<Zxid>,
+    /// Set from UPTODATE until this member has applied the history, and this zxid.
+    joins_at: Option<Zxid>,
     /// From LEADERINFO. An observer master never says so: the leader cannot tell the sessions of its observers apart.
     pub leader_logs_resumptions: bool,
     /// True while this member follows, and takes no clients and no observers because its disk is slow.
@@ -156,6 +163,9 @@ impl Learner {
             deadline: ctx.now.mono.plus_ms(limit),
             last_heard: ctx.now.mono,
             contact: Contact::default(),
+            beside: Beside::default(),
+            proposed: None,
+            joins_at: None,
             leader_logs_resumptions: false,
             stands_aside: false,
             sync_committed: Zxid::ZERO,
@@ -184,8 +194,18 @@ impl Learner {
 
     /// An event of the link to the leader, or of a link from an observer.
     pub(crate) fn link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: LinkEvent) -> RoleResult {
+        if self.beside.link() == Some(link) {
+            self.heartbeat_event(ctx, event);
+            return Ok(());
+        }
         if link != self.link {
             return self.observer_link(ctx, link, event);
+        }
+        if mutant!("partial_packet_is_silence")
+            && matches!(event, LinkEvent::Progress)
+            && self.stage == Stage::Broadcast
+        {
+            return Ok(());
         }
         self.last_heard = ctx.now.mono;
         // As upstream, initLimit applies to each read and not to the whole synchronization, so a large snapshot may
@@ -248,7 +268,9 @@ impl Learner {
         let kind = if self.observer { PacketType::ObserverInfo } else { PacketType::FollowerInfo };
         let packet =
             ctx.base.memory.reporting(with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
-        self.send(ctx, COMPARES.add_if(ctx.base.offering_extensions(packet), ctx.base.compares_trees()));
+        let packet = KNOWS_PIECES.add_if(ctx.base.offering_extensions(packet), true);
+        let packet = HOLDS.add_if(packet, ctx.base.clients.hold.is_some());
+        self.send(ctx, COMPARES.add_if(packet, ctx.base.compares_trees()));
         self.stage = Stage::AwaitingLeaderInfo;
     }
 
@@ -406,6 +428,7 @@ impl Learner {
         self.vote.peer_epoch = i64::from(self.epoch.get());
         self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
         ctx.base.synchronized();
+        ctx.base.forget_cut_expiry();
         self.comparison.end(ctx);
         ctx.base.journal.commit_to(self.sync_committed);
         if ctx.base.config.observer_master && !self.observer {
@@ -419,21 +442,26 @@ impl Learner {
         let durable = ctx.base.journal.durable();
         let owed: Vec<Zxid> =
             ctx.base.journal.history(self.acked_history, durable).map(|txn| txn.header.zxid).collect();
-        self.apply(ctx);
-        ctx.base.publish_configuration(ctx.now);
         for zxid in owed {
             self.acknowledge(ctx, zxid);
         }
+        self.joins_at = Some(ctx.base.clients.settle(self.epoch, self.proposed));
+        self.apply(ctx);
+        Ok(())
+    }
+
+    /// The history is applied.
+    fn join(&mut self, ctx: &mut Ctx<'_>) {
+        ctx.base.publish_configuration(ctx.now);
         self.comparison.require_fit(ctx);
         if ctx.base.doubt().is_none() {
             self.serve_if_proven(ctx);
         }
-        Ok(())
     }
 
     /// Applies the transactions that are committed and logged, sends them to the observers, and answers the syncs that
     /// waited for them.
-    fn apply(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn apply(&mut self, ctx: &mut Ctx<'_>) {
         let applied = ctx.apply_committed();
         for txn in &applied {
             if txn.header.op == zk_jute::OpCode::CloseSession as i32 {
@@ -442,6 +470,10 @@ impl Learner {
         }
         self.forward(ctx, &applied);
         self.conclude_resync(ctx);
+        let journal = &ctx.base.journal;
+        if self.joins_at.take_if(|at| *at <= journal.applied() && !journal.has_applicable()).is_some() {
+            self.join(ctx);
+        }
     }
 
     fn forward(&mut self, ctx: &mut Ctx<'_>, applied: &[Arc<LoggedTxn>]) {
@@ -460,6 +492,7 @@ impl Learner {
         let now = ctx.now.mono;
         if self.stage == Stage::Broadcast {
             self.require_contact(ctx)?;
+            self.beside.keep_open(ctx, self.target, self.last_heard);
             // No leader watches the disk of an observer, and the clients of a follower would read an old tree.
             ctx.require_disk()?;
             ctx.record_commit();
@@ -500,6 +533,9 @@ impl Learner {
     /// Sends clients and observers away, or takes them again. The member goes on logging, so the quorum keeps its copy.
     pub(crate) fn stand_aside(&mut self, ctx: &mut Ctx<'_>, aside: bool) {
         self.stands_aside = aside;
+        if aside {
+            ctx.base.clients.say_farewell(ctx.out);
+        }
         ctx.base.shared.set_serving(!aside);
         if aside {
             ctx.out.emit(Effect::CloseAllClients);
@@ -512,7 +548,9 @@ impl Learner {
         if let Some(master) = &mut self.master {
             master.close_all(ctx, why);
         }
-        ctx.out.emit(Effect::Close { link: self.link, reason: why.to_owned() });
+        for link in [self.link].into_iter().chain(self.beside.link()) {
+            ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
+        }
     }
 
     /// Observers that this follower serves.

@@ -39,7 +39,8 @@ impl Learner {
                 self.send(ctx, with_data(PacketType::Revalidate, Zxid(-1), data));
             }
             ClientCommand::Request(request) => self.client_request(ctx, conn, request),
-            ClientCommand::Touch { session, timeout_ms } => self.sessions.touch(session, timeout_ms),
+            ClientCommand::Touch { session, timeout_ms } => self.touch(session, timeout_ms),
+            ClientCommand::Movable => {}
             ClientCommand::Disconnected => ctx.base.clients.disconnected(conn),
         }
     }
@@ -85,7 +86,7 @@ impl Learner {
             ctx.base.clients.waiting(conn, request);
         }
         if let SessionUpgrade::Needed(timeout_ms) = upgrade {
-            self.sessions.touch(session, timeout_ms);
+            self.touch(session, timeout_ms);
             self.open_session(ctx, session, timeout_ms);
         }
         self.send(ctx, ForwardedRequest { session, cxid: xid, op, body, auth }.encode());
@@ -141,7 +142,7 @@ impl Learner {
         match master.link(ctx, link, event) {
             Some(Forward::Touches(touched)) => {
                 for (session, timeout_ms) in touched {
-                    self.sessions.touch(session, timeout_ms);
+                    self.touch(session, timeout_ms);
                 }
             }
             Some(Forward::Sync(packet)) => {

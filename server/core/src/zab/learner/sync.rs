@@ -14,12 +14,15 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Reader, Zxid};
 
+use super::beside::Beside;
 use super::comparison::{Comparison, ask_for_image};
 use super::{Learner, Stage};
 use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
+use crate::zab::additions::PROPOSED;
+use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
 
@@ -150,6 +153,7 @@ impl Learner {
             PacketType::NewLeader if self.stage == Stage::Syncing => self.new_leader(ctx, &packet),
             PacketType::UpToDate if self.stage == Stage::AwaitingUpToDate => {
                 self.comparison.accept_verdict(ctx, &packet)?;
+                (self.beside, self.proposed) = (Beside::invited_by(&packet), PROPOSED.read(&packet));
                 self.up_to_date(ctx)
             }
             PacketType::Ping => Ok(()),
@@ -181,7 +185,12 @@ impl Learner {
         }
         self.comparison.check(ctx, &txn)?;
         match self.stage {
-            Stage::Broadcast => ctx.append_received(txn),
+            Stage::Broadcast => {
+                if let Some((master, session)) = self.master.as_ref().zip(expired_by(&txn)) {
+                    master.announce_expiry(session, zxid, ctx.out);
+                }
+                ctx.append_received(txn);
+            }
             // The snapshot is not on disk yet. The transactions after it are written together with it.
             _ if self.image.is_some() => ctx.base.journal.push(txn),
             _ => ctx.append(txn),

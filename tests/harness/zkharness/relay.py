@@ -1,11 +1,12 @@
 """A piece of network that a test can slow down, cut or falsify."""
 
 import contextlib
+import queue
 import socket
 import threading
 import time
 
-from zkharness.ports import free_port
+from .ports import free_port
 
 
 def chunks(source):
@@ -67,3 +68,46 @@ class Relay:
         hang_up(self.listener)
         self.passing.set()
         self.reset()
+
+
+class NarrowLink(Relay):
+    """A relay with a bandwidth in each direction, which its connections share, and a delay."""
+
+    def __init__(self, target):
+        self.mbit, self.round_trip_s = None, 0.0
+        # For each direction: when the bytes so far have left.
+        self.sent_until, self.lock = {}, threading.Lock()
+        self.sources, self.swallowed = [], []
+        super().__init__(target)
+
+    def swallow_newest(self):
+        """The newest connection stays open, and carries no more bytes in either direction."""
+        self.swallowed += self.sources[-2:]
+
+    def _copy(self, source, sink):
+        self.sources.append(source)
+        wire = queue.Queue()
+        arriving = threading.Thread(target=self._deliver, args=(wire, sink), daemon=True)
+        arriving.start()
+        with contextlib.suppress(OSError):
+            forward = source.getsockname()[1] == self.port
+            while data := source.recv(1 << 14):
+                if source in self.swallowed:
+                    continue
+                with self.lock:
+                    sent = max(self.sent_until.get(forward, 0), time.monotonic()) + (len(data) * 8e-6 / self.mbit if self.mbit else 0)
+                    self.sent_until[forward] = sent
+                wire.put((sent + self.round_trip_s / 2, data))
+                time.sleep(max(0, sent - time.monotonic() - 0.01))
+        wire.put(None)
+        arriving.join()
+        self.passing.wait()
+        hang_up(source, sink)
+
+    def _deliver(self, wire, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for due, data in iter(wire.get, None):
+                time.sleep(max(0, due - time.monotonic()))
+                self.passing.wait()
+                sink.sendall(data)

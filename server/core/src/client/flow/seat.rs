@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::limits::Tenant;
+use crate::client::limits::{Arrival, Tenant};
 use crate::time::Instant;
 
 /// The answer to a quick read has about so many bytes at most.
@@ -24,14 +24,14 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// `None` if the application has all its sessions, and the connection `may_fail`.
-    pub(super) fn take(tenant: Arc<Tenant>, may_fail: bool, output: u64) -> Option<Self> {
+    /// `None` if the application has all its sessions.
+    pub(super) fn take(tenant: Arc<Tenant>, arrival: Arrival, output: u64) -> Option<Self> {
         let limits = tenant.limits();
         let rates = [limits.requests_per_second, limits.bytes_per_second.map(|rate| rate / READ_BYTES)];
         let rate = rates.into_iter().flatten().min();
         let at_once =
             rate.and_then(|rate| usize::try_from(rate / 1000).ok()).map_or(usize::MAX, |count| count.max(1));
-        tenant.enter(may_fail).then(|| Self {
+        tenant.enter(arrival).then(|| Self {
             tenant,
             requests: 0,
             bytes: 0,

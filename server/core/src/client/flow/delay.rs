@@ -1,0 +1,59 @@
+//! Why a request waits at its connection, and what each reason means for the client.
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::client) enum Delay {
+    /// No quorum has confirmed the leader in time, or the member has no leader.
+    Lease,
+    /// The requests of all connections have filled their memory.
+    RequestMemory,
+    /// The answers to all connections have filled their memory.
+    AnswerMemory,
+    /// `globalOutstandingLimit` is reached, and the connection has had its round.
+    Overload,
+    /// `request_throttle_max_requests` are at the core.
+    Place,
+    /// The application has used its rate.
+    RateLimit,
+    /// A write was refused for a full disk.
+    BackOff,
+}
+
+/// What the connection does with its socket. Of several delays, the highest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::client) enum Reading {
+    Requests,
+    /// Requests stay in the input, and only pings leave it.
+    Pings,
+    Nothing,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::client) struct Rule {
+    pub reading: Reading,
+    /// A ping is answered before the request that waits.
+    pub answers_pings: bool,
+    /// The server renews the session. Otherwise only new bytes of the client do.
+    pub renews_session: bool,
+}
+
+impl Delay {
+    pub(in crate::client) const ALL: [Self; 7] = [
+        Self::Lease,
+        Self::RequestMemory,
+        Self::AnswerMemory,
+        Self::Overload,
+        Self::Place,
+        Self::RateLimit,
+        Self::BackOff,
+    ];
+
+    pub(in crate::client) const fn rule(self) -> Rule {
+        let (reading, answers_pings, renews_session) = match self {
+            Self::Lease => (Reading::Requests, false, true),
+            Self::AnswerMemory | Self::Place => (Reading::Requests, true, true),
+            Self::RequestMemory | Self::Overload => (Reading::Nothing, false, true),
+            Self::RateLimit | Self::BackOff => (Reading::Pings, true, false),
+        };
+        Rule { reading, answers_pings, renews_session }
+    }
+}

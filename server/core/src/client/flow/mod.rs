@@ -1,0 +1,304 @@
+//! [`FlowControl`] owns each reason for which the requests of one connection wait. `delay.rs` has their rules.
+
+mod credit;
+mod delay;
+mod look_ahead;
+mod seat;
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use zk_jute::OpCode;
+
+pub use self::credit::CREDIT_LEAST;
+use self::credit::Credit;
+pub(super) use self::delay::{Delay, Reading};
+use self::look_ahead::LookAhead;
+use self::seat::Seat;
+use super::ClientConfig;
+use super::fifo::{Fifo, Gate};
+use super::limits::{Arrival, LimitShare, Tenant};
+use super::stats::ConnStats;
+use crate::config::Timing;
+use crate::time::Instant;
+
+/// Requests that a connection takes at once while the server is overloaded.
+const ROUND: usize = 32;
+/// A read that waits for memory tries again after this time.
+const RETRY_MS: u64 = 20;
+/// The pause after each write that a full disk has refused. The log has each refusal, so a client that retries at once would fill
+/// the rest of the disk in seconds.
+const BACK_OFF_MS: u64 = 10;
+
+/// A wait for the lease, or for the end of a hold.
+#[derive(Clone, Copy, Debug)]
+struct LeaseWait {
+    since: Instant,
+    /// When the connection noticed the end of its lease. After a pause of the process that is later than the end itself.
+    ended: Option<Instant>,
+    /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost little.
+    look_at: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct FlowControl {
+    lease: Option<LeaseWait>,
+    credit: Credit,
+    /// When a read that waits for memory tries again.
+    retry_at: Option<Instant>,
+    overloaded: bool,
+    /// Requests taken since all were answered.
+    round: usize,
+    share: LimitShare,
+    seat: Option<Box<Seat>>,
+    /// The version of the table from which `seat` is.
+    tenants_version: u64,
+    backs_off_until: Option<Instant>,
+    ahead: Option<LookAhead>,
+}
+
+impl FlowControl {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        Self {
+            lease: None,
+            credit: Credit::new(config.request_allowance),
+            retry_at: None,
+            overloaded: false,
+            round: 0,
+            share: LimitShare::of(config.limits.clone()),
+            seat: None,
+            tenants_version: 0,
+            backs_off_until: None,
+            ahead: None,
+        }
+    }
+
+    /// The reasons for which a request waits now.
+    #[inline]
+    pub(super) fn delays(&self, fifo: &Fifo) -> impl Iterator<Item = Delay> {
+        Delay::ALL.into_iter().filter(move |delay| match delay {
+            Delay::Lease => self.lease.is_some() && !fifo.is_empty(),
+            Delay::RequestMemory => self.credit.wanted() > 0,
+            Delay::AnswerMemory => self.retry_at.is_some(),
+            Delay::Overload => self.overloaded && self.round >= ROUND && !fifo.is_empty(),
+            Delay::Place => self.share.waits(),
+            Delay::RateLimit => self.seat.as_ref().is_some_and(|seat| seat.waits_until.is_some()),
+            Delay::BackOff => self.backs_off_until.is_some(),
+        })
+    }
+
+    #[inline]
+    pub(super) fn reading(&self, fifo: &Fifo) -> Reading {
+        self.delays(fifo).fold(Reading::Requests, |reading, delay| reading.max(delay.rule().reading))
+    }
+
+    pub(super) fn answers_pings(&self, fifo: &Fifo) -> bool {
+        self.delays(fifo).all(|delay| delay.rule().answers_pings)
+    }
+
+    pub(super) fn renews_session(&self, fifo: &Fifo) -> bool {
+        self.delays(fifo).any(|delay| delay.rule().renews_session)
+    }
+
+    /// When a wait ends, or has to be looked at. `needs_lease`: the next step waits for the lease.
+    pub(super) fn next_deadline(&self, needs_lease: bool) -> Option<Instant> {
+        let turn = self.seat.as_ref().and_then(|seat| seat.waits_until);
+        let look = self.lease.filter(|_| needs_lease).map(|wait| wait.look_at);
+        [turn, look, self.retry_at, self.backs_off_until].into_iter().flatten().min()
+    }
+
+    pub(super) fn begin_round(&mut self, now: Instant) {
+        self.backs_off_until.take_if(|until| *until <= now);
+        self.retry_at = None;
+    }
+
+    /// Gives back what answered requests have used. True if a write has waited for its place for more than `timeout_ms`, and the
+    /// settings end the connection for that.
+    pub(super) fn end_round(
+        &mut self,
+        fifo: &Fifo,
+        stats: &mut ConnStats,
+        now: Instant,
+        timeout_ms: u64,
+    ) -> bool {
+        self.give_back(fifo);
+        stats.had_to_wait(self.share.take_waits());
+        let Some(since) = self.share.waits().then(|| fifo.first_held()).flatten() else {
+            self.share.stop_waiting();
+            return false;
+        };
+        self.share.request_rules().is_some_and(|rules| rules.drop_late) && now.ms_since(since) > timeout_ms
+    }
+
+    pub(super) fn close(&mut self) {
+        self.share.keep(0, 0);
+        self.share.stop_waiting();
+        self.seat = None;
+    }
+
+    /// True if no read, ping or handshake may be answered.
+    pub(super) const fn lacks_lease(&self) -> bool {
+        self.lease.is_some()
+    }
+
+    pub(super) const fn lease_renewed(&mut self) {
+        self.lease = None;
+    }
+
+    /// Begins or continues the wait for a lease, which `has_ended` or is on hold.
+    pub(super) fn wait_for_lease(&mut self, now: Instant, has_ended: bool, timing: Timing) {
+        let since = self.lease.map_or(now, |wait| wait.since);
+        let ended = has_ended.then(|| self.lease.and_then(|wait| wait.ended).unwrap_or(now));
+        let pause_ms = (1 + now.ms_since(since) / 8).min(timing.heartbeat_ms / 2).max(1);
+        self.lease = Some(LeaseWait { since, ended, look_at: now.plus_ms(pause_ms) });
+    }
+
+    /// Once the lease has ended: when the wait for its renewal does.
+    pub(super) fn renewal_end(&self, timing: Timing) -> Option<Instant> {
+        Some(self.lease?.ended?.plus_ms(timing.renewal_ms()))
+    }
+
+    /// See [`Credit::admits`].
+    pub(super) fn admits(&mut self, len: usize, arrived: usize, fifo: &Fifo) -> bool {
+        self.credit.admits(len, arrived, fifo.bytes())
+    }
+
+    /// A whole packet has left the input, and is not in `fifo` yet.
+    pub(super) fn received(&mut self, fifo: &Fifo) {
+        self.credit.received();
+        self.round = if fifo.is_empty() { 1 } else { self.round + 1 };
+    }
+
+    pub(super) fn credit_wanted(&self) -> usize {
+        self.credit.wanted()
+    }
+
+    pub(super) const fn grant_credit(&mut self, bytes: usize) {
+        self.credit.grant(bytes);
+    }
+
+    pub(super) fn take_spare_credit(&mut self, fifo: &Fifo) -> usize {
+        self.credit.take_spare(fifo.bytes())
+    }
+
+    pub(super) const fn admitted_len(&self) -> usize {
+        self.credit.admitted()
+    }
+
+    pub(super) const fn wait_for_answer_memory(&mut self, now: Instant) {
+        self.retry_at = Some(now.plus_ms(RETRY_MS));
+    }
+
+    pub(super) const fn set_overloaded(&mut self, overloaded: bool) {
+        self.overloaded = overloaded;
+    }
+
+    /// The bytes of a packet of `len` that count as those of a large request.
+    pub(super) fn large_bytes(&self, len: usize) -> usize {
+        self.share.large_bytes(len)
+    }
+
+    /// False if `largeRequestMaxBytes` has no room for a packet of `len`.
+    pub(super) fn take_large(&mut self, len: usize) -> bool {
+        self.share.take_large(len)
+    }
+
+    pub(super) fn take_place(&mut self) -> bool {
+        self.share.take_place()
+    }
+
+    pub(super) const fn waits_for_place(&self) -> bool {
+        self.share.waits()
+    }
+
+    pub(super) fn give_back(&mut self, fifo: &Fifo) {
+        self.share.keep(fifo.sent(), fifo.large());
+    }
+
+    /// Whether a held write may go to the core, which has waited for `waited_ms`.
+    pub(super) fn gate(&mut self, op: i32, waited_ms: u64, stats: &mut ConnStats) -> Gate {
+        if !self.share.take_place() {
+            return Gate::Wait;
+        }
+        let Some(rules) = self.share.request_rules() else { return Gate::Send };
+        let refused =
+            op != OpCode::CloseSession as i32 && rules.op_wait_ms.is_some_and(|limit| waited_ms > limit);
+        stats.queued(waited_ms, refused);
+        if refused { Gate::Refuse } else { Gate::Send }
+    }
+
+    pub(super) const fn tenants_version(&self) -> u64 {
+        self.tenants_version
+    }
+
+    pub(super) const fn has_seat(&self) -> bool {
+        self.seat.is_some()
+    }
+
+    /// Makes the connection one of `tenant`, from the table of `version`. `login` is set if the client has just logged in, and
+    /// `output` is its total of bytes. False if the application has all its sessions.
+    pub(super) fn take_seat(
+        &mut self,
+        (tenant, version): (Option<Arc<Tenant>>, u64),
+        login: Option<Arrival>,
+        output: u64,
+    ) -> bool {
+        self.tenants_version = version;
+        let before = self.seat.take().map(|seat| seat.tenant.clone());
+        let Some(tenant) = tenant else { return true };
+        let stays = before.is_some_and(|before| Arc::ptr_eq(&before, &tenant));
+        self.seat =
+            Seat::take(tenant, login.filter(|_| !stays).unwrap_or(Arrival::Present), output).map(Box::new);
+        // Otherwise a login again and again would be free.
+        login.iter().for_each(|_| self.count(1));
+        self.has_seat()
+    }
+
+    /// Counts a request of `bytes` for the application.
+    pub(super) fn count(&mut self, bytes: usize) {
+        self.seat.iter_mut().for_each(|seat| seat.count(bytes));
+    }
+
+    /// See [`Seat::pay`].
+    pub(super) fn pay(&mut self, output: u64, now: Instant, longest_ms: u64) {
+        self.seat.iter_mut().for_each(|seat| seat.pay(output, now, longest_ms));
+    }
+
+    /// The requests that the connection may take before it pays.
+    pub(super) fn at_once(&self) -> usize {
+        self.seat.as_ref().map_or(usize::MAX, |seat| seat.at_once)
+    }
+
+    pub(super) fn back_off(&mut self, now: Instant, longest_ms: u64) {
+        let until = self.backs_off_until.unwrap_or(now).plus_ms(BACK_OFF_MS);
+        self.backs_off_until = Some(until.min(now.plus_ms(longest_ms)));
+    }
+
+    /// Takes up to `most` pings of `ping_len` bytes out of `input`. `taken` bytes have left it since the last call. With `most` 0,
+    /// the look ends.
+    pub(super) fn look_ahead(
+        &mut self,
+        now: Instant,
+        (input, taken): (&mut BytesMut, usize),
+        ping_len: usize,
+        most: usize,
+    ) -> Vec<Bytes> {
+        let sessions = || self.seat.as_ref().map(|seat| seat.tenant.counts().sessions);
+        if most == 0 || input.len() >= LookAhead::most(sessions()) {
+            self.ahead = None;
+            return Vec::new();
+        }
+        let ahead = self.ahead.get_or_insert(LookAhead { searched: 0, heard: now });
+        ahead.searched = ahead.searched.saturating_sub(taken);
+        ahead.take_pings(input, ping_len, most)
+    }
+
+    /// Set while the connection looks ahead: when it last got bytes.
+    pub(super) fn heard_ahead(&self) -> Option<Instant> {
+        self.ahead.map(|ahead| ahead.heard)
+    }
+
+    pub(super) fn bytes_came(&mut self, now: Instant) {
+        self.ahead.iter_mut().for_each(|ahead| ahead.heard = now);
+    }
+}

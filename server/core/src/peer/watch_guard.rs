@@ -1,0 +1,43 @@
+//! Reports that watches are refused, and takes back the memory that they have borrowed when the data needs it.
+
+use crate::effect::{ClientMessage, Observation};
+use crate::time::Instant;
+use crate::zab::base::Ctx;
+use crate::zab::clients::Clients;
+
+/// Least time between two reports of refusals.
+const REPORT_PAUSE_MS: u64 = 60_000;
+
+#[derive(Debug, Default)]
+pub(super) struct WatchGuard {
+    reported_refusals: u64,
+    next_report: Instant,
+    /// A closed connection gives its watches up in pieces, so the next one waits until then.
+    next_close: Instant,
+}
+
+impl WatchGuard {
+    /// Call it when the memory was counted.
+    pub(super) fn look(&mut self, ctx: &mut Ctx<'_>) {
+        let (now, watches) = (ctx.now.mono, ctx.base.shared.watches.lock());
+        let closes = self.next_close <= now && ctx.base.memory.needs_room_of(watches.footprint());
+        let reports = self.next_report <= now && watches.refused() > self.reported_refusals;
+        let Some((conn, session, count)) = (closes || reports).then(|| watches.heaviest()).flatten() else {
+            return;
+        };
+        let (id, mib, refused) = (ctx.base.my_id(), watches.footprint() >> 20, watches.refused());
+        drop(watches);
+        let what = if closes {
+            self.next_close = now.plus_ms(ctx.base.config.timing.heartbeat_ms);
+            Clients::tell(conn, ClientMessage::Close, ctx.out);
+            "closes a connection, because its data needs the memory of watches"
+        } else {
+            (self.next_report, self.reported_refusals) = (now.plus_ms(REPORT_PAUSE_MS), refused);
+            "refuses new watches, because their memory is full"
+        };
+        let text = format!(
+            "server {id} {what}. Watches take {mib} MiB, and session {session} has the most: {count}"
+        );
+        ctx.observe(Observation::Note(text.into()));
+    }
+}

@@ -1,0 +1,76 @@
+//! The second link of a learner, as its leader or observer master sees it. It carries only PINGs, so leases do not wait behind data.
+//!
+//! The link for data keeps its own PINGs, and only those show that a member is silent. So the loss of a heartbeat link ends no role.
+//!
+//! A lease must not overtake the expiry of a session (invariant 22). So this link announces each expiry that follows its start, and
+//! its leases count only when the learner has the expiries before that.
+
+use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{SessionId, Zxid};
+
+use super::additions::{BESIDE, CLOCK, EXPIRED, LEASE_AFTER};
+use super::base::Ctx;
+use super::heartbeat::{Answers, of_round};
+use super::packets::bare;
+use crate::effect::{Effect, Sink};
+use crate::input::LinkId;
+use crate::mutants::mutant;
+use crate::time::Instant;
+
+#[derive(Debug)]
+pub(super) struct HeartbeatLink {
+    pub link: LinkId,
+    answers: Answers,
+    /// From this time of its own clock on, the learner reports its sessions here too.
+    opened: Instant,
+    /// The last expiry before this link.
+    lease_after: Zxid,
+    /// The end of the learner's durable log. It is no acknowledgement, and only shows that one is on its way.
+    pub logged: Zxid,
+}
+
+impl HeartbeatLink {
+    /// `None` if `first` lacks the clock of the learner.
+    pub(super) fn open(link: LinkId, first: &QuorumPacket, ctx: &Ctx<'_>) -> Option<Self> {
+        Some(Self {
+            link,
+            answers: Answers::default(),
+            opened: CLOCK.read(first)?,
+            lease_after: ctx.base.last_expiry,
+            logged: Zxid::ZERO,
+        })
+    }
+
+    /// The last round that counts as answered here. Until `data` has brought the earlier reports of sessions, none does.
+    pub(super) fn round(&self, data: &Answers) -> usize {
+        if data.came_after(self.opened) { self.answers.round() } else { 0 }
+    }
+
+    pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, round: usize, data: &Answers) {
+        let ping =
+            LEASE_AFTER.add(of_round(bare(PacketType::Ping, Zxid::ZERO), round, None), self.lease_after);
+        let confirmed = data.came_after(self.opened).then(|| ctx.base.shared.confirmed());
+        let ping = self.answers.sending(ping, confirmed);
+        self.send(ping, ctx.out);
+    }
+
+    pub(super) fn heard(&mut self, ping: &QuorumPacket, ctx: &Ctx<'_>) {
+        self.answers.heard(ping, ctx.base.clock.real_now());
+        self.logged = ping.zxid;
+    }
+
+    /// The transaction `zxid` ends `session`.
+    pub(super) fn announce_expiry(&self, session: SessionId, zxid: Zxid, out: &mut dyn Sink) {
+        if !mutant!("lease_overtakes_expiry") {
+            self.send(EXPIRED.add(bare(PacketType::Ping, zxid), session.0.cast_unsigned()), out);
+        }
+    }
+
+    fn send(&self, ping: QuorumPacket, out: &mut dyn Sink) {
+        out.emit(Effect::Send { link: self.link, packet: BESIDE.add_if(ping, true) });
+    }
+
+    pub(super) fn close(self, out: &mut dyn Sink) {
+        out.emit(Effect::Close { link: self.link, reason: "its heartbeats are no longer needed".to_owned() });
+    }
+}

@@ -1,0 +1,127 @@
+//! A learner's side of its [heartbeat link](crate::zab::heartbeat_link).
+
+use std::collections::BTreeMap;
+
+use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{Epoch, ServerId, SessionId, Zxid};
+
+use crate::effect::{Effect, Port};
+use crate::input::{LinkEvent, LinkId};
+use crate::session::encode_ping;
+use crate::time::Instant;
+use crate::zab::additions::{BESIDE, CLOCK, EXPIRED, HEARTBEATS, LEASE_AFTER};
+use crate::zab::base::Ctx;
+use crate::zab::heartbeat::Heartbeat;
+use crate::zab::packets::{bare, with_data};
+
+#[derive(Debug, Default)]
+pub(super) struct Beside {
+    /// From UPTODATE. `None` if the leader takes no heartbeat link.
+    invitation: Option<u64>,
+    state: State,
+    /// When the link has connected, or brought its last PING.
+    heard: Instant,
+    /// The link has brought a PING.
+    has_worked: bool,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The next attempt begins at this time.
+    Closed(Instant),
+    Connecting(LinkId),
+    /// With the sessions that were heard from since the last PING of this link. Bound: the connections.
+    Open(LinkId, BTreeMap<SessionId, i32>),
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self::Closed(Instant(0))
+    }
+}
+
+impl Beside {
+    pub(super) fn invited_by(up_to_date: &QuorumPacket) -> Self {
+        Self { invitation: HEARTBEATS.read(up_to_date), ..Self::default() }
+    }
+
+    pub(super) const fn link(&self) -> Option<LinkId> {
+        match self.state {
+            State::Closed(_) => None,
+            State::Connecting(link) | State::Open(link, _) => Some(link),
+        }
+    }
+
+    /// Opens the link, and replaces one that has become silent although the link for data has brought bytes until `data_heard`.
+    pub(super) fn keep_open(&mut self, ctx: &mut Ctx<'_>, (to, port): (ServerId, Port), data_heard: Instant) {
+        // The first PING may wait in a full buffer of the network.
+        let config = &ctx.base.config;
+        let patience_ms =
+            if self.has_worked { config.timing.silence_ms } else { ctx.base.ticks_ms(config.sync_limit) };
+        if let State::Open(link, _) = self.state
+            && data_heard.ms_since(self.heard) > patience_ms
+        {
+            ctx.out.emit(Effect::Close {
+                link,
+                reason: format!("no heartbeat within {patience_ms} ms, although data arrives"),
+            });
+            self.closed(ctx);
+        }
+        if self.invitation.is_some() && matches!(self.state, State::Closed(due) if due <= ctx.now.mono) {
+            let link = ctx.base.next_link();
+            self.state = State::Connecting(link);
+            ctx.out.emit(Effect::Connect { link, to, port });
+        }
+    }
+
+    fn closed(&mut self, ctx: &Ctx<'_>) {
+        let pause_ms = if std::mem::take(&mut self.has_worked) { 0 } else { ctx.base.config.tick_ms };
+        self.state = State::Closed(ctx.now.mono.plus_ms(pause_ms));
+    }
+
+    pub(super) fn touch(&mut self, session: SessionId, timeout_ms: i32) {
+        if let State::Open(_, touched) = &mut self.state {
+            touched.insert(session, timeout_ms);
+        }
+    }
+
+    /// Handles an event of [`Self::link`]. Returns the expiry that it announces.
+    pub(super) fn event(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        epoch: Epoch,
+        event: LinkEvent,
+    ) -> Option<(SessionId, Zxid)> {
+        let now = ctx.base.clock.real_now();
+        self.heard = ctx.now.mono;
+        match (&mut self.state, event) {
+            (_, LinkEvent::Closed { .. }) => self.closed(ctx),
+            (&mut State::Connecting(link), LinkEvent::Connected) => {
+                let first = HEARTBEATS.add_some(bare(PacketType::Ping, Zxid::new(epoch, 0)), self.invitation);
+                ctx.out.emit(Effect::Send { link, packet: CLOCK.add(first, now) });
+                self.state = State::Open(link, BTreeMap::new());
+            }
+            (State::Open(link, touched), LinkEvent::Packet(ping)) => {
+                self.has_worked = true;
+                if let Some(session) = EXPIRED.read(&ping) {
+                    return Some((SessionId(session.cast_signed()), ping.zxid));
+                }
+                let heartbeat = Heartbeat::read(&ping)?;
+                let has_expiries =
+                    LEASE_AFTER.read(&ping).is_some_and(|zxid| zxid <= ctx.base.journal.appended());
+                if let Some(confirmed) = heartbeat.confirmed.filter(|_| has_expiries) {
+                    ctx.base.shared.confirm(confirmed.min(now));
+                }
+                let touched: Vec<_> = std::mem::take(touched).into_iter().collect();
+                let answer = heartbeat.answer(
+                    with_data(PacketType::Ping, ctx.base.journal.durable(), encode_ping(&touched)),
+                    now,
+                    false,
+                );
+                ctx.out.emit(Effect::Send { link: *link, packet: BESIDE.add_if(answer, true) });
+            }
+            _ => {}
+        }
+        None
+    }
+}

@@ -1,0 +1,49 @@
+//! Name servers that are slow or down. As the resolver of the server does, a process keeps the last address of each member.
+
+use super::World;
+use crate::clock::{MS, Nanos};
+use crate::event::{Event, Repair};
+use crate::net::Dns;
+
+/// How long a dial waits for a fresh answer if it has an address, and how long a slow answer takes. Both are in the proportion
+/// of 300 ms and 5 s to the usual tick.
+const PATIENCE: Nanos = 15 * MS;
+const SLOW_ANSWER: Nanos = 250 * MS;
+
+impl World {
+    pub(super) fn break_dns(&mut self) {
+        self.set_dns(Dns::Up);
+        self.dns = if self.fault_prng.chance(500) { Dns::Slow } else { Dns::Down };
+        self.agenda.after(self.fault_prng.between(100, 3_000) * MS, Event::Repair(Repair::Dns));
+    }
+
+    /// If each process has its addresses when the faults end, DNS stays as it is: the ensemble must recover without it.
+    pub(super) fn repair_dns(&mut self) {
+        let is_needed =
+            self.nodes.iter().any(|node| node.proc.as_ref().is_none_or(|process| !process.has_addresses));
+        if self.troubled || is_needed {
+            self.set_dns(Dns::Up);
+        }
+    }
+
+    fn set_dns(&mut self, dns: Dns) {
+        let had_answers = std::mem::replace(&mut self.dns, dns) != Dns::Down;
+        for process in self.nodes.iter_mut().filter_map(|node| node.proc.as_mut()) {
+            process.has_addresses |= had_answers;
+        }
+    }
+
+    /// How long the lookup of a dial takes. `None` if it fails.
+    pub(super) fn look_up(&mut self, id: i64) -> Option<Nanos> {
+        if !self.troubled {
+            self.repair_dns();
+        }
+        let has_addresses = self.node(id).proc.as_ref().is_some_and(|process| process.has_addresses);
+        match self.dns {
+            Dns::Up => Some(0),
+            Dns::Slow | Dns::Down if has_addresses => Some(PATIENCE),
+            Dns::Slow => Some(SLOW_ANSWER),
+            Dns::Down => None,
+        }
+    }
+}
