@@ -303,6 +303,7 @@ impl ClientConn {
     /// If `sent` exceeds the output.
     pub fn consume_output(&mut self, sent: usize) {
         self.output.consume(sent, self.unwritten.is_some());
+        self.unwritten.stalled_since.take_if(|_| sent > 0);
     }
 
     /// What to pass to the core, in this order.
@@ -390,8 +391,7 @@ impl ClientConn {
     /// Closes the connection if it holds memory that others need, and does not take its answer.
     fn leave_if_hoarding(&mut self, now: Now) {
         let (held, backlog) = (self.unwritten.count(&self.shared, now.mono), &self.shared.backlog);
-        let taken = self.output.total().wrapping_sub(self.output.unsent().len() as u64);
-        let heard = self.unwritten.stalled_since(taken, now.mono).max(self.last_heard);
+        let heard = self.last_heard.max(*self.unwritten.stalled_since.get_or_insert(now.mono));
         if backlog.evicts(held, now.mono.ms_since(heard)) {
             self.close(CloseReason::HoldsOldNodes);
         } else if backlog.evicts_built(

@@ -52,8 +52,8 @@ pub(super) struct Unwritten {
     /// For the present answer.
     pub reserved: Option<Reservation>,
     counted: Option<Count>,
-    /// The bytes that the socket had taken at the last look, and the first look that found so many.
-    taken: (u64, Instant),
+    /// The first look since the socket last took bytes. The time before an answer was ready is no stall of its client.
+    pub stalled_since: Option<Instant>,
     charge: Charge,
 }
 
@@ -66,7 +66,7 @@ impl Unwritten {
             look_at: None,
             reserved: None,
             counted: None,
-            taken: (0, Instant(0)),
+            stalled_since: None,
             charge: Charge::on(backlog),
         }
     }
@@ -83,14 +83,6 @@ impl Unwritten {
         (self.burst, self.reply, self.body, self.look_at) = (None, None, None, None);
         (self.counted, self.reserved) = (None, None);
         self.charge.set(0);
-    }
-
-    /// Since when the socket has taken no more than `taken` bytes. The time before an answer was ready is no stall of its client.
-    pub(super) const fn stalled_since(&mut self, taken: u64, now: Instant) -> Instant {
-        if self.taken.0 != taken {
-            self.taken = (taken, now);
-        }
-        self.taken.1
     }
 
     /// Something waits. If it still does a little later, it is counted.

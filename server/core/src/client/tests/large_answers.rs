@@ -129,9 +129,12 @@ fn a_slow_client_keeps_its_reservation_while_no_other_waits() {
 fn turn(rig: &mut Rig, reads: bool) {
     rig.now.mono = rig.now.mono.plus_ms(50);
     rig.conn.on_tick(rig.now);
+    // The socket takes the first bytes of an answer at once, which is no sign of life.
+    if reads && rig.conn.output_full() {
+        rig.conn.on_progress(rig.now);
+    }
     rig.drive();
     if reads {
-        // No report of progress follows, as if the socket took the bytes at once.
         rig.output();
     }
 }

@@ -178,7 +178,7 @@ fn a_stalled_client_goes_when_its_answer_holds_too_much_of_the_old_tree() {
         } else {
             rig.fill("/a", 0);
         }
-        rig.pass(900);
+        rig.pass(950);
         assert!(rig.shared.backlog.is_tight() && rig.conn.closing().is_none(), "lists: {lists}");
         rig.pass(50);
         assert_eq!((rig.conn.closing(), rig.shared.backlog.bytes()), (Some(&CloseReason::HoldsOldNodes), 0));
