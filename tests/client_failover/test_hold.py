@@ -16,7 +16,7 @@ from zkharness.ports import free_port
 from zkharness.servers import JAVA, OURS, member_facts, server_binary, wait_until
 from zkharness.writers import PAUSE_S
 
-# Handshakes wait 8 s with these, so that a busy machine finds a leader in time.
+# A hold lasts 8 s with these, so that a busy machine finds a leader in time.
 PATIENT = {"tickTime": 2000, "initLimit": 10, "syncLimit": 20}
 TIMEOUT_S = 40
 IN_FLIGHT = 20

@@ -1,5 +1,6 @@
 """The Java programs are compiled once."""
 
+
 import pytest
 from zkharness import java
 

@@ -127,9 +127,9 @@ sandbox_image = "localhost/pause:1"
 disable_apparmor = true
 restrict_oom_score_adj = {json.dumps(not may_lower_oom_score())}
 [plugins."io.containerd.grpc.v1.cri".registry]
-config_path = "{machine.place.dir / "registries"}"
+config_path = "{machine.place.dir / 'registries'}"
 [plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = "{KUBERNETES / "cni"}"
+bin_dir = "{KUBERNETES / 'cni'}"
 conf_dir = "{networks}"
 """)
     machine.serve("containerd", BIN / "containerd", "--config", config)

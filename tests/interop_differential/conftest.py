@@ -1,5 +1,6 @@
 """Two servers that should not differ."""
 
+
 import pytest
 from zkharness import servers
 

@@ -10,7 +10,10 @@ from .servers import server_binary
 
 PAGE = (REPO / "docs/runbook.md").read_text()
 # The commands by the heading of their section. Each line of a code block is one command.
-COMMANDS = {section.partition("\n")[0]: "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines() for section in re.split(r"^#+ ", PAGE, flags=re.M)[1:]}
+COMMANDS = {
+    section.partition("\n")[0]: "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines()
+    for section in re.split(r"^#+ ", PAGE, flags=re.M)[1:]
+}
 TIMEOUT_S = 120
 
 
