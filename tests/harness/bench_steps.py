@@ -12,9 +12,10 @@ from urllib.request import urlopen
 from bench_servers import Builds, scratch
 from zkharness import largest, wire
 from zkharness.ports import free_port
-from zkharness.servers import OURS, Member, wait_until
+from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 MILLION = 1_000_000
+REMOVED = 20_000
 Work = Iterator[tuple[str, Callable[[], object]]]
 
 
@@ -27,6 +28,14 @@ def requests(member: Member) -> Work:
     largest.done(client, "create", wire.create("/a", b""))
     for name, operation, body in largest.writes():
         yield name, lambda: largest.done(client, operation, body)  # noqa: B023 it runs before the next round
+    keeper = connect(member)
+    largest.done(keeper, "getData", wire.path_watch("/keeper/feature_flags"))
+    removal = wire.string("/r") + struct.pack(">I", REMOVED)
+    largest.fill(client, "/r", REMOVED - 1)
+    yield f"ClickHouse's removal of {REMOVED:,} nodes", lambda: largest.done(keeper, "removeRecursive", removal)
+    largest.fill(client, "/r", REMOVED - 1)
+    largest.done(client, "addWatch", wire.string("/r") + struct.pack(">i", 1))
+    yield "that removal, with a watch event for each", lambda: largest.done(keeper, "removeRecursive", removal)
     reads = largest.longest("getData", lambda _: wire.path_watch("/"))
     yield "the longest `multiRead`", lambda: largest.done(client, "multiRead", reads)
 
@@ -68,17 +77,24 @@ def longest_step_ms(port: int) -> float:
         return next(float(line.split()[1]) * 1000 for line in answer.read().decode().splitlines() if line.startswith("longest_step_seconds"))
 
 
-def measure(scene: Callable[[Member], Work]) -> Iterator[tuple[str, float]]:
-    port = free_port()
-    settings = {"tickTime": 2000, "znode.container.checkIntervalMs": 2000, "metricsProvider.httpHost": "127.0.0.1", "metricsProvider.httpPort": port}
+def measure(scene: Callable[[Member], Work], size: int) -> Iterator[tuple[str, float]]:
+    """In an ensemble, the clients are at a follower, and the slowest member counts."""
+    settings = {"tickTime": 2000, "znode.container.checkIntervalMs": 2000, "metricsProvider.httpHost": "127.0.0.1"}
     settings["metricsProvider.className"] = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
     with scratch() as root:
-        member = Member(root, OURS, settings=settings).start()
-        for name, work in scene(member):
-            member.word("srst")
+        members = Ensemble(root, [OURS] * size, settings).members if size > 1 else [Member(root, OURS, settings=settings)]
+        ports = [free_port() for _ in members]
+        for member, port in zip(members, ports, strict=True):
+            member.config.write_text(f"{member.config.read_text()}metricsProvider.httpPort={port}\n")
+            member.launch()
+        for member in members:
+            member.wait_ready()
+        for name, work in scene(next(member for member in members if member.mode() != "leader")):
+            for member in members:
+                member.word("srst")
             work()
-            time.sleep(0.1)
-            yield name, longest_step_ms(port)
+            time.sleep(0.3)
+            yield name, max(longest_step_ms(port) for port in ports)
 
 
 def main() -> None:
@@ -87,11 +103,12 @@ def main() -> None:
     parser.add_argument("--passes", type=int, default=3)
     options = parser.parse_args()
     Builds(None, options.programs).use(OURS)
-    print("| work | longest step |\n|---|---|")
+    print("| work | one member | three members |\n|---|---|---|")
     for scene in (requests, ephemerals, containers, watches):
-        passes = [dict(measure(scene)) for _ in range(options.passes)]
-        for name in passes[0]:
-            print(f"| {name} | {statistics.median(one[name] for one in passes):.0f} ms |", flush=True)
+        columns = [[dict(measure(scene, size)) for _ in range(options.passes)] for size in (1, 3)]
+        for name in columns[0][0]:
+            cells = " | ".join(f"{statistics.median(one[name] for one in passes):.0f} ms" for passes in columns)
+            print(f"| {name} | {cells} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ The member under test is `servers.implementation()`; with ZK_TEST_IMPL=java all 
 import pytest
 from kazoo.exceptions import NodeExistsError
 from kazoo.retry import KazooRetry
-from zkharness import servers, wire
+from zkharness import largest, servers, wire
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client
 from zkharness.servers import JAVA, wait_until
 from zkharness.variants import slow
@@ -195,6 +195,24 @@ def test_sessions_and_ephemeral_nodes_move_between_implementations(make_ensemble
         with client(ensemble[3].address) as third:
             wait_until(lambda: third.exists("/moving") is None, 10, "the node's end")
     first.close()
+    finish(ensemble)
+
+
+def test_a_session_with_more_paths_than_a_list_holds_ends_in_one_transaction_beside_java(make_ensemble):
+    """If a Java member led between two pieces, the client could resume its session without some of its nodes."""
+    ensemble = make_ensemble([JAVA, OURS, OURS])
+    lead_with(ensemble, 3)
+    owner, parent = wire.Connection(ensemble[2].port), "/" + "p" * 400
+    largest.fill(owner, parent, 3_000, wire.EPHEMERAL)
+    with client(ensemble[1].address) as java:
+        before = java.set("/", b"").mzxid
+        largest.done(owner, "closeSession")
+        assert java.set("/", b"").mzxid == before + 2
+        assert java.get_children(parent) == []
+    for member in ensemble[1], ensemble[2]:
+        member.kill()
+        member.start()
+        ensemble.wait_ready()
     finish(ensemble)
 
 

@@ -14,6 +14,7 @@ use crate::acts::{ActId, Done, Mark, Refusal};
 use crate::audit::Audited;
 use crate::config::{Configurations, Membership};
 use crate::ids::{ConnId, LinkId};
+use crate::job::Job;
 pub use crate::role::EndCause;
 use crate::role::Role;
 use crate::tree::DataTree;
@@ -39,7 +40,7 @@ impl Sink for Vec<Effect> {
 }
 
 /// One thing to do.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Effect {
     /// Do `op` after every earlier one, make it durable, then report [`crate::Input::Persisted`].
     Persist {
@@ -50,6 +51,8 @@ pub enum Effect {
     Snapshot {
         image: Box<DataTree>,
     },
+    /// Run the job on another thread, and report its result as [`crate::Input::Worked`].
+    Work(Job),
     /// Tell a client connection something.
     Client {
         conn: ConnId,

@@ -15,6 +15,7 @@ use crate::acts::{Act, ActId};
 use crate::config::MemoryBudget;
 use crate::ids::IoId;
 pub use crate::ids::{ConnId, LinkId};
+use crate::job::JobResult;
 use crate::replay::Replayed;
 pub use crate::space::Room;
 use crate::space::Space;
@@ -28,6 +29,8 @@ pub enum Input {
     Persisted { io: IoId, result: Result<Persisted, DiskError> },
     /// A periodic snapshot (outside the ordered stream) ended.
     SnapshotDone { zxid: Zxid, result: Result<(), DiskError> },
+    /// The result of an [`crate::Effect::Work`].
+    Worked(JobResult),
     /// A client connection asks for something.
     Client { conn: ConnId, command: ClientCommand },
     /// A notification from another member's election port.

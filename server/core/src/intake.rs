@@ -28,7 +28,7 @@ pub struct AcceptedInputs {
 /// The order in which waiting inputs are accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lane {
-    /// Inputs that complete work, the PINGs of heartbeat links, and rare inputs. At most one other input overtakes them.
+    /// Inputs that complete work, the PINGs of heartbeat links, and rare inputs. At most one turn of the other lanes overtakes them.
     First,
     /// Events of links to other members, closed links included.
     Links,
@@ -46,6 +46,7 @@ impl Lane {
             Input::Link { event, .. } => Self::of_link(event),
             Input::Persisted { .. }
             | Input::SnapshotDone { .. }
+            | Input::Worked(_)
             | Input::Vote { .. }
             | Input::Tick
             | Input::Drain
@@ -76,9 +77,13 @@ impl Lane {
 /// How many events of links are accepted for each command of a client while both wait: each write causes
 /// acknowledgements.
 const LINKS_PER_REQUEST: usize = 2;
+/// Up to so many events of links that wait go before the next command in any case. Otherwise PINGs would queue up behind slow commands.
+const LINKS_A_TURN: usize = 64;
 
 /// How often the first lane may fill again before another input is taken. Work in pieces fills it for as long as it lasts.
 const FIRST_ROUNDS: u8 = 2;
+/// The events of links that may follow that input, if they wait. Otherwise PINGs would queue up behind the pieces.
+const LINKS_BETWEEN_ROUNDS: usize = 16;
 
 /// The inputs that wait for a peer. Each lane keeps its order. The sources bound them: a connection may have only so
 /// much outstanding, and a link has a budget.
@@ -93,6 +98,8 @@ pub struct Lanes<T> {
     /// The inputs that are left of the present round of the first lane, and the rounds since another lane had its turn.
     round_left: usize,
     rounds: u8,
+    /// The events of links that are left of that turn.
+    turn_left: usize,
 }
 
 impl<T> Default for Lanes<T> {
@@ -104,6 +111,7 @@ impl<T> Default for Lanes<T> {
             links_owed: 0,
             round_left: 0,
             rounds: 0,
+            turn_left: 0,
         }
     }
 }
@@ -125,10 +133,19 @@ impl<T> Lanes<T> {
 
     /// The next input of the kinds that the peer accepts now.
     pub fn pop(&mut self, accepted: AcceptedInputs) -> Option<T> {
+        if let Some(left) = std::mem::take(&mut self.turn_left).checked_sub(1)
+            && let Some(event) = self.links.pop_front_if(|_| accepted.links)
+        {
+            (self.turn_left, self.links_owed) = (left, self.links_owed.saturating_sub(1));
+            return Some(event);
+        }
         if self.round_left == 0 {
             if self.first.is_empty() || self.rounds == FIRST_ROUNDS {
                 self.rounds = 0;
                 let other = self.pop_other(accepted);
+                if !self.first.is_empty() {
+                    self.turn_left = self.links.len().min(LINKS_BETWEEN_ROUNDS);
+                }
                 if other.is_some() || self.first.is_empty() {
                     return other;
                 }
@@ -149,7 +166,7 @@ impl<T> Lanes<T> {
             return Some(item);
         }
         let (commands, item) = self.requests.pop_front_if(|_| requests)?;
-        self.links_owed = commands * LINKS_PER_REQUEST;
+        self.links_owed = (commands * LINKS_PER_REQUEST).max(self.links.len().min(LINKS_A_TURN));
         Some(item)
     }
 }
@@ -184,7 +201,10 @@ mod tests {
 
     #[test]
     fn what_ends_work_goes_first_and_nothing_starves() {
-        assert_eq!(all(filled(), ALL), ["synced", "create", "ACK 1", "ACK 2", "delete", "ACK 3"]);
+        assert_eq!(all(filled(), ALL), ["synced", "create", "ACK 1", "ACK 2", "ACK 3", "delete"]);
+        let mut lanes = filled();
+        (0..200).for_each(|_| lanes.push(Lane::Links, 0, "PING"));
+        assert_eq!(all(lanes, ALL).iter().position(|input| *input == "delete"), Some(2 + LINKS_A_TURN));
     }
 
     /// Fault: while a large session ended, each piece was durable before its step was over, and the leader read no link.
@@ -197,7 +217,7 @@ mod tests {
             next
         });
         let others: Vec<_> = pieces.take(9).flatten().filter(|input| *input != "piece").collect();
-        assert_eq!(others, ["synced", "create", "ACK 1"]);
+        assert_eq!(others, ["synced", "create", "ACK 1", "ACK 2", "ACK 3"]);
     }
 
     #[test]

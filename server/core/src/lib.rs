@@ -18,6 +18,7 @@ pub mod facts;
 mod ids;
 pub mod input;
 pub mod intake;
+pub mod job;
 pub mod mutants;
 pub mod peer;
 pub mod pipeline;

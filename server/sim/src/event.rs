@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use zk_core::input::{LinkEvent, LinkId};
+use zk_core::job::JobResult;
 use zk_jute::damage::Offer;
 use zk_jute::txn::LoggedTxn;
 
@@ -20,6 +21,8 @@ pub enum Event {
     Snapshot { node: i64, boot: u64 },
     /// This process has read its logs for a learner.
     History { node: i64, boot: u64, link: LinkId, read: LogsRead },
+    /// A job of this process has ended.
+    Worked { node: i64, boot: u64, result: JobResult },
     /// The member's process starts, unless it runs.
     Boot { node: i64 },
     /// The process resumes after a pause, and gets the inputs that arrived meanwhile.

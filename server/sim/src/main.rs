@@ -57,6 +57,12 @@ enum Command {
         /// Plays only seeds with slow images and at least four voters.
         #[arg(long)]
         slow_images: bool,
+        /// Plays only seeds in which load and narrow links are the only trouble.
+        #[arg(long)]
+        busy: bool,
+        /// Plays only seeds with so short steps that most writes of several nodes need pieces or jobs.
+        #[arg(long)]
+        short_steps: bool,
         /// Plays only seeds in which disks damage files.
         #[arg(long)]
         damage: bool,
@@ -100,6 +106,8 @@ fn main() -> Result<()> {
             operated,
             proxied,
             slow_images,
+            busy,
+            short_steps,
             damage,
             wrong_trees,
             all_logs,
@@ -115,6 +123,8 @@ fn main() -> Result<()> {
                 operated,
                 proxied,
                 slow_images,
+                busy,
+                short_steps,
                 damage,
                 wrong_trees,
                 all_logs,

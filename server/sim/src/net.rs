@@ -165,6 +165,11 @@ impl Network {
         end
     }
 
+    /// When narrow links will have carried all that they have now.
+    pub fn drained_at(&self) -> Nanos {
+        self.links.values().filter(|link| !link.broken).flat_map(|link| link.sent_until).max().unwrap_or(0)
+    }
+
     /// Both ends of a link: member, process and its own number for the link.
     pub fn ends(&self, link: u64) -> Vec<(i64, u64, LinkId)> {
         let ends = self.links.get(&link).map(|state| state.ends);

@@ -94,7 +94,8 @@ fn drive(world: &mut World) {
 /// Liveness: the ensemble must elect, converge and serve a write within the limit.
 fn settle(world: &mut World) {
     let began = world.now();
-    let limit = began + world.options.liveness;
+    // A single voter can commit faster than a narrow link carries its writes to an observer.
+    let limit = began.max(world.net.drained_at()) + world.options.liveness;
     if !converge(world, limit) {
         return;
     }
@@ -131,6 +132,10 @@ fn settle(world: &mut World) {
         }
         let next = world.now() + LOOK_EVERY;
         world.run_until(next, |_| false);
+    }
+    // The probe sends no pings, so its session would expire.
+    if world.options.only_busy {
+        world.client_requests(probe, zk_jute::request::Request::CloseSession);
     }
     if converge(world, limit) {
         judge(world);

@@ -23,6 +23,10 @@ pub struct Sweep {
     /// Plays only seeds with slow images and at least four voters, where a voter can wait for the image of another: one
     /// of twenty-two.
     pub slow_images: bool,
+    /// Plays only seeds in which load and narrow links are the only trouble: one of twenty.
+    pub busy: bool,
+    /// Plays only seeds whose steps have one node: one of twelve.
+    pub short_steps: bool,
     /// Plays only seeds in which disks damage files: about a quarter.
     pub damage: bool,
     /// Plays only those of them in which snapshots get wrong trees: a third.
@@ -63,6 +67,8 @@ impl Sweep {
             operated: false,
             proxied: false,
             slow_images: false,
+            busy: false,
+            short_steps: false,
             damage: false,
             wrong_trees: false,
             all_logs: false,
@@ -97,6 +103,8 @@ impl Sweep {
             && (!self.damage || options.damage)
             && (!self.wrong_trees || options.damage && options.wrong_trees)
             && (!self.all_logs || options.damage && options.all_logs)
+            && (!self.busy || options.only_busy)
+            && (!self.short_steps || options.rules.step_nodes == 1)
             && (!self.slow_images || waits_for_images)
     }
 

@@ -73,9 +73,10 @@ pub fn decode_image(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
     }
 }
 
-/// The packet without the additions that came after the last release.
+/// The packet without the additions for comparisons, refills, pieces, holds and heartbeat links.
 pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
-    let ours = ["compares", "outvoted", "fits", "diverged", "refill", "pieces", "proposed", "heartbeats"];
+    let ours =
+        ["compares", "outvoted", "fits", "diverged", "refill", "pieces", "holds", "proposed", "heartbeats"];
     without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
 }
 

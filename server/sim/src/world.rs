@@ -268,11 +268,18 @@ impl World {
             Event::History { node, boot, link, read } if self.runs(node, boot) => {
                 self.input(node, Input::Link { link, event: read.into() });
             }
+            Event::Worked { node, boot, result } if self.runs(node, boot) => {
+                self.input(node, Input::Worked(result))
+            }
             Event::Free { node, boot } if self.runs(node, boot) => {
                 self.take_waiting(node);
                 self.settle(node);
             }
-            Event::Free { .. } | Event::Storage { .. } | Event::Snapshot { .. } | Event::History { .. } => {}
+            Event::Free { .. }
+            | Event::Storage { .. }
+            | Event::Snapshot { .. }
+            | Event::History { .. }
+            | Event::Worked { .. } => {}
             Event::Boot { node } => self.boot_if_wanted(node),
             Event::Resume { node } => self.resume(node),
             Event::Fault => self.random_fault(),
@@ -295,6 +302,7 @@ impl World {
             | Event::Free { node, .. }
             | Event::Storage { node, .. }
             | Event::Snapshot { node, .. }
+            | Event::Worked { node, .. }
             | Event::History { node, .. } => *node,
             Event::Net(event) => self.net.target(*event)?,
             Event::ToServer { client, .. } => self.clients.get(*client)?.node,

@@ -14,6 +14,7 @@ mod laggards;
 mod resident;
 pub mod sink;
 mod step;
+pub mod worker;
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};

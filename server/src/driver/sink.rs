@@ -19,6 +19,7 @@ use zk_jute::request::WatcherEvent;
 
 use super::keep_alive::KeepAlive;
 use super::laggards::Laggards;
+use super::worker::Worker;
 use crate::audit;
 use crate::disk::handle::StorageHandle;
 use crate::mailbox::Mailbox;
@@ -40,6 +41,7 @@ pub struct DriverSink {
     clients: Clients,
     links: HashMap<LinkId, Arc<Link>, FixedState>,
     storage: StorageHandle,
+    worker: Worker,
     election: Option<Arc<ElectionPort>>,
     quorum: Option<Arc<QuorumPort>>,
     members: Arc<Members>,
@@ -67,7 +69,7 @@ pub struct DriverSink {
 
 impl DriverSink {
     pub fn new(
-        storage: StorageHandle,
+        (storage, worker): (StorageHandle, Worker),
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
         (metrics, record): (Arc<Metrics>, Arc<Record>),
@@ -77,6 +79,7 @@ impl DriverSink {
             clients: Clients::default(),
             links: HashMap::default(),
             storage,
+            worker,
             election,
             quorum,
             members,
@@ -350,6 +353,7 @@ impl Sink for DriverSink {
                 self.persist.push((io, op));
             }
             Effect::Snapshot { image } => self.storage.snapshot(image),
+            Effect::Work(job) => self.worker.run(job),
             Effect::Client { conn, message } => self.deliver(conn, message),
             Effect::CloseAllClients => {
                 for mailbox in self.clients.values() {

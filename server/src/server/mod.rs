@@ -52,6 +52,7 @@ use crate::disk::Storage;
 use crate::disk::status::StorageStatus;
 use crate::driver::Driver;
 use crate::driver::sink::DriverSink;
+use crate::driver::worker::Worker;
 use crate::handle::Handle;
 use crate::lifecycle::{self, Lifecycle};
 use crate::load::Viewers;
@@ -331,8 +332,8 @@ impl Server {
         let acts =
             Acts::new(driver.clone(), storage_handle.clone(), shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
-        let heartbeat_ms = config.peer.timing.heartbeat_ms;
-        let sink = DriverSink::new(storage_handle, ports, members.clone(), reports, heartbeat_ms);
+        let (threads, timing) = ((storage_handle, Worker::start(driver.clone())?), config.peer.timing);
+        let sink = DriverSink::new(threads, ports, members.clone(), reports, timing.heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
         let (peer_config, for_core, for_driver) = (config.peer.clone(), shared.clone(), published.clone());
         thread::Builder::new().name("core".to_owned()).spawn(move || {

@@ -223,6 +223,13 @@ pub struct Rules {
     pub container_max_never_used_ms: u64,
 }
 
+impl Rules {
+    /// A request or transaction that changes more nodes goes to a [job](crate::job). Each piece of long work stays below.
+    pub const fn atomic_nodes(&self) -> usize {
+        2 * self.step_nodes
+    }
+}
+
 impl Default for Rules {
     fn default() -> Self {
         Self {

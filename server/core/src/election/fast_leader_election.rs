@@ -12,10 +12,14 @@ use zk_jute::{ServerId, Zxid};
 use super::turns::CandidacyTurns;
 use super::vote::{Round, Vote};
 use crate::config::QuorumVerifier;
+use crate::mutants::mutant;
 use crate::time::Instant;
 
 /// The leader in the vote of a member that may not offer itself and knows no candidate yet (upstream `getInitId`).
 const NO_CANDIDATE: ServerId = ServerId(i64::MIN);
+
+/// A candidate waits this many final waits before it [insists](Election::insists_at). Other voters adopt a better vote within that time.
+const INSIST_WAITS: u64 = 3;
 
 /// What the caller must do, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -103,6 +107,12 @@ pub struct Election {
     next_broadcast: Instant,
     /// Set while a quorum supports the proposal: when it is final unless a better vote comes first.
     finalize_at: Option<Instant>,
+    /// The voters that owe a history and have said so, each with the epoch that it owes. Bound: the voters.
+    debtors: BTreeMap<ServerId, i64>,
+    /// Set while a quorum supports this member, and none supports its proposal: when it leads although it knows a longer log.
+    ///
+    /// Debtors of a later epoch support only a log that ends at their zxid. If they are needed for a quorum, the longer log never wins.
+    insists_at: Option<Instant>,
 }
 
 impl Election {
@@ -135,6 +145,8 @@ impl Election {
             interval_ms: intervals.min_ms,
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
+            debtors: BTreeMap::new(),
+            insists_at: None,
         }
     }
 
@@ -183,11 +195,24 @@ impl Election {
         if self.heard.is_none() && self.candidacy.offers(self.round) { self.my_id } else { NO_CANDIDATE }
     }
 
-    /// The proposal to broadcast.
-    pub fn proposal(&self) -> Vote {
+    /// The vote to send to the member `to`.
+    pub fn vote_for(&self, to: ServerId) -> Vote {
+        // A debtor may refuse the proposal and accept this member, whose own vote it may never have heard.
+        let owes_more = self.debtors.get(&to).is_some_and(|owed| *owed > self.proposal.peer_epoch);
+        if owes_more && self.may_insist() {
+            return self.own;
+        }
         // An inquiry would take the zxid that is owed for a history.
         let has_none = self.candidacy == Candidacy::Debtor && self.proposal.leader == NO_CANDIDATE;
         Vote { zxid: if has_none { Zxid::NONE } else { self.proposal.zxid }, ..self.proposal }
+    }
+
+    /// True if this member is a candidate, and supports another one that has no quorum.
+    fn may_insist(&self) -> bool {
+        self.own.leader == self.my_id
+            && self.proposal.leader != self.my_id
+            && self.finalize_at.is_none()
+            && !mutant!("debtors_candidate_gives_way")
     }
 
     /// The round, to be handed to the next election.
@@ -197,7 +222,7 @@ impl Election {
 
     /// When [`Self::tick`] is wanted.
     pub fn deadline(&self) -> Instant {
-        let others = [self.finalize_at.or(self.offers_at), self.candidacy.turn_ends()];
+        let others = [self.finalize_at.or(self.offers_at), self.insists_at, self.candidacy.turn_ends()];
         others.into_iter().flatten().fold(self.next_broadcast, Instant::min)
     }
 
@@ -216,6 +241,10 @@ impl Election {
                 leader: self.proposal.leader,
                 vote: self.proposal,
             })];
+        }
+        if self.insists_at.take_if(|at| *at <= now).is_some() && self.may_insist() {
+            self.proposal = self.own;
+            return vec![ElectionAction::Broadcast, Self::decided(self.own)];
         }
         if self.finalize_at.is_none() && self.offers_at.take_if(|at| *at <= now).is_some() {
             self.heard = None;
@@ -266,7 +295,7 @@ impl Election {
             return if heard { vec![ElectionAction::Answer(from)] } else { Vec::new() };
         }
         if !self.is_candidate(notification.leader, quorum) {
-            return self.receive_from_elector(notification, quorum, now);
+            return self.receive_from_elector(from, notification, quorum, now);
         }
         let vote = Vote {
             leader: notification.leader,
@@ -287,16 +316,24 @@ impl Election {
     /// joins its round. Upstream's members ignore it, and it never takes part.
     fn receive_from_elector(
         &mut self,
+        from: ServerId,
         notification: &Notification,
         quorum: &QuorumVerifier,
         now: Instant,
     ) -> Vec<ElectionAction> {
-        let round = Round::from_wire(notification.election_epoch);
-        let behind = notification.state == PeerState::Looking && round > self.round;
-        if !behind || self.own.zxid == Zxid::NONE || self.candidacy == Candidacy::NonVoter {
+        let takes_part = self.own.zxid != Zxid::NONE && self.candidacy != Candidacy::NonVoter;
+        if !takes_part || notification.state != PeerState::Looking {
             return Vec::new();
         }
-        self.start_over(round, quorum, now)
+        let before = self.vote_for(from);
+        if (notification.leader, notification.zxid) == (NO_CANDIDATE, Zxid::NONE) {
+            self.debtors.insert(from, notification.peer_epoch);
+        }
+        let round = Round::from_wire(notification.election_epoch);
+        if round > self.round {
+            return self.start_over(round, quorum, now);
+        }
+        if self.vote_for(from) == before { Vec::new() } else { vec![ElectionAction::Answer(from)] }
     }
 
     /// Joins a round with this member's own vote.
@@ -317,7 +354,7 @@ impl Election {
         self.own.leader = self.offer();
         self.proposal = self.own;
         self.received.clear();
-        self.finalize_at = None;
+        (self.finalize_at, self.insists_at) = (None, None);
     }
 
     fn receive_looking(
@@ -412,6 +449,10 @@ impl Election {
         } else if self.finalize_at.is_none() {
             self.finalize_at = Some(now.plus_ms(self.intervals.finalize_ms));
         }
+        let for_own = self.received.iter().filter(|(_, vote)| self.own.supports(vote)).map(|(sid, _)| *sid);
+        let insists = self.may_insist() && quorum.is_quorum(for_own.chain([self.my_id]));
+        let at = self.insists_at.unwrap_or(now.plus_ms(INSIST_WAITS * self.intervals.finalize_ms));
+        self.insists_at = insists.then_some(at);
     }
 
     fn receive_settled(

@@ -4,13 +4,14 @@ use super::{CtxParts, Peer, RoleState};
 use crate::input::{ClientCommand, ConnId};
 use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
+use crate::zab::primary::Primary;
 
 /// A `multi` can change a node with about so many bytes.
 const BYTES_OF_A_NODE: usize = 32;
 
 impl Peer {
     pub(super) fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
-        let waits = self.defers() || !self.base.clients.deferred.is_empty();
+        let waits = self.defers() || self.has_long_request() || !self.base.clients.deferred.is_empty();
         match command {
             ClientCommand::Movable => _ = self.base.clients.movable.insert(conn),
             // The end of the hold renews all sessions.
@@ -39,6 +40,12 @@ impl Peer {
         self.base.clients.deferred.front().is_some_and(|(_, next)| {
             !self.defers() && (matches!(next, ClientCommand::Touch { .. }) || self.accepted_inputs().requests)
         })
+    }
+
+    /// A leader that resigns has given up its long request.
+    pub(super) fn has_long_request(&self) -> bool {
+        self.primary().is_some_and(Primary::has_long_request)
+            && !matches!(&self.role, RoleState::Leading(leader) if leader.is_resigning())
     }
 
     /// True between two leaders, and while a role finishes its open requests before it ends.

@@ -47,6 +47,7 @@ use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, Outcome, Round, Vote};
 use crate::input::{LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
+use crate::job::{JobResult, Product};
 use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::LocalSessions;
@@ -198,6 +199,7 @@ impl Peer {
         match input {
             Input::Persisted { io, result } => self.persisted(parts, io, result),
             Input::SnapshotDone { zxid, result } => self.snapshot_done(parts, zxid, result),
+            Input::Worked(result) => self.worked(parts, result),
             Input::Client { conn, command } => self.client(parts, conn, command),
             Input::Vote { from, notification } => self.notified(parts, from, &notification),
             Input::Link { link, event } => self.link(parts, link, event),
@@ -225,7 +227,18 @@ impl Peer {
 
     /// True if an earlier step has left transactions for the next ones.
     fn has_rest(&self) -> bool {
-        self.base.journal.has_applicable() && self.serves() == Some(true)
+        self.base.journal.has_applicable() && self.serves() == Some(true) && !self.base.long_txn.is_running()
+    }
+
+    fn worked(&mut self, parts: &mut CtxParts<'_>, JobResult(job, product): JobResult) {
+        let mut ctx = parts.ctx(&mut self.base);
+        let flow = match (product, &mut self.role) {
+            (Product::Applied(copy), _) => return ctx.base.long_txn.worked(job, copy),
+            (Product::Prepared(made), RoleState::Leading(leader)) => leader.prepared(&mut ctx, job, *made),
+            (Product::Prepared(made), RoleState::Standalone(alone)) => alone.prepared(&mut ctx, job, *made),
+            (Product::Prepared(_), _) => Ok(()),
+        };
+        self.conclude(parts, flow);
     }
 
     fn apply_rest(&mut self, parts: &mut CtxParts<'_>) {
@@ -236,7 +249,7 @@ impl Peer {
         match &mut self.role {
             RoleState::Leading(leader) => flow = leader.commit(&mut ctx),
             RoleState::Learning(learner) => learner.apply(&mut ctx),
-            RoleState::Standalone(standalone) => standalone.durable(&mut ctx),
+            RoleState::Standalone(standalone) => flow = standalone.durable(&mut ctx),
             _ => {}
         }
         self.conclude(parts, flow);
@@ -254,7 +267,10 @@ impl Peer {
         }
         let accepted = self.base.accepted_inputs(self.primary().is_some());
         let resigns = matches!(&self.role, RoleState::Leading(leader) if leader.is_resigning());
-        AcceptedInputs { links: accepted.links || resigns, ..accepted }
+        AcceptedInputs {
+            links: accepted.links || resigns,
+            requests: accepted.requests && !self.has_long_request(),
+        }
     }
 
     /// Bytes that may wait for one learner. Transactions in flight are in memory anyway, and come on top.

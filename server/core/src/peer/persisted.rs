@@ -53,10 +53,7 @@ impl Peer {
         let flow: RoleResult = match &mut self.role {
             RoleState::Leading(leader) if last_append => leader.completed(&mut ctx, kind),
             RoleState::Learning(learner) => learner.completed(&mut ctx, kind),
-            RoleState::Standalone(standalone) if last_append => {
-                standalone.durable(&mut ctx);
-                Ok(())
-            }
+            RoleState::Standalone(standalone) if last_append => standalone.durable(&mut ctx),
             RoleState::Stopping => {
                 if let IoKind::CleanMarker(zxid) = kind {
                     self.drained(parts, *zxid);

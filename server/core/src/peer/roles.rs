@@ -8,6 +8,7 @@ use crate::election::{Election, Intervals, Outcome};
 use crate::input::Room;
 use crate::mutants::mutant;
 use crate::role::{EndCause, Role};
+use crate::zab::base::LongTxn;
 use crate::zab::leader::{Leader, Phase};
 use crate::zab::learner::{Learner, Stage};
 use crate::zab::resync_state::Resync;
@@ -64,6 +65,7 @@ impl Peer {
         self.hold_or_close(parts, resumptions_logged);
         self.base.io.begin_incarnation();
         self.base.lose_held();
+        self.base.long_txn = LongTxn::None;
         self.vote = None;
         self.designated = None;
         self.role = RoleState::AwaitingDisk;

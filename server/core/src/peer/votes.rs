@@ -140,8 +140,7 @@ impl Peer {
                 ElectionAction::Broadcast => self.broadcast_proposal(parts),
                 ElectionAction::Answer(to) => {
                     if let RoleState::Looking(election) = &self.role {
-                        let proposal = election.proposal();
-                        self.send_vote(parts, to, proposal, PeerState::Looking);
+                        self.send_vote(parts, to, election.vote_for(to), PeerState::Looking);
                     }
                 }
                 ElectionAction::Decided(outcome) => self.decided(parts, outcome),
@@ -151,9 +150,8 @@ impl Peer {
 
     pub(super) fn broadcast_proposal(&self, parts: &mut CtxParts<'_>) {
         let RoleState::Looking(election) = &self.role else { return };
-        let proposal = election.proposal();
         for to in self.base.quorum().voters().into_iter().filter(|sid| *sid != self.base.my_id()) {
-            self.send_vote(parts, to, proposal, PeerState::Looking);
+            self.send_vote(parts, to, election.vote_for(to), PeerState::Looking);
         }
     }
 

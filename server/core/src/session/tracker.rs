@@ -199,6 +199,18 @@ impl SessionTracker {
         if *entry.owner.get_or_insert(owner) == owner { Ok(()) } else { Err(ErrorCode::SessionMoved) }
     }
 
+    /// A tracker that judges the requests of `session` as this one does now. As with a request, `owner` becomes the owner if there is none.
+    pub(crate) fn excerpt(&mut self, session: SessionId, owner: ServerId, now: Now) -> Self {
+        let mut excerpt = Self::new(owner, self.tick_ms, now);
+        if let Some(entry) = self.sessions.get_mut(&session) {
+            entry.owner.get_or_insert(owner);
+            excerpt.sessions.insert(session, Entry { bucket_ms: None, ..*entry });
+        } else if self.check(session, owner).is_ok() {
+            excerpt = excerpt.beside_local_sessions();
+        }
+        excerpt
+    }
+
     /// True if the session is known, closing or not.
     pub fn contains(&self, session: SessionId) -> bool {
         self.sessions.contains_key(&session)

@@ -11,7 +11,7 @@ use super::DataTree;
 use super::change::Outcome;
 use super::digest::{AwaitedDigest, DIGEST_VERSION, DigestLog};
 use super::ephemeral::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS};
-use crate::watch::{Events, WatchManager};
+use crate::watch::{Events, Listener, WatchManager};
 use crate::znode::path;
 
 /// What a transaction did.
@@ -53,7 +53,7 @@ impl DataTree {
     pub(crate) fn apply_with(
         &mut self,
         logged: &LoggedTxn,
-        watches: &mut WatchManager,
+        watches: &mut dyn Listener,
         working: &mut dyn FnMut(),
     ) -> Applied {
         let zxid = logged.header.zxid;
@@ -159,7 +159,7 @@ impl DataTree {
         header: &TxnHeader,
         op: i32,
         txn: &Txn,
-        watches: &mut WatchManager,
+        watches: &mut dyn Listener,
         events: &mut Events,
     ) -> Result<Response, i32> {
         let mut outcome = Outcome { zxid: header.zxid.0, time: header.time, watches, events };
@@ -227,7 +227,7 @@ impl DataTree {
         &mut self,
         header: &TxnHeader,
         entries: &[(i32, Txn)],
-        watches: &mut WatchManager,
+        watches: &mut dyn Listener,
         events: &mut Events,
         working: &mut dyn FnMut(),
     ) -> Response {

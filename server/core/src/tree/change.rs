@@ -10,7 +10,7 @@ use super::acl_table::AclId;
 use super::ephemeral::EphemeralType;
 use super::meta::{Meta, client_stat};
 use super::{DataTree, ROOT, key};
-use crate::watch::{Change, EventKind, Events, WatchManager};
+use crate::watch::{Change, EventKind, Events, Listener};
 use crate::znode::SharedAcl;
 
 /// What a change needs from its transaction, and where the watches it fires go.
@@ -18,7 +18,7 @@ pub(super) struct Outcome<'a> {
     pub(super) zxid: i64,
     /// Milliseconds since 1970.
     pub(super) time: i64,
-    pub(super) watches: &'a mut WatchManager,
+    pub(super) watches: &'a mut dyn Listener,
     pub(super) events: &'a mut Events,
 }
 

@@ -10,6 +10,7 @@
 //!
 //! It imports neither the protocol nor the client connections.
 
+mod changes;
 mod events;
 mod groups;
 mod moving;
@@ -21,6 +22,7 @@ mod table;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+pub(crate) use changes::{Changes, Listener};
 pub use events::{Burst, Delivery, EventKind, Events};
 use foldhash::fast::FixedState;
 use groups::Groups;
@@ -104,6 +106,15 @@ pub struct WatchManager {
     pub(crate) recent: RecentChanges,
     /// Which connections may read the nodes of this transaction.
     verdicts: (Zxid, AclVerdicts<ConnId>),
+}
+
+impl Listener for WatchManager {
+    fn changed(&mut self, change: Change, path: &Arc<str>, events: &mut Events) {
+        if !self.is_empty() {
+            self.fire(&change, path, events);
+        }
+        self.recent.push(change, path);
+    }
 }
 
 impl WatchManager {
@@ -260,14 +271,6 @@ impl WatchManager {
     /// True if nothing is watched.
     pub fn is_empty(&self) -> bool {
         self.data.is_empty() && self.child.is_empty()
-    }
-
-    /// Fires the watches that `change` concerns, and remembers it for sessions that move here.
-    pub(crate) fn changed(&mut self, change: Change, path: &Arc<str>, events: &mut Events) {
-        if !self.is_empty() {
-            self.fire(&change, path, events);
-        }
-        self.recent.push(change, path);
     }
 
     fn fire(

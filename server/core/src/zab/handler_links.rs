@@ -33,9 +33,10 @@ pub(super) fn take_heartbeat(
         let owner = handlers
             .get_mut(&data_link)
             .filter(|owner| owner.state == HandlerState::Serving && first.zxid.epoch() == epoch);
-        match owner.zip(HeartbeatLink::open(link, first, ctx)) {
-            Some((owner, opened)) => {
-                owner.beside.replace(opened).into_iter().for_each(|older| older.close(ctx.out))
+        match owner {
+            Some(owner) => {
+                let older = owner.beside.replace(HeartbeatLink::open(link, first, ctx));
+                older.into_iter().for_each(|older| older.close(ctx.out));
             }
             None => ctx.out.emit(Effect::Close { link, reason: "its learner is gone".to_owned() }),
         }

@@ -9,8 +9,8 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use super::additions::{BESIDE, CLOCK, CONFIRMED, HEARTBEATS, ROUND, SILENCE, SLOW, WANTS_TO_LEAD};
 use crate::time::Instant;
 
-/// What a learner reads in a PING.
-#[derive(Clone, Copy, Debug)]
+/// What a learner reads in a PING. The default answers no round.
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Heartbeat {
     pub round: usize,
     pub confirmed: Option<Instant>,

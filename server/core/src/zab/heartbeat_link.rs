@@ -21,8 +21,8 @@ use crate::time::Instant;
 pub(super) struct HeartbeatLink {
     pub link: LinkId,
     answers: Answers,
-    /// From this time of its own clock on, the learner reports its sessions here too.
-    opened: Instant,
+    /// From this time of its own clock on, the learner reports its sessions here too. `None` if this link lacks no report.
+    complete_since: Option<Instant>,
     /// The last expiry before this link.
     lease_after: Zxid,
     /// The end of the learner's durable log. It is no acknowledgement, and only shows that one is on its way.
@@ -30,26 +30,30 @@ pub(super) struct HeartbeatLink {
 }
 
 impl HeartbeatLink {
-    /// `None` if `first` lacks the clock of the learner.
-    pub(super) fn open(link: LinkId, first: &QuorumPacket, ctx: &Ctx<'_>) -> Option<Self> {
-        Some(Self {
+    pub(super) fn open(link: LinkId, first: &QuorumPacket, ctx: &Ctx<'_>) -> Self {
+        Self {
             link,
             answers: Answers::default(),
-            opened: CLOCK.read(first)?,
+            complete_since: CLOCK.read(first),
             lease_after: ctx.base.last_expiry,
             logged: Zxid::ZERO,
-        })
+        }
     }
 
-    /// The last round that counts as answered here. Until `data` has brought the earlier reports of sessions, none does.
+    /// True once `data` has brought the reports of sessions that this link lacks.
+    fn counts(&self, data: &Answers) -> bool {
+        self.complete_since.is_none_or(|since| data.came_after(since))
+    }
+
+    /// The last round that counts as answered here.
     pub(super) fn round(&self, data: &Answers) -> usize {
-        if data.came_after(self.opened) { self.answers.round() } else { 0 }
+        if self.counts(data) { self.answers.round() } else { 0 }
     }
 
     pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, round: usize, data: &Answers) {
         let ping =
             LEASE_AFTER.add(of_round(bare(PacketType::Ping, Zxid::ZERO), round, None), self.lease_after);
-        let confirmed = data.came_after(self.opened).then(|| ctx.base.shared.confirmed());
+        let confirmed = self.counts(data).then(|| ctx.base.shared.confirmed());
         let ping = self.answers.sending(ping, confirmed);
         self.send(ping, ctx.out);
     }

@@ -311,24 +311,25 @@ impl Journal {
 
     /// True if a transaction is both committed and durable here, and not applied.
     pub(crate) fn has_applicable(&self) -> bool {
+        self.next_applicable().is_some()
+    }
+
+    /// The oldest of those transactions.
+    pub(crate) fn next_applicable(&self) -> Option<&Arc<LoggedTxn>> {
         let unlogged =
             crate::mutants::mutant!("commit_unlogged") || crate::mutants::mutant!("no_drain_before_election");
         let limit = if unlogged { self.committed } else { self.committed.min(self.durable) };
-        self.entries.front().is_some_and(|txn| txn.header.zxid <= limit)
+        self.entries.front().filter(|txn| txn.header.zxid <= limit)
     }
 
-    /// The oldest of those transactions, to be applied now. It takes their work from `left`, until that is 0.
-    pub(crate) fn take_applicable(&mut self, left: &mut usize) -> Vec<Arc<LoggedTxn>> {
-        let mut ready = Vec::new();
-        while *left > 0 && self.has_applicable() {
-            let Some(txn) = self.entries.pop_front() else { break };
-            *left = left.saturating_sub(txn.work());
-            self.applied = txn.header.zxid;
-            self.entries_size.remove(Size::of(&txn));
-            self.window_weight += txn.weight();
-            self.window.push_back(Arc::clone(&txn));
-            ready.push(txn);
-        }
+    /// Takes that transaction, to be applied now.
+    pub(crate) fn take_applicable(&mut self) -> Option<Arc<LoggedTxn>> {
+        self.next_applicable()?;
+        let txn = self.entries.pop_front()?;
+        self.applied = txn.header.zxid;
+        self.entries_size.remove(Size::of(&txn));
+        self.window_weight += txn.weight();
+        self.window.push_back(Arc::clone(&txn));
         let WindowLimit { txns, weight } = self.window_max;
         let (txns, weight) =
             if self.keeps_window { (KEPT_MAX.max(txns), 2 * weight) } else { (txns, weight) };
@@ -338,7 +339,7 @@ impl Journal {
             self.window_weight -= oldest.weight();
             self.move_window_base(oldest.header.zxid);
         }
-        ready
+        Some(txn)
     }
 
     fn move_window_base(&mut self, next: Zxid) {

@@ -20,6 +20,8 @@ const LAG_MAX: usize = 256 << 20;
 const BACKLOG_MAX: usize = 512 << 20;
 /// Transactions in flight take a tenth of the room for data. With less than this, a small member would be slow.
 const IN_FLIGHT_LEAST: usize = 4 << 20;
+/// What the change of one node copies, at most about: its page, and its share of the branches.
+const COPIED_BYTES: usize = 4096;
 /// A parsed transaction takes up to so many times its bytes in the log.
 const PARSED: usize = 6;
 
@@ -186,6 +188,11 @@ impl Memory {
     /// True if a snapshot that is still being written holds all the old nodes that it may.
     pub(crate) fn is_image_full(&self) -> bool {
         self.image.held_beside(self.tree) >= self.budget.image + self.spare()
+    }
+
+    /// True if the old pages of so many changed `nodes` fit where those of a snapshot do.
+    pub(crate) fn has_room_for_copies(&self, nodes: usize) -> bool {
+        (nodes * COPIED_BYTES).min(self.tree.footprint) <= self.budget.image + self.spare()
     }
 
     /// True if memory has room for an image that writes do not wait for.

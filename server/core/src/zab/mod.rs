@@ -5,7 +5,7 @@
 //!
 //! The invariants of the design live in the shape of this module: acknowledgements are emitted only by code that is
 //! reached from a completed disk operation (`io_stream`); a learner's packets leave through one function
-//! (`learner_handler`); the tree changes only in `base::Ctx::apply_committed`.
+//! (`learner_handler`); the tree changes only in `base/apply.rs`.
 
 mod additions;
 pub(crate) mod base;

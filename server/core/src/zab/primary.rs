@@ -13,10 +13,11 @@ use super::clients::{Clients, PendingSession, RESUMED_CXID};
 use super::open_closes::OpenCloses;
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
-use crate::input::{ClientCommand, ClientRequest, ConnId, Room};
+use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
+use crate::job::{JobId, Preparation, Prepared, Task};
 use crate::mutants::mutant;
 use crate::pipeline::containers::{ContainerManager, delete_request};
-use crate::pipeline::{Prep, ProposedRequest, WriteRoom};
+use crate::pipeline::{NextLeaders, Prep, ProposedRequest, WriteRoom};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::{Instant, Now};
 use crate::tree::{CLOSING_TIMEOUT, DataTree, first_of_piece};
@@ -27,6 +28,15 @@ const WARNING_PAUSE_MS: u64 = 60_000;
 /// The transactions of one request.
 pub(crate) type Proposed = SmallVec<[Arc<LoggedTxn>; 1]>;
 
+/// A request that is too long for one step. The member takes no other request until it is proposed.
+#[derive(Debug)]
+struct LongRequest {
+    request: ProposedRequest,
+    /// Of the learner that has forwarded it.
+    link: Option<LinkId>,
+    job: Option<JobId>,
+}
+
 /// Orders writes and owns the sessions.
 #[derive(Debug)]
 pub(crate) struct Primary {
@@ -34,6 +44,7 @@ pub(crate) struct Primary {
     sessions: SessionTracker,
     containers: ContainerManager,
     closes: OpenCloses,
+    long: Option<LongRequest>,
     /// Owners of ephemeral nodes that are no open session, and when they were found. Faults of Java servers leave them.
     orphans: (Vec<SessionId>, Instant),
     last_zxid: Zxid,
@@ -82,6 +93,7 @@ impl Primary {
             sessions,
             containers,
             closes,
+            long: None,
             orphans,
             last_zxid,
             span,
@@ -91,46 +103,113 @@ impl Primary {
     }
 
     /// Turns one request into a transaction and appends it. Failed writes become error transactions: they take a
-    /// zxid too. The close of a large session goes on in [`Self::submit_due`].
+    /// zxid too. The close of a large session goes on in [`Self::submit_due`], and a long request in [`Self::prepared`].
     pub(crate) fn submit(
         &mut self,
         ctx: &mut Ctx<'_>,
         request: &ProposedRequest,
     ) -> Result<Proposed, RoleEnd> {
-        let is_close = request.op == OpCode::CloseSession as i32;
-        if is_close && self.closes.join(request) {
-            return Ok(Proposed::new());
+        self.submit_from(ctx, request, None)
+    }
+
+    /// As [`Self::submit`], for a request that a learner may have forwarded on `link`.
+    pub(crate) fn submit_from(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        request: &ProposedRequest,
+        link: Option<LinkId>,
+    ) -> Result<Proposed, RoleEnd> {
+        let mut proposed = self.submit_long_now(ctx)?;
+        if request.op == OpCode::CloseSession as i32 && self.closes.join(request) {
+            return Ok(proposed);
         }
-        let next = self.next_zxid(ctx)?;
-        self.enter_epoch(ctx, next.epoch());
+        let at = self.begin_transaction(ctx)?;
         if request.session == SessionId(0) {
             ctx.base.audit_request(request.session, request.cxid, request.op, &request.body, &request.auth);
         }
-        let shared = Arc::clone(&ctx.base.shared);
-        let tree = shared.tree.read();
+        let (tree, working) = (ctx.base.shared.tree.read(), &mut || ctx.out.working());
+        let txn = if mutant!("long_work_in_one_step") {
+            Some(self.prep.prepare_with(&tree, &mut self.sessions, at, request, working))
+        } else {
+            self.prep.prepare_short(&tree, &mut self.sessions, at, request, working)
+        };
+        drop(tree);
+        if let Some(txn) = txn {
+            proposed.extend(self.append(ctx, request, txn));
+        } else {
+            self.long = Some(LongRequest { request: request.clone(), link, job: None });
+            self.start_job(ctx)?;
+        }
+        Ok(proposed)
+    }
+
+    /// The time and the zxid of the next transaction.
+    fn begin_transaction(&mut self, ctx: &Ctx<'_>) -> Result<(Now, Zxid), RoleEnd> {
         self.prep.guard.room = WriteRoom {
             data_max: ctx.base.memory.room_of_all(),
             disk_full: ctx.base.room == Room::Critical,
             carried_max: if ctx.base.room == Room::Enough { u64::MAX } else { ctx.base.space_for_data },
         };
-        let txn = Arc::new(self.prep.prepare_with(
-            &tree,
-            &mut self.sessions,
-            (ctx.now, next),
-            request,
-            &mut || ctx.out.working(),
-        ));
-        self.report_memory(ctx, &tree);
-        drop(tree);
+        Ok((ctx.now, self.next_zxid(ctx)?))
+    }
+
+    fn append(&mut self, ctx: &mut Ctx<'_>, request: &ProposedRequest, txn: LoggedTxn) -> Proposed {
+        let (zxid, txn) = (txn.zxid(), Arc::new(txn));
+        self.enter_epoch(ctx, zxid.epoch());
+        let shared = Arc::clone(&ctx.base.shared);
+        self.report_memory(ctx, &shared.tree.read());
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
         }
-        if is_close && first_of_piece(&txn).is_some() {
-            self.closes.add(request.clone(), next, ctx.now.mono);
+        if request.op == OpCode::CloseSession as i32 && first_of_piece(&txn).is_some() {
+            self.closes.add(request.clone(), zxid, ctx.now.mono);
         }
-        self.last_zxid = next;
+        self.last_zxid = zxid;
         ctx.append(Arc::clone(&txn));
-        Ok([txn].into())
+        [txn].into()
+    }
+
+    /// True while other requests wait for a long one, also those of the server itself.
+    pub(crate) const fn has_long_request(&self) -> bool {
+        self.long.is_some()
+    }
+
+    /// Hands the long request to a job, as soon as the outstanding changes are few enough to copy.
+    fn start_job(&mut self, ctx: &mut Ctx<'_>) -> Result<(), RoleEnd> {
+        let waits = self.prep.outstanding_changes() > 2 * ctx.base.config.rules.atomic_nodes();
+        let Some(mut long) = self.long.take_if(|long| long.job.is_none() && !waits) else { return Ok(()) };
+        let ((now, zxid), request) = (self.begin_transaction(ctx)?, long.request.clone());
+        self.prep.free_undo();
+        let sessions = self.sessions.excerpt(request.session, request.owner, now);
+        let (prep, tree) = (self.prep.clone(), ctx.base.shared.tree.read().clone());
+        let preparation = Box::new(Preparation { prep, tree, sessions, now, zxid, request });
+        long.job = Some(ctx.start_job(|id| Task::Prepare(id, preparation)));
+        self.long = Some(long);
+        Ok(())
+    }
+
+    /// A job has ended. Its transaction has the next zxid, because each other one ends the wait for the job.
+    pub(crate) fn prepared(&mut self, ctx: &mut Ctx<'_>, job: JobId, made: Prepared) -> Proposed {
+        let Some(long) = self.long.take_if(|long| long.job == Some(job)) else { return Proposed::new() };
+        let next_leaders = std::mem::replace(&mut self.prep, made.prep).next_leaders;
+        self.prep.next_leaders = next_leaders;
+        self.prep.committed(ctx.base.journal.applied());
+        self.append(ctx, &long.request, made.txn)
+    }
+
+    /// Prepares the long request in this step, because something that must follow it cannot wait.
+    pub(crate) fn submit_long_now(&mut self, ctx: &mut Ctx<'_>) -> Result<Proposed, RoleEnd> {
+        let Some(LongRequest { request, .. }) = self.long.take() else { return Ok(Proposed::new()) };
+        let at = self.begin_transaction(ctx)?;
+        let (tree, working) = (ctx.base.shared.tree.read(), &mut || ctx.out.working());
+        let txn = self.prep.prepare_with(&tree, &mut self.sessions, at, &request, working);
+        drop(tree);
+        Ok(self.append(ctx, &request, txn))
+    }
+
+    /// The learner of `link` repeats its requests on its next link, so none of this link may follow (invariant 23).
+    pub(crate) fn link_ended(&mut self, link: LinkId) {
+        self.long.take_if(|long| long.link == Some(link) && !mutant!("long_request_outlives_its_link"));
     }
 
     /// True if writes that add data are refused because memory is full.
@@ -194,6 +273,7 @@ impl Primary {
         ctx: &mut Ctx<'_>,
         session: SessionId,
     ) -> Result<Arc<LoggedTxn>, RoleEnd> {
+        assert!(self.long.is_none(), "a resumption must follow all earlier requests");
         let txn = Arc::new(self.without_effect(ctx, session, RESUMED_CXID)?);
         self.last_zxid = txn.header.zxid;
         ctx.append(Arc::clone(&txn));
@@ -216,9 +296,8 @@ impl Primary {
         self.last_zxid = zxid;
     }
 
-    /// See [`Prep::allow_pieces`].
-    pub(crate) const fn allow_pieces(&mut self, allowed: bool) {
-        self.prep.allow_pieces(allowed);
+    pub(crate) const fn set_next_leaders(&mut self, next: NextLeaders) {
+        self.prep.next_leaders = next;
     }
 
     /// Sets the configuration after the next `reconfig`, or the error code that it gets.
@@ -227,8 +306,8 @@ impl Primary {
     }
 
     /// Transactions were applied: their changes are in the tree now.
-    pub(crate) fn applied(&mut self, txns: &[Arc<LoggedTxn>]) {
-        let Some(last) = txns.last() else { return };
+    pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_>, txns: &[Arc<LoggedTxn>]) -> Result<(), RoleEnd> {
+        let Some(last) = txns.last() else { return Ok(()) };
         self.prep.committed(last.header.zxid);
         self.closes.applied(last.header.zxid);
         for txn in txns {
@@ -236,6 +315,7 @@ impl Primary {
                 self.sessions.remove(SessionId(txn.header.client_id));
             }
         }
+        self.start_job(ctx)
     }
 
     /// Submits the requests of the server itself: it ends sessions, and deletes containers and TTL nodes that are due. Until
@@ -246,6 +326,9 @@ impl Primary {
         heard_until: Instant,
     ) -> Result<Proposed, RoleEnd> {
         let (mut proposed, mut nodes) = (Proposed::new(), 0);
+        if self.has_long_request() {
+            return Ok(proposed);
+        }
         while nodes < ctx.base.config.rules.step_nodes
             && let Some(close) = self.next_close(ctx, heard_until)
         {
@@ -287,17 +370,18 @@ impl Primary {
 
     /// When the next session expires, unless it is heard from.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
-        self.sessions.next_deadline()
+        self.sessions.next_deadline().filter(|_| !self.has_long_request())
     }
 
     /// When [`Self::submit_due`] has nodes to delete next.
-    pub(crate) fn next_cleanup(&self) -> Instant {
+    pub(crate) fn next_cleanup(&self) -> Option<Instant> {
         let (orphans, found) = &self.orphans;
-        if orphans.is_empty() {
+        let at = if orphans.is_empty() {
             self.closes.deadline().unwrap_or_else(|| self.containers.next_deadline())
         } else {
             *found
-        }
+        };
+        Some(at).filter(|_| !self.has_long_request())
     }
 
     /// True from the first piece of the end of `session` until its `closeSession` is proposed.

@@ -3,6 +3,7 @@
 use super::base::{Ctx, RoleResult};
 use super::primary::Primary;
 use crate::input::{ClientCommand, ConnId};
+use crate::job::{JobId, Prepared};
 use crate::time::Instant;
 
 /// The standalone role. Zxids go on where the log ends, into the next epoch when the counter runs out.
@@ -17,8 +18,7 @@ impl Standalone {
         ctx.base.journal.commit_to(ctx.base.journal.durable());
         ctx.apply_all();
         let last = ctx.base.journal.appended();
-        let mut primary = Primary::new(ctx, last);
-        primary.allow_pieces(true);
+        let primary = Primary::new(ctx, last);
         ctx.start_serving(last.epoch(), true);
         Self { primary }
     }
@@ -29,10 +29,16 @@ impl Standalone {
     }
 
     /// The disk advanced.
-    pub(crate) fn durable(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn durable(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         ctx.base.journal.commit_to(ctx.base.journal.durable());
         let applied = ctx.apply_committed();
-        self.primary.applied(&applied);
+        self.primary.applied(ctx, &applied)
+    }
+
+    /// What has waited for the job comes before the next long request.
+    pub(crate) fn prepared(&mut self, ctx: &mut Ctx<'_>, job: JobId, made: Prepared) -> RoleResult {
+        self.primary.prepared(ctx, job, made);
+        self.tick(ctx)
     }
 
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
@@ -40,7 +46,7 @@ impl Standalone {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.primary.next_expiry().into_iter().chain([self.primary.next_cleanup()]).min()
+        self.primary.next_expiry().into_iter().chain(self.primary.next_cleanup()).min()
     }
 
     pub(crate) fn session_count(&self) -> u64 {

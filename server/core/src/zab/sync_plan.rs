@@ -80,7 +80,7 @@ mod tests {
         let end = journal.appended();
         journal.logged(end);
         journal.commit_to(end);
-        journal.take_applicable(&mut { usize::MAX });
+        while journal.take_applicable().is_some() {}
         journal
     }
 

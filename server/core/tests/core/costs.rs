@@ -61,7 +61,7 @@ fn a_write_takes_the_recorded_allocations_in_the_core() {
     // A standalone server; then the follower with the client, the other follower, and the leader.
     assert_eq!(
         [writes(alone, &[1]), writes(three, &[1, 2, 3])].concat(),
-        [[10, 9, 17, 9], [7, 7, 13, 7], [5, 5, 10, 5], [10, 9, 16, 9]]
+        [[10, 9, 16, 9], [7, 7, 12, 7], [5, 5, 10, 5], [10, 9, 16, 9]]
     );
 }
 

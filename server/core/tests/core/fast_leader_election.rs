@@ -39,7 +39,7 @@ fn a_member_never_votes_for_itself_with_more_than_it_has_and_makes_the_others_fo
         let mut election = looking(0x3_0000_0020);
         let actions = election.receive(OTHER, &says(ME, 0x3_0000_0022, round), &quorum(), NOW);
         assert_eq!(actions, [ElectionAction::Broadcast]);
-        let proposal = election.proposal();
+        let proposal = election.vote_for(ServerId(0));
         assert_eq!((proposal.leader, proposal.zxid), (ME, Zxid(0x3_0000_0020)));
         assert_eq!(
             (proposal.round.to_wire(), election.round().to_wire()),
@@ -63,7 +63,10 @@ fn a_member_that_is_proposed_with_what_it_has_or_less_stays_in_its_round() {
     for zxid in [0x3_0000_0020, 0x3_0000_001f] {
         let mut election = looking(0x3_0000_0020);
         election.receive(OTHER, &says(ME, zxid, 4), &quorum(), NOW);
-        assert_eq!((election.round().to_wire(), election.proposal().zxid), (4, Zxid(0x3_0000_0020)));
+        assert_eq!(
+            (election.round().to_wire(), election.vote_for(ServerId(0)).zxid),
+            (4, Zxid(0x3_0000_0020))
+        );
     }
 }
 
@@ -71,7 +74,7 @@ fn a_member_that_is_proposed_with_what_it_has_or_less_stays_in_its_round() {
 fn a_better_vote_for_another_member_is_adopted_as_it_is() {
     let mut election = looking(0x3_0000_0020);
     election.receive(OTHER, &says(OTHER, 0x3_0000_0021, 1), &quorum(), NOW);
-    let proposal = election.proposal();
+    let proposal = election.vote_for(ServerId(0));
     assert_eq!((proposal.leader, proposal.zxid, proposal.round.to_wire()), (OTHER, Zxid(0x3_0000_0021), 1));
 }
 
@@ -98,12 +101,15 @@ fn members_that_are_new_offer_themselves_in_the_same_rounds() {
                 if election.tick(&quorum, now).is_empty() {
                     continue;
                 }
-                let (from, proposal) = (ServerId(*id), election.proposal());
+                let (from, proposal) = (ServerId(*id), election.vote_for(ServerId(0)));
                 let said = says(proposal.leader, proposal.zxid.0, proposal.round.to_wire());
                 members[listener].1.receive(from, &said, &quorum, now);
             }
             // Both adopt the vote for the better one, so that what they propose tells whether one offers itself.
-            match members.each_ref().map(|(_, election)| quorum.is_voter(election.proposal().leader)) {
+            match members
+                .each_ref()
+                .map(|(_, election)| quorum.is_voter(election.vote_for(ServerId(0)).leader))
+            {
                 [true, true] => all_offer_ms += 1,
                 [false, false] => none_offers_ms += 1,
                 _ => {}

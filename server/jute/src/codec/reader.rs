@@ -114,7 +114,13 @@ impl Reader {
         let Some(count) = self.vector_len()? else { return Ok(None) };
         // Items take more memory than bytes on the wire: beyond the common case, grow only by what is really there.
         let mut items = Vec::with_capacity(count.min(MAX_RESERVED_ITEMS));
-        for _ in 0..count {
+        let start = self.pos;
+        for read in 0..count {
+            // Doubling would touch three times the memory of a long vector. The items so far show how many the rest can hold.
+            if read == MAX_RESERVED_ITEMS {
+                let item_len = ((self.pos - start) / read).max(MIN_ITEM_LEN);
+                items.reserve_exact((count - read).min(2 * self.remaining() / item_len));
+            }
             items.push(item(self)?);
         }
         Ok(Some(items))

@@ -41,6 +41,20 @@ impl Txn {
             _ => 1,
         }
     }
+
+    /// Two entries of an ACL take as long as one small node. A long `multi` is much work without them, and is not walked.
+    fn work(&self) -> usize {
+        match self {
+            Self::Multi(entries) if entries.len() <= 4096 => {
+                entries.iter().map(|(_, entry)| entry.work()).sum()
+            }
+            Self::Create { acl, .. }
+            | Self::CreateTtl { acl, .. }
+            | Self::CreateContainer { acl, .. }
+            | Self::SetAcl { acl, .. } => 1 + acl.len() / 2,
+            _ => self.entries(),
+        }
+    }
 }
 
 impl LoggedTxn {
@@ -50,8 +64,8 @@ impl LoggedTxn {
     }
 
     /// What it takes to apply this transaction, in changes of small nodes.
-    pub const fn work(&self) -> usize {
-        self.txn.entries() + self.bytes.len() / 4096
+    pub fn work(&self) -> usize {
+        self.txn.work() + self.bytes.len() / 4096
     }
 
     /// Serializes a new transaction.

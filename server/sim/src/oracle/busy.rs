@@ -12,7 +12,7 @@ pub struct Busy {
 
 impl Busy {
     pub fn left_role(&self, node: i64, why: &str) -> Result<(), Violation> {
-        self.refuse(format!("{node} left its role: {why}"))
+        self.refuse(format_args!("{node} left its role: {why}"))
     }
 
     /// A connection with a session has ended.
@@ -20,11 +20,11 @@ impl Busy {
         if *reason == CloseReason::SessionClosed {
             Ok(())
         } else {
-            self.refuse(format!("{node} closed a connection: {reason}"))
+            self.refuse(format_args!("{node} closed a connection: {reason}"))
         }
     }
 
-    fn refuse(&self, text: String) -> Result<(), Violation> {
-        if self.is_watched { Err(Violation::new("BusyIsNotDead", text)) } else { Ok(()) }
+    fn refuse(&self, text: std::fmt::Arguments<'_>) -> Result<(), Violation> {
+        if self.is_watched { Err(Violation::new("BusyIsNotDead", text.to_string())) } else { Ok(()) }
     }
 }

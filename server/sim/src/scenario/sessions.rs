@@ -45,9 +45,11 @@ impl Player {
             self.world.clients[client].timeout_ms = timeout_ms;
         }
         self.wording.clients.insert(client, name.to_owned());
-        self.sessions.insert(name.to_owned(), Named { client, home, lively: true, last: None });
+        // A lively client would give up a handshake that takes long.
+        self.sessions.insert(name.to_owned(), Named { client, home, lively: false, last: None });
         self.world.client_connects(client, Some(home));
         self.wait("a session", |world| world.clients[client].link == Link::Up)?;
+        self.sessions.insert(name.to_owned(), Named { client, home, lively: true, last: None });
         self.pass(AFTER, |_| false);
         Ok(())
     }

@@ -3,6 +3,7 @@
 use zk_core::effect::{ClientMessage, Effect, Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::input::{LinkEvent, LinkId};
+use zk_core::job::Job;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{Epoch, Zxid};
 
@@ -37,6 +38,7 @@ impl World {
                     process.storage.push_snapshot(image);
                 }
             }
+            Effect::Work(job) => self.work(id, job),
             Effect::Client { conn, message } => {
                 if let Some(process) = &mut self.node_mut(id).proc
                     && let Some(server) = process.conns.get(&conn)
@@ -78,6 +80,16 @@ impl World {
             Effect::Observe(observation) => self.observed(id, &observation),
             Effect::Halt(reason) => self.halted(id, reason),
         }
+    }
+
+    fn work(&mut self, id: i64, job: Job) {
+        let mut nodes = 0;
+        let Some(result) = job.run(&mut || nodes += 1) else { return };
+        let delay = match self.options.slowness {
+            Some(slowness) => nodes * slowness.node_time,
+            None => self.disk_prng.between(MS / 10, 60 * MS),
+        };
+        self.agenda.after(delay, Event::Worked { node: id, boot: self.node(id).boot, result });
     }
 
     /// Reads the logs while the storage continues. The result has their content at the end of the read.

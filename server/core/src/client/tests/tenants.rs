@@ -289,7 +289,9 @@ fn only_a_new_session_beyond_the_limit_is_closed() {
     first.conn.close(CloseReason::ByServer);
     assert!(member.client(4, "app").is_refused());
     drop(second);
-    assert!(!member.client(5, "app").is_refused());
+    let mut fifth = member.client(5, "app");
+    assert!(!fifth.is_refused());
+    assert_eq!(fifth.conn.closing(), None);
 }
 
 /// Fault: it was closed at each login, renewed its session with each attempt, and so kept its locks without service.

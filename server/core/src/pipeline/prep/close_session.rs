@@ -11,7 +11,7 @@ use std::sync::Arc;
 use zk_jute::OpCode;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};
 
-use super::Step;
+use super::{NextLeaders, Step};
 use crate::mutants::mutant;
 use crate::tree::{CLOSING_TIMEOUT, SPLIT_CXID};
 
@@ -32,16 +32,25 @@ impl Step<'_> {
         let (session, max_buffer) = (self.request.session, self.rules.max_buffer);
         let piece = if mutant!("close_in_one_step") { usize::MAX - 1 } else { self.rules.step_nodes };
         let has_begun = self.tree.session_timeout(session) == Some(CLOSING_TIMEOUT);
-        let most = if self.allows_pieces || has_begun { piece } else { piece.max(max_buffer / LISTED) };
+        let most = match self.next_leaders {
+            NextLeaders::Older => usize::MAX - 1,
+            NextLeaders::Unknown if !has_begun => piece.max(max_buffer / LISTED),
+            NextLeaders::Unknown | NextLeaders::KnowPieces => piece,
+        };
         let paths = self.overlay.ephemerals(self.tree, session, most + 1);
         let listed: usize = FRAME + paths.iter().map(|path| LISTED + path.len()).sum::<usize>();
-        if paths.len() > most || self.rules.close_session_txn && listed > max_buffer && paths.len() > 1 {
+        let is_long = self.rules.close_session_txn && listed > max_buffer && paths.len() > 1;
+        if paths.len() > most || is_long && self.next_leaders != NextLeaders::Older {
             return self.delete_all(&first_piece(paths, piece, max_buffer));
         }
         let paths: Vec<Arc<str>> = paths.into_iter().collect();
         self.remove_all(&paths);
-        let listed = self.rules.close_session_txn.then_some(paths);
-        self.log(self.request.op, self.request.cxid, Txn::CloseSession { paths: listed })
+        let (op, cxid) = (self.request.op, self.request.cxid);
+        if is_long {
+            // The format before 3.6, in which each member finds the nodes itself. It would take a digest for the list.
+            return LoggedTxn::new(self.header(op, cxid), Txn::CloseSession { paths: None }, None);
+        }
+        self.log(op, cxid, Txn::CloseSession { paths: self.rules.close_session_txn.then_some(paths) })
     }
 
     fn delete_all(&mut self, paths: &[Arc<str>]) -> LoggedTxn {

@@ -19,7 +19,7 @@ pub(super) struct Growth {
 }
 
 /// The sums of outstanding changes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pending {
     memory: isize,
     /// Empty unless quotas are enforced.

@@ -24,7 +24,7 @@ impl Default for WriteRoom {
 }
 
 /// Decides by counted bytes. The refusal is SYSTEMERROR, which clients of every release know.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Guard {
     pub room: WriteRoom,
     /// What the last write that grows wanted, if memory had no room for it.

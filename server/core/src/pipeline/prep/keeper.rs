@@ -14,24 +14,10 @@ use zk_jute::txn::Txn;
 use zk_jute::{ErrorCode, OpCode, Reader};
 
 use super::Step;
+use super::allowance::Allowance;
 use crate::mutants::mutant;
 use crate::pipeline::path::{parent_for_delete, validate};
 use crate::tree::client_stat;
-
-/// What the recursive removals of one request may still do. Other clients wait meanwhile.
-pub(super) struct Allowance {
-    /// Descendants to look at in the tree, and to delete.
-    nodes: usize,
-    /// Outstanding changes to look at.
-    changes: usize,
-}
-
-impl Allowance {
-    /// ClickHouse asks for up to 10,000 nodes.
-    pub(super) const fn of_request() -> Self {
-        Self { nodes: 20_000, changes: 1_000_000 }
-    }
-}
 
 impl Step<'_> {
     /// Adds the entries of one operation. After an error, the caller takes back its changes.
@@ -135,8 +121,10 @@ impl Step<'_> {
         }
         // The others are not committed yet.
         if fits && paths.len() < known && !mutant!("removal_ignores_outstanding") {
-            allowance.changes =
-                allowance.changes.checked_sub(self.overlay.len()).ok_or(ErrorCode::NotEmpty)?;
+            allowance.changes = allowance.changes.saturating_sub(self.overlay.len());
+            if allowance.changes == 0 {
+                return Err(ErrorCode::NotEmpty);
+            }
             let is_below = |path: &str| path.strip_prefix(&**root).is_some_and(|rest| rest.starts_with('/'));
             let mut changed = self.overlay.changed_paths().filter(|path| is_below(path));
             fits = changed.all(|path| paths.contains(path) || add(path, &mut paths, &mut known));

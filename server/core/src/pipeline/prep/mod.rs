@@ -10,6 +10,7 @@
 //!
 //! The roles in `zab` import this folder. It imports none of them.
 
+mod allowance;
 mod close_session;
 mod growth;
 mod guard;
@@ -27,6 +28,7 @@ use zk_jute::request::Request;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest, TxnHeader};
 use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 
+use self::allowance::Allowance;
 pub use self::guard::{Guard, WriteRoom};
 pub use self::keeper::keeper_answer;
 use self::overlay::Overlay;
@@ -63,11 +65,39 @@ pub struct ProposedRequest {
     pub owner: ServerId,
 }
 
+/// A part of a `multi` has about so many bytes.
+const BYTES_OF_A_NODE: usize = 64;
+
+impl ProposedRequest {
+    /// The length of the request, without data that is only copied.
+    fn parsed_bytes(&self) -> usize {
+        match OpCode::from_i32(self.op) {
+            Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
+                let mut reader = Reader::new(self.body.clone());
+                let _path_and_data = (reader.buffer(), reader.buffer());
+                reader.remaining()
+            }
+            Some(op) if matches!(op, OpCode::Multi | OpCode::SetAcl) || op.is_keepers() => self.body.len(),
+            _ => 0,
+        }
+    }
+}
+
+/// Whether the other voters would go on with a close in pieces. A leader that does not would let the client resume its session.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum NextLeaders {
+    KnowPieces,
+    /// A voter is not connected. A session gets pieces only if its paths do not fit into one transaction.
+    Unknown,
+    /// A voter is a Java server or an earlier release. No session gets pieces.
+    Older,
+}
+
 /// Prepares requests in the order in which they will be committed.
 ///
 /// Its only state is the overlay: one record a node changed by an outstanding transaction. Bound: the leader's limit of
 /// outstanding proposals times the nodes one of them changes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Prep {
     rules: Rules,
     overlay: Overlay,
@@ -75,8 +105,7 @@ pub struct Prep {
     next_members: Option<Result<Membership, ErrorCode>>,
     pub guard: Guard,
     over_quota: Option<Arc<str>>,
-    /// See [`Prep::allow_pieces`].
-    allows_pieces: bool,
+    pub next_leaders: NextLeaders,
 }
 
 /// What the checks of one transaction look at.
@@ -91,7 +120,7 @@ struct Step<'a> {
     request: &'a ProposedRequest,
     /// Bytes of data in the operations so far.
     carried: usize,
-    allows_pieces: bool,
+    next_leaders: NextLeaders,
     /// By permission.
     permitted: RefCell<AclVerdicts<i32>>,
     working: &'a mut dyn FnMut(),
@@ -109,14 +138,8 @@ impl Prep {
             next_members: None,
             guard: Guard::default(),
             over_quota: None,
-            allows_pieces: true,
+            next_leaders: NextLeaders::KnowPieces,
         }
-    }
-
-    /// Sets whether each later leader would go on with a session that ends in pieces. Otherwise a session gets pieces only if
-    /// it does not fit into one transaction.
-    pub const fn allow_pieces(&mut self, allowed: bool) {
-        self.allows_pieces = allowed;
     }
 
     /// Sets what the next `reconfig` makes of the members, or its error. The leader calls this, because only it knows
@@ -171,8 +194,47 @@ impl Prep {
         &mut self,
         tree: &DataTree,
         sessions: &mut SessionTracker,
-        (now, next_zxid): (Now, Zxid),
+        at: (Now, Zxid),
         request: &ProposedRequest,
+        working: &mut dyn FnMut(),
+    ) -> LoggedTxn {
+        let mut allowance = Allowance::OF_REQUEST;
+        self.prepare_within(tree, sessions, at, (request, &mut allowance), working)
+    }
+
+    /// As [`Self::prepare_with`], or `None` if the request is too long for one step of the core. Nothing has changed then.
+    pub(crate) fn prepare_short(
+        &mut self,
+        tree: &DataTree,
+        sessions: &mut SessionTracker,
+        at: (Now, Zxid),
+        request: &ProposedRequest,
+        working: &mut dyn FnMut(),
+    ) -> Option<LoggedTxn> {
+        let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * BYTES_OF_A_NODE);
+        if request.body.len() > bytes && request.parsed_bytes() > bytes {
+            return None;
+        }
+        let mut allowance = Allowance::of_step(nodes);
+        let txn = self.prepare_within(tree, sessions, at, (request, &mut allowance), working);
+        if allowance.is_used_up() {
+            self.overlay.rollback();
+            return None;
+        }
+        Some(txn)
+    }
+
+    /// Frees the notes with which the last transaction could have been taken back.
+    pub(crate) fn free_undo(&mut self) {
+        self.overlay.free_undo();
+    }
+
+    fn prepare_within(
+        &mut self,
+        tree: &DataTree,
+        sessions: &mut SessionTracker,
+        (now, next_zxid): (Now, Zxid),
+        (request, allowance): (&ProposedRequest, &mut Allowance),
         working: &mut dyn FnMut(),
     ) -> LoggedTxn {
         self.overlay.begin(tree);
@@ -186,21 +248,21 @@ impl Prep {
             over_quota: &mut self.over_quota,
             request,
             carried: 0,
-            allows_pieces: self.allows_pieces,
+            next_leaders: self.next_leaders,
             permitted: RefCell::default(),
             working,
             zxid: next_zxid,
             now,
         };
-        if request.op == OpCode::CloseSession as i32 { step.close_session() } else { step.single() }
+        if request.op == OpCode::CloseSession as i32 { step.close_session() } else { step.single(allowance) }
     }
 }
 
 impl Step<'_> {
     /// Turns a request into one transaction, even if it fails.
-    fn single(&mut self) -> LoggedTxn {
+    fn single(&mut self, allowance: &mut Allowance) -> LoggedTxn {
         self.overlay.checkpoint();
-        let made = self.decode().and_then(|request| self.dispatch(&request)).and_then(|txn| {
+        let made = self.decode().and_then(|request| self.dispatch(&request, allowance)).and_then(|txn| {
             let op = if matches!(txn, Txn::Multi(_)) { OpCode::Multi as i32 } else { self.request.op };
             let logged = self.log(op, self.request.cxid, txn);
             // This check is exact. `multi` stops earlier, before it builds a much larger transaction.
@@ -221,10 +283,10 @@ impl Step<'_> {
         Request::decode(op, &mut reader).map_err(|_| ErrorCode::MarshallingError)
     }
 
-    fn dispatch(&mut self, request: &Request) -> Result<Txn, ErrorCode> {
+    fn dispatch(&mut self, request: &Request, allowance: &mut Allowance) -> Result<Txn, ErrorCode> {
         match request {
-            Request::Multi(ops) => self.multi(ops),
-            one if one.op().is_keepers() => self.multi(std::slice::from_ref(one)),
+            Request::Multi(ops) => self.multi(ops, allowance),
+            one if one.op().is_keepers() => self.multi(std::slice::from_ref(one), allowance),
             // Upstream logs a check only inside a multi.
             Request::Check { .. } => Err(ErrorCode::Unimplemented),
             Request::SetAcl { path, acl, version } => {

@@ -4,8 +4,8 @@ use zk_jute::request::Request;
 use zk_jute::txn::Txn;
 use zk_jute::{ErrorCode, OpCode};
 
+use super::allowance::Allowance;
 use super::close_session::FRAME;
-use super::keeper::Allowance;
 use super::{Step, txn_limit};
 
 /// Bytes of an entry beside its payload, if it is a delete: its type, its length, and the length of its path.
@@ -17,15 +17,15 @@ impl Step<'_> {
     ///
     /// # Errors
     /// [`ErrorCode::MarshallingError`] if the operations are fine but too large together to be read back.
-    pub(super) fn multi(&mut self, ops: &[Request]) -> Result<Txn, ErrorCode> {
+    pub(super) fn multi(&mut self, ops: &[Request], allowance: &mut Allowance) -> Result<Txn, ErrorCode> {
         let limit = txn_limit(self.rules.max_buffer);
         let (mut entries, mut size, mut first_growth) = (Vec::with_capacity(ops.len()), 0, None);
-        let (mut allowance, mut first_removal) = (Allowance::of_request(), None);
+        let mut first_removal = None;
         for (index, op) in ops.iter().enumerate() {
             (self.working)();
             let before = entries.len();
             let made = if op.op().is_keepers() {
-                self.keeper_part(op, &mut allowance, &mut entries)
+                self.keeper_part(op, allowance, &mut entries)
             } else {
                 self.change(op).map(|txn| entries.push((op.op() as i32, txn)))
             };

@@ -74,7 +74,7 @@ struct Slot {
 /// What a session gains (true) or loses (false), and with which transaction.
 type Owned = BTreeMap<Arc<str>, (Zxid, bool)>;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Change {
     zxid: Zxid,
     path: Arc<str>,
@@ -83,7 +83,7 @@ struct Change {
     growth: Growth,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Undo {
     path: Arc<str>,
     slot: Option<Slot>,
@@ -91,7 +91,7 @@ struct Undo {
 }
 
 /// Outstanding changes by node and by session, in the order of their transactions.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Overlay {
     digest_enabled: bool,
     enforce_quota: bool,
@@ -201,6 +201,11 @@ impl Overlay {
         self.undo.clear();
         self.undo_digest = self.digest;
         self.undo_memory = self.pending.memory();
+    }
+
+    /// Nothing will be taken back before the next checkpoint.
+    pub(super) fn free_undo(&mut self) {
+        self.undo = Vec::new();
     }
 
     /// Back to the last checkpoint.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use zk_jute::Zxid;
 
-use super::{Base, Ctx};
+use super::{Base, Ctx, LongTxn};
 use crate::config::{Configurations, Membership, QuorumVerifier};
 use crate::effect::{Effect, Observation, PersistOp, Sink};
 use crate::mutants::mutant;
@@ -61,7 +61,7 @@ impl Base {
 
     /// Writes the committed configuration into its node, unless the node is newer. As upstream, this is no transaction.
     /// Call it whenever the tree is replaced, and before the role serves clients.
-    pub(crate) fn publish_configuration(&self, now: Now) {
+    pub(crate) fn publish_configuration(&mut self, now: Now) {
         if self.config.membership.is_none() {
             return;
         }
@@ -76,6 +76,7 @@ impl Base {
         // holds.
         if known < committed.version || known <= 0 || differs || !self.follows_reconfig() {
             tree.init_config(committed.to_text().as_bytes(), committed.version, now.wall_ms);
+            self.long_txn = LongTxn::None;
         }
     }
 

@@ -28,6 +28,7 @@ impl Ctx<'_> {
         match &done.kind {
             IoKind::Append(zxid) => {
                 base.journal.logged(*zxid);
+                base.last_logged_at = self.now.mono;
             }
             IoKind::AcceptedEpoch(epoch) => {
                 base.epochs.accepted = *epoch;

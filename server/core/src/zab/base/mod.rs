@@ -2,6 +2,7 @@
 //! tree. It imports no role.
 
 mod admission;
+mod apply;
 mod audit;
 mod configuration;
 mod disk_lag;
@@ -11,17 +12,19 @@ mod extensions;
 mod hold;
 mod load_state;
 mod local_sessions;
+mod long_txn;
 mod space;
 mod tentative;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
+use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use self::disk_lag::DiskLag;
 use self::load_state::{LoadState, TreePlace};
+pub(crate) use self::long_txn::LongTxn;
 use super::clients::Clients;
 use super::io_stream::IoStream;
 use super::journal::{Journal, WindowLimit};
@@ -33,12 +36,12 @@ use crate::Shared;
 use crate::acts::Mark;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
 use crate::doubt::Doubt;
-use crate::effect::{ClientMessage, Effect, EndCause, Observation, PersistOp, Sink};
+use crate::effect::{Effect, EndCause, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::time::{AwakeClock, Instant, Now};
-use crate::tree::{DataTree, Mismatch, first_of_piece};
+use crate::tree::{DataTree, first_of_piece};
 
 /// Bytes of a node in a snapshot, beside its path and data.
 const STORED_NODE: usize = 80;
@@ -104,10 +107,14 @@ pub(crate) struct Base {
     pub clients: Clients,
     pub clock: AwakeClock,
     pub disk_lag: DiskLag,
+    /// When the disk last completed an append.
+    pub last_logged_at: Instant,
     /// The last transaction that ends an expired session. It is appended, or a heartbeat link has announced it.
     pub last_expiry: Zxid,
     /// The [work](LoggedTxn::work) that this step may still apply.
     pub step_left: usize,
+    pub long_txn: LongTxn,
+    last_job: u64,
     /// How often this member was elected since it last served, and no quorum connected.
     pub lonely_attempts: u32,
     /// Present with `audit.enable`.
@@ -176,8 +183,11 @@ impl Base {
             clients: Clients::default(),
             clock: AwakeClock::new(now),
             disk_lag: DiskLag::default(),
+            last_logged_at: now,
             last_expiry: Zxid::ZERO,
             step_left: 0,
+            long_txn: LongTxn::None,
+            last_job: 0,
             lonely_attempts: 0,
             trail: config.rules.audit.then(Trail::default),
             local: None,
@@ -320,7 +330,7 @@ impl Base {
         // Readers of the new tree do not wait while the old one is freed.
         let old = std::mem::replace(&mut *self.shared.tree.write(), tree);
         drop(old);
-        self.load.tree = TreePlace::Shared;
+        (self.load.tree, self.long_txn) = (TreePlace::Shared, LongTxn::None);
         self.mismatches_before_tree = self.digest_mismatches;
         self.publish_configuration(now);
         self.count_memory();
@@ -376,89 +386,16 @@ impl Ctx<'_> {
         self.append_or_hold(zxid, bytes);
     }
 
-    /// Ends the role if the disk has not completed an append within syncLimit: the other members go on without this
+    /// Ends the role if appends wait, and the disk has completed none within syncLimit: the other members go on without this
     /// log, and the tree here does not change any more. Upstream's `SyncRequestProcessor` waits for ever.
     pub(crate) fn require_disk(&self) -> RoleResult {
         let limit = self.base.ticks_ms(self.base.config.sync_limit);
         match self.base.journal.unlogged_since() {
-            Some(since) if self.now.mono.ms_since(since) >= limit => Err(RoleEnd::of(
-                EndCause::SlowDisk,
-                "our own disk has not logged a transaction within syncLimit",
-            )),
+            Some(since) if self.now.mono.ms_since(since.max(self.base.last_logged_at)) >= limit => Err(
+                RoleEnd::of(EndCause::SlowDisk, "our own disk has not logged a transaction within syncLimit"),
+            ),
             _ => Ok(()),
         }
-    }
-
-    /// [`Self::apply_committed`] without its bound, for a role that does not serve yet.
-    pub(crate) fn apply_all(&mut self) {
-        let left = std::mem::replace(&mut self.base.step_left, usize::MAX);
-        self.apply_committed();
-        self.base.step_left = left;
-    }
-
-    /// Applies the transactions that are committed and durable here, as far as this step has room for them. Answers the clients
-    /// that wait for them, and starts a snapshot if one is due. Returns what was applied.
-    ///
-    /// Events and replies are emitted while the tree's write lock is held: a connection that sees the new tree already
-    /// has them in its inbox.
-    pub(crate) fn apply_committed(&mut self) -> Vec<Arc<LoggedTxn>> {
-        self.share_if_committed();
-        let ready = self.base.journal.take_applicable(&mut self.base.step_left);
-        if ready.is_empty() {
-            return ready;
-        }
-        let shared = Arc::clone(&self.base.shared);
-        {
-            let mut tree = shared.tree.write();
-            let mut watches = shared.watches.lock();
-            for txn in &ready {
-                if self.base.trail.is_some() {
-                    self.audit_ephemerals(&tree, txn);
-                }
-                if !mutant!("reads_see_later_write") {
-                    self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
-                }
-                let mut applied = {
-                    let txn = expiry_or_mutant(txn, self.base.config.my_id);
-                    tree.apply_with(&txn, &mut watches, &mut || self.out.working())
-                };
-                let zxid = txn.header.zxid;
-                if let Some((expected, actual)) = applied.digest_mismatch {
-                    self.base.digest_mismatches += 1;
-                    self.observe(Observation::DigestMismatch { zxid, expected, actual });
-                    if self.base.doubts_mismatch_at(zxid) && !mutant!("mismatch_only_counted") {
-                        let first = tree.contradiction().unwrap_or(Mismatch { zxid, expected, actual });
-                        self.begin_doubt(Doubt::ContradictsLog(first));
-                    }
-                } else if txn.digest.is_some() && self.base.compared.is_some_and(|compared| compared < zxid) {
-                    self.base.trusted = false;
-                }
-                if mutant!("reads_see_later_write") {
-                    self.base.clients.answer_reads(txn, &tree, &self.base.config.rules, self.out);
-                }
-                if applied.events.has_burst() {
-                    // The memory of the deleted nodes goes to their events.
-                    self.base.memory.count(&tree, &mut watches, &shared.backlog);
-                }
-                if self.base.doubt.is_none() {
-                    std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
-                        Clients::tell(conn, ClientMessage::of_events(zxid, delivery), self.out);
-                    });
-                }
-                if let Some(resync) = &mut self.base.resync {
-                    resync.applied(txn, applied.digest_mismatch);
-                }
-                if let Some(trail) = &mut self.base.trail {
-                    trail.applied(txn, &applied, self.out);
-                }
-                self.base.clients.applied(txn, &applied, self.out);
-                self.base.snapshots.count(txn.bytes.len());
-            }
-            self.base.memory.count(&tree, &mut watches, &shared.backlog);
-        }
-        self.observe(Observation::Committed { zxid: self.base.journal.applied() });
-        self.snapshot_if_due();
-        ready
     }
 
     /// Starts a periodic snapshot of what is applied. The log is rolled first, in the disk stream. The new file then
@@ -516,13 +453,4 @@ pub(crate) fn expired_by(txn: &LoggedTxn) -> Option<SessionId> {
 
 const fn is_expiry(txn: &LoggedTxn) -> bool {
     txn.header.op == OpCode::CloseSession as i32 && txn.header.cxid == 0
-}
-
-/// The transaction to apply: always `txn`, unless the mutant `expiry_lost` keeps an expired session on some members.
-fn expiry_or_mutant(txn: &Arc<LoggedTxn>, my_id: ServerId) -> Arc<LoggedTxn> {
-    if !(mutant!("expiry_lost") && is_expiry(txn) && my_id.0 % 2 == 1) {
-        return Arc::clone(txn);
-    }
-    let header = TxnHeader { op: OpCode::Error as i32, ..txn.header };
-    Arc::new(LoggedTxn::new(header, Txn::Error { err: 0 }, None))
 }

@@ -114,6 +114,12 @@ impl Clients {
         }
     }
 
+    /// The sessions that wait for their creation or resumption, with their timeouts.
+    pub(crate) fn handshakes(&self) -> impl Iterator<Item = (SessionId, i32)> {
+        let resuming = self.reattaching.iter().map(|(session, (pending, _))| (session, pending));
+        self.creating.iter().chain(resuming).map(|(session, pending)| (*session, pending.timeout_ms))
+    }
+
     /// The leader has answered whether the session is valid.
     pub(crate) fn reattached(&mut self, session: SessionId, valid: bool, out: &mut dyn Sink) {
         let Some((pending, _)) = self.reattaching.remove(&session) else { return };
@@ -258,7 +264,7 @@ impl Clients {
     }
 
     /// A transaction was applied: answers the connection that waits for it.
-    pub(crate) fn applied(&mut self, txn: &LoggedTxn, applied: &Applied, out: &mut dyn Sink) {
+    pub(crate) fn applied(&mut self, txn: &LoggedTxn, applied: Applied, out: &mut dyn Sink) {
         let session = SessionId(txn.header.client_id);
         if matches!(txn.txn, Txn::CreateSession { .. }) {
             if let Some(pending) = self.creating.remove(&session) {
@@ -285,7 +291,7 @@ impl Clients {
         }
     }
 
-    fn answer(&mut self, session: SessionId, txn: &LoggedTxn, applied: &Applied, out: &mut dyn Sink) {
+    fn answer(&mut self, session: SessionId, txn: &LoggedTxn, applied: Applied, out: &mut dyn Sink) {
         let Some(queue) = self.waiting.get_mut(&session) else { return };
         let awaits = |head: &Waiting| {
             head.request.xid == txn.header.cxid && matches!(head.awaited, Awaited::Txn | Awaited::Refusal)
@@ -306,7 +312,7 @@ impl Clients {
             return;
         }
         let response = if applied.err == 0 || matches!(applied.response, Response::Multi(_)) {
-            applied.response.clone()
+            applied.response
         } else {
             Response::Empty
         };
@@ -443,7 +449,7 @@ mod tests {
             session: None,
         };
         let mut out = Vec::new();
-        clients.applied(&LoggedTxn::new(header, txn, None), &applied, &mut out);
+        clients.applied(&LoggedTxn::new(header, txn, None), applied, &mut out);
         let answered = |effect: Effect| match effect {
             Effect::Client { message: ClientMessage::Reply { xid, .. }, .. } => Some(xid),
             _ => None,

@@ -7,6 +7,7 @@ use super::Leader;
 use super::rounds::Answer;
 use crate::effect::ClientMessage;
 use crate::input::{ClientCommand, ConnId, LinkId};
+use crate::job::{JobId, Prepared};
 use crate::mutants::mutant;
 use crate::session::encode_revalidate_reply;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
@@ -51,6 +52,27 @@ impl Leader {
         Ok(())
     }
 
+    /// A job has prepared a long request. What has waited for the job comes before the next long request.
+    pub(crate) fn prepared(&mut self, ctx: &mut Ctx<'_>, job: JobId, made: Prepared) -> RoleResult {
+        let resigning = self.is_resigning();
+        let Some(primary) = self.primary.as_mut().filter(|_| !resigning) else { return Ok(()) };
+        let txns = primary.prepared(ctx, job, made);
+        self.propose(ctx, &txns);
+        self.submit_due(ctx)
+    }
+
+    /// Call it before anything that must follow all requests so far.
+    pub(super) fn submit_long_now(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
+        let resigning = self.is_resigning();
+        if let Some(primary) =
+            self.primary.as_mut().filter(|primary| primary.has_long_request() && !resigning)
+        {
+            let txns = primary.submit_long_now(ctx)?;
+            self.propose(ctx, &txns);
+        }
+        Ok(())
+    }
+
     /// A client wants to resume its session at the learner of `link`. During a handover, it has to ask the next leader.
     pub(super) fn resume_at(
         &mut self,
@@ -59,6 +81,7 @@ impl Leader {
         session: SessionId,
         timeout_ms: i32,
     ) -> RoleResult {
+        self.submit_long_now(ctx)?;
         let owner = self.handlers.get(&link).map(|handler| handler.sid).filter(|_| !self.is_resigning());
         let (Some(owner), Some(primary)) = (owner, &mut self.primary) else { return Ok(()) };
         if !primary.revalidate(session, timeout_ms, owner, ctx) {

@@ -5,6 +5,7 @@ use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
 use crate::mutants::mutant;
+use crate::pipeline::NextLeaders;
 use crate::zab::additions::{PROVEN, TreeReport};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
@@ -77,12 +78,18 @@ impl Leader {
         }
     }
 
+    /// While this member does not read its links, their silence says nothing. A leader that hands over logs nothing more, so it
+    /// reads them however far its disk is behind.
+    pub(super) fn excuse_unread_links(&mut self, ctx: &Ctx<'_>) {
+        if !self.is_resigning() && !ctx.base.accepted_inputs(true).links {
+            self.rounds.listening_since = ctx.now.mono;
+            self.handlers.values_mut().for_each(|handler| handler.excuse_silence(ctx.now.mono));
+        }
+    }
+
     /// Runs with each heartbeat. A leader that allowed its followers to hurry is as quick to leave.
     pub(super) fn require_contact(&mut self, ctx: &Ctx<'_>) -> RoleResult {
         let (now, silence_ms) = (ctx.now.mono, ctx.base.config.timing.silence_ms);
-        if !self.reads_links(ctx.base) {
-            self.rounds.listening_since = now;
-        }
         let since = self.rounds.listening_since;
         let heard =
             self.followers_with(ctx, |handler| now.ms_since(handler.last_heard.max(since)) < silence_ms);
@@ -116,12 +123,17 @@ impl Leader {
 
     /// Finds out whether each voter could go on with a close in pieces. A voter that is down may come back as a Java server or an earlier release.
     pub(super) fn note_voters(&mut self, ctx: &Ctx<'_>) {
-        let knows = |voter: &ServerId| {
-            *voter == ctx.base.my_id()
-                || self.handlers.values().any(|handler| handler.sid == *voter && handler.knows_pieces)
+        let as_leader = |voter: ServerId| match self.link_of(voter).and_then(|link| self.handlers.get(&link))
+        {
+            Some(handler) if handler.knows_pieces || mutant!("pieces_beside_older_voters") => {
+                NextLeaders::KnowPieces
+            }
+            Some(_) => NextLeaders::Older,
+            None => NextLeaders::Unknown,
         };
-        let all_know = ctx.base.quorum().voters().iter().all(knows) || mutant!("pieces_beside_older_voters");
-        self.primary.iter_mut().for_each(|primary| primary.allow_pieces(all_know));
+        let others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
+        let next = others.map(as_leader).max().unwrap_or(NextLeaders::KnowPieces);
+        self.primary.iter_mut().for_each(|primary| primary.set_next_leaders(next));
     }
 
     /// This member, and the synced followers that pass `test`.

@@ -55,6 +55,7 @@ impl Leader {
     /// `successor`, or the best follower, gets the extra transaction, and the role ends.
     pub(crate) fn resign(&mut self, ctx: &mut Ctx<'_>, successor: Option<ServerId>) -> RoleResult {
         if self.handover.is_none() {
+            self.submit_long_now(ctx)?;
             let limit = ctx.base.ticks_ms(ctx.base.config.sync_limit);
             let until = ctx.now.mono.plus_ms(limit);
             self.handover = Some(Handover { until, successor, extra: None, extra_sent_to: None });

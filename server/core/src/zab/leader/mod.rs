@@ -32,7 +32,7 @@ use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Answer, Barrier, Rounds};
 use super::additions::{LOGS_RESUMPTIONS, PROPOSED, PROVEN, TreeReport};
-use super::base::{Base, Ctx, RoleEnd, RoleResult, expired_by};
+use super::base::{Ctx, RoleEnd, RoleResult, expired_by};
 use super::io_stream::IoKind;
 use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{bare, with_data};
@@ -419,7 +419,7 @@ impl Leader {
         }
         let applied = ctx.apply_committed();
         if let Some(primary) = &mut self.primary {
-            primary.applied(&applied);
+            primary.applied(ctx, &applied)?;
         }
         if self.primary.as_ref().is_some_and(Primary::is_nearly_used_up) {
             return self.resign(ctx, None);
@@ -468,6 +468,7 @@ impl Leader {
             ctx.require_disk()?;
             self.reconfig.require_disk(ctx)?;
             ctx.record_commit();
+            self.excuse_unread_links(ctx);
             self.drop_overdue(ctx);
             self.release_window(ctx);
             for link in self.links_in(HandlerState::Agreed) {
@@ -492,15 +493,12 @@ impl Leader {
         let Some(primary) = &mut self.primary else { return Ok(()) };
         let proposed = primary.submit_due(ctx, self.rounds.heard_until())?;
         self.propose(ctx, &proposed);
+        // A piece can fill the log again in the very step that has made room.
+        self.excuse_unread_links(ctx);
         for (session, answer) in std::mem::take(&mut self.after_close) {
             self.answer_expired(ctx, session, answer);
         }
         Ok(())
-    }
-
-    /// A leader that hands over logs nothing more, so it reads its links however far its disk is behind.
-    fn reads_links(&self, base: &Base) -> bool {
-        self.is_resigning() || base.accepted_inputs(true).links
     }
 
     fn drop_overdue(&mut self, ctx: &mut Ctx<'_>) {
@@ -510,9 +508,6 @@ impl Leader {
         let (now, committed) = (ctx.now.mono, ctx.base.journal.committed());
         if !mutant!("slow_quorum_is_dropped") {
             self.handlers.values_mut().for_each(|handler| handler.excuse_delays(committed, now));
-        }
-        if !self.reads_links(ctx.base) {
-            self.handlers.values_mut().for_each(|handler| handler.excuse_silence(now));
         }
         let overdue: Vec<LinkId> = self
             .handlers
@@ -537,6 +532,7 @@ impl Leader {
     }
 
     fn remove_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<LearnerHandler> {
+        self.primary.iter_mut().for_each(|primary| primary.link_ended(link));
         let mut removed = self.handlers.remove(&link);
         removed.iter_mut().for_each(|handler| handler.close_beside(ctx.out));
         self.alone_until.get_or_insert(Self::end_of_patience(ctx));
@@ -568,7 +564,7 @@ impl Leader {
         let expiry = primary.and_then(Primary::next_expiry);
         let expiry = expiry.filter(|at| *at <= self.rounds.heard_until() || self.rounds.lacks_since(*at));
         let handover = self.handover.as_ref().map(|handover| handover.until);
-        let others = [expiry, primary.map(Primary::next_cleanup), handover, self.reconfig.deadline()];
+        let others = [expiry, primary.and_then(Primary::next_cleanup), handover, self.reconfig.deadline()];
         others.into_iter().flatten().chain([phase]).min()
     }
 

@@ -120,6 +120,7 @@ impl Leader {
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }
+        self.note_voters(ctx);
         let voter = packet.kind == PacketType::FollowerInfo && ctx.base.quorum().is_voter(info.server_id);
         match self.phase {
             Phase::Discovery => self.choose_epoch(ctx)?,
@@ -296,6 +297,8 @@ impl Leader {
             Ok(request) => request,
             Err(refusal) => return Ok(Err(refusal)),
         };
+        // The adapter hands over a request that the member does not accept yet if ACKs wait behind it.
+        self.submit_long_now(ctx)?;
         let owner = self.handlers.get(&link).map_or(ServerId(0), |handler| handler.sid);
         let resigning = self.is_resigning();
         self.prepare_reconfig(ctx, request.op, &request.body);
@@ -308,7 +311,11 @@ impl Leader {
             return Ok(Ok(()));
         }
         let ForwardedRequest { session, cxid, op, body, auth } = request;
-        let txns = primary.submit(ctx, &ProposedRequest { session, cxid, op, body, auth, owner })?;
+        let txns = primary.submit_from(
+            ctx,
+            &ProposedRequest { session, cxid, op, body, auth, owner },
+            Some(link),
+        )?;
         self.propose(ctx, &txns);
         Ok(Ok(()))
     }

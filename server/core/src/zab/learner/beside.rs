@@ -23,6 +23,10 @@ pub(super) struct Beside {
     heard: Instant,
     /// The link has brought a PING.
     has_worked: bool,
+    /// The sessions that were heard from since the last PING of the link, or since the last attempt to open one has ended.
+    touched: BTreeMap<SessionId, i32>,
+    /// Only the link for data has the sessions that were heard from before this time. `None` for the first attempt.
+    complete_since: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -30,8 +34,7 @@ enum State {
     /// The next attempt begins at this time.
     Closed(Instant),
     Connecting(LinkId),
-    /// With the sessions that were heard from since the last PING of this link. Bound: the connections.
-    Open(LinkId, BTreeMap<SessionId, i32>),
+    Open(LinkId),
 }
 
 impl Default for State {
@@ -48,7 +51,7 @@ impl Beside {
     pub(super) const fn link(&self) -> Option<LinkId> {
         match self.state {
             State::Closed(_) => None,
-            State::Connecting(link) | State::Open(link, _) => Some(link),
+            State::Connecting(link) | State::Open(link) => Some(link),
         }
     }
 
@@ -58,7 +61,7 @@ impl Beside {
         let config = &ctx.base.config;
         let patience_ms =
             if self.has_worked { config.timing.silence_ms } else { ctx.base.ticks_ms(config.sync_limit) };
-        if let State::Open(link, _) = self.state
+        if let State::Open(link) = self.state
             && data_heard.ms_since(self.heard) > patience_ms
         {
             ctx.out.emit(Effect::Close {
@@ -77,11 +80,12 @@ impl Beside {
     fn closed(&mut self, ctx: &Ctx<'_>) {
         let pause_ms = if std::mem::take(&mut self.has_worked) { 0 } else { ctx.base.config.tick_ms };
         self.state = State::Closed(ctx.now.mono.plus_ms(pause_ms));
+        (self.touched, self.complete_since) = (BTreeMap::new(), Some(ctx.base.clock.real_now()));
     }
 
     pub(super) fn touch(&mut self, session: SessionId, timeout_ms: i32) {
-        if let State::Open(_, touched) = &mut self.state {
-            touched.insert(session, timeout_ms);
+        if self.invitation.is_some() {
+            self.touched.insert(session, timeout_ms);
         }
     }
 
@@ -98,10 +102,10 @@ impl Beside {
             (_, LinkEvent::Closed { .. }) => self.closed(ctx),
             (&mut State::Connecting(link), LinkEvent::Connected) => {
                 let first = HEARTBEATS.add_some(bare(PacketType::Ping, Zxid::new(epoch, 0)), self.invitation);
-                ctx.out.emit(Effect::Send { link, packet: CLOCK.add(first, now) });
-                self.state = State::Open(link, BTreeMap::new());
+                ctx.out.emit(Effect::Send { link, packet: CLOCK.add_some(first, self.complete_since) });
+                self.state = State::Open(link);
             }
-            (State::Open(link, touched), LinkEvent::Packet(ping)) => {
+            (State::Open(link), LinkEvent::Packet(ping)) => {
                 self.has_worked = true;
                 if let Some(session) = EXPIRED.read(&ping) {
                     return Some((SessionId(session.cast_signed()), ping.zxid));
@@ -112,7 +116,7 @@ impl Beside {
                 if let Some(confirmed) = heartbeat.confirmed.filter(|_| has_expiries) {
                     ctx.base.shared.confirm(confirmed.min(now));
                 }
-                let touched: Vec<_> = std::mem::take(touched).into_iter().collect();
+                let touched: Vec<_> = std::mem::take(&mut self.touched).into_iter().collect();
                 let answer = heartbeat.answer(
                     with_data(PacketType::Ping, ctx.base.journal.durable(), encode_ping(&touched)),
                     now,

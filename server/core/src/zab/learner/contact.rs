@@ -5,15 +5,22 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use super::{Learner, Stage};
 use crate::input::LinkEvent;
+use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
-use crate::zab::additions::{FITS_UNTIL, WANTS_TO_LEAD};
+use crate::zab::additions::{FITS_UNTIL, HEARTBEATS, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
 use crate::zab::packets::with_data;
 
 impl Learner {
+    /// A learner reads no PING until it has applied the history. A leader that invites a heartbeat link takes its reports before that.
+    pub(super) fn expect_heartbeats(&mut self, up_to_date: &QuorumPacket) {
+        let takes_reports = HEARTBEATS.read(up_to_date).is_some() && !mutant!("silent_while_applying");
+        self.contact.heartbeat = takes_reports.then(Heartbeat::default);
+    }
+
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
         ctx.base.memory.heard_offer(ping);
         ctx.base.follow_extensions(ping);
@@ -74,15 +81,22 @@ impl Learner {
     /// Ends the role if the leader is silent.
     pub(super) fn require_contact(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         let (now, timing) = (ctx.now.mono, ctx.base.config.timing);
+        if !ctx.base.accepted_inputs(false).links {
+            self.contact.listening_since = now;
+            // For as long as this member works its backlog off, syncLimit does not count either.
+            let worked = if ctx.base.journal.has_applicable() { now } else { ctx.base.last_logged_at };
+            self.last_heard = self.last_heard.max(worked);
+        }
+        // A client sends no ping during its handshake, which may wait behind data.
+        if !mutant!("handshake_renews_nothing") {
+            ctx.base.clients.handshakes().for_each(|(session, timeout_ms)| self.touch(session, timeout_ms));
+        }
         let mut end = self.last_heard.plus_ms(ctx.base.ticks_ms(ctx.base.config.sync_limit));
         if end <= now {
             return Err(RoleEnd::of(
                 EndCause::LeaderSilent,
                 "nothing heard from the leader within syncLimit",
             ));
-        }
-        if !ctx.base.accepted_inputs(false).links {
-            self.contact.listening_since = now;
         }
         if let Some(silence_ms) = self.contact.heartbeat.and_then(|heartbeat| heartbeat.silence_ms) {
             let silence_ms = silence_ms.max(timing.silence_ms);

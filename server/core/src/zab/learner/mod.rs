@@ -84,7 +84,7 @@ enum SyncOrigin {
 /// What a learner knows of the heartbeat.
 #[derive(Debug, Default)]
 struct Contact {
-    /// The last PING, if it came from a member of this release.
+    /// The last PING, if the leader is of this release.
     heartbeat: Option<Heartbeat>,
     /// When this member last sent a PING.
     reported: Instant,

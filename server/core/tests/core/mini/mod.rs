@@ -229,6 +229,7 @@ impl World {
             }
             match effect {
                 Effect::Persist { io, op } => self.node(id).disk.queue.push_back((io, op)),
+                Effect::Work(job) => self.node(id).inputs.extend(job.run(&mut || {}).map(Input::Worked)),
                 Effect::Client { message, .. } => self.node(id).messages.push(message),
                 Effect::SendVote { to, notification } => {
                     let input = Input::Vote { from: ServerId(id), notification };

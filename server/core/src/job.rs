@@ -1,0 +1,98 @@
+//! Work that is atomic and too long for one step. The adapter runs it beside the core, on copies of what it needs.
+//!
+//! A job changes nothing that the core has. So the core can ignore its result, and do the same work itself at any time.
+
+use std::sync::Arc;
+
+use zk_jute::Zxid;
+use zk_jute::txn::LoggedTxn;
+
+use crate::pipeline::{Prep, ProposedRequest};
+use crate::session::SessionTracker;
+use crate::time::Now;
+use crate::tree::{Applied, DataTree};
+use crate::watch::Changes;
+
+/// The jobs of one process have different numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct JobId(pub u64);
+
+pub struct Job(pub(crate) Box<Task>);
+
+pub(crate) enum Task {
+    Prepare(JobId, Box<Preparation>),
+    Apply(JobId, DataTree, Arc<LoggedTxn>),
+    /// Frees the pages that only this tree has.
+    Free(DataTree),
+}
+
+/// The arguments of [`Prep::prepare`].
+pub(crate) struct Preparation {
+    pub prep: Prep,
+    pub tree: DataTree,
+    pub sessions: SessionTracker,
+    pub now: Now,
+    pub zxid: Zxid,
+    pub request: ProposedRequest,
+}
+
+/// For [`crate::Input::Worked`].
+pub struct JobResult(pub(crate) JobId, pub(crate) Product);
+
+pub(crate) enum Product {
+    Prepared(Box<Prepared>),
+    Applied(Box<AppliedCopy>),
+}
+
+/// A transaction, and the state of the preparation with it.
+pub(crate) struct Prepared {
+    pub prep: Prep,
+    pub txn: LoggedTxn,
+}
+
+/// The tree after a transaction. The watches have not heard of `changes` yet.
+#[derive(Debug)]
+pub(crate) struct AppliedCopy {
+    pub tree: DataTree,
+    pub applied: Applied,
+    pub changes: Changes,
+}
+
+impl Job {
+    /// Does the work, and calls `working` for each node. `None` if the core needs no result.
+    pub fn run(self, working: &mut dyn FnMut()) -> Option<JobResult> {
+        match *self.0 {
+            Task::Prepare(id, preparation) => {
+                let Preparation { mut prep, tree, mut sessions, now, zxid, request } = *preparation;
+                let txn = prep.prepare_with(&tree, &mut sessions, (now, zxid), &request, working);
+                prep.free_undo();
+                Some(JobResult(id, Product::Prepared(Box::new(Prepared { prep, txn }))))
+            }
+            Task::Apply(id, mut tree, txn) => {
+                let mut changes = Changes::default();
+                let applied = tree.apply_with(&txn, &mut changes, working);
+                Some(JobResult(id, Product::Applied(Box::new(AppliedCopy { tree, applied, changes }))))
+            }
+            Task::Free(tree) => {
+                drop(tree);
+                None
+            }
+        }
+    }
+}
+
+impl std::fmt::Debug for Job {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &*self.0 {
+            Task::Prepare(id, preparation) => write!(f, "{id:?} prepares {}", preparation.zxid),
+            Task::Apply(id, _, txn) => write!(f, "{id:?} applies {}", txn.zxid()),
+            Task::Free(tree) => write!(f, "frees the tree at {}", tree.last_processed()),
+        }
+    }
+}
+
+impl std::fmt::Debug for JobResult {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}

@@ -1,0 +1,33 @@
+//! Where a tree reports its changes: to the watches, or to a list that they get later.
+
+use std::sync::Arc;
+
+use super::events::Events;
+use super::recent::Change;
+
+pub(crate) trait Listener {
+    /// `events` gets the watches that fire.
+    fn changed(&mut self, change: Change, path: &Arc<str>, events: &mut Events);
+}
+
+/// The changes of one transaction, in their order.
+#[derive(Debug, Default)]
+pub(crate) struct Changes(Vec<(Change, Arc<str>)>);
+
+impl Listener for Changes {
+    fn changed(&mut self, change: Change, path: &Arc<str>, _: &mut Events) {
+        self.0.push((change, path.clone()));
+    }
+}
+
+impl Changes {
+    /// Calls `working` for each change.
+    pub(crate) fn report_to(self, listener: &mut impl Listener, working: &mut dyn FnMut()) -> Events {
+        let mut events = Events::default();
+        for (change, path) in self.0 {
+            listener.changed(change, &path, &mut events);
+            working();
+        }
+        events
+    }
+}

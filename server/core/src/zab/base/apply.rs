@@ -1,0 +1,160 @@
+//! Applies committed transactions to the shared tree, and tells the clients.
+
+use std::sync::Arc;
+
+use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
+use zk_jute::{OpCode, ServerId};
+
+use super::{Base, Ctx, LongTxn, is_expiry};
+use crate::Shared;
+use crate::doubt::Doubt;
+use crate::effect::{ClientMessage, Effect, Observation};
+use crate::job::{AppliedCopy, Job, JobId, Task};
+use crate::mutants::mutant;
+use crate::tree::{Applied, DataTree, Mismatch};
+use crate::watch::WatchManager;
+use crate::zab::clients::Clients;
+
+impl Base {
+    /// True if `txn` waits for a job. Without memory for the pages that a copy needs, the core applies it in one step.
+    fn needs_job(&self, txn: &LoggedTxn) -> bool {
+        let work = txn.work();
+        work > self.config.rules.atomic_nodes()
+            && !self.long_txn.has(txn.zxid())
+            && self.memory.has_room_for_copies(work)
+            && !mutant!("long_work_in_one_step")
+    }
+}
+
+impl Ctx<'_> {
+    pub(crate) fn start_job(&mut self, task: impl FnOnce(JobId) -> Task) -> JobId {
+        self.base.last_job += 1;
+        let id = JobId(self.base.last_job);
+        self.out.emit(Effect::Work(Job(Box::new(task(id)))));
+        id
+    }
+
+    /// Starts the job that the next applicable transaction needs.
+    fn start_long_txn(&mut self) {
+        let base = &*self.base;
+        let next =
+            base.journal.next_applicable().filter(|txn| !base.long_txn.is_running() && base.needs_job(txn));
+        let Some(txn) = next.cloned() else { return };
+        let tree = base.shared.tree.read().clone();
+        self.base.long_txn = LongTxn::Running(self.start_job(|id| Task::Apply(id, tree, txn)));
+    }
+
+    /// [`Self::apply_committed`] without its bounds, for a role that does not serve yet.
+    pub(crate) fn apply_all(&mut self) {
+        self.share_if_committed();
+        let ready: Vec<_> = std::iter::from_fn(|| self.base.journal.take_applicable()).collect();
+        self.apply(&ready);
+    }
+
+    /// Applies the transactions that are committed and durable here, as far as this step has room for them. Answers the clients
+    /// that wait for them, and starts a snapshot if one is due. Returns what was applied.
+    pub(crate) fn apply_committed(&mut self) -> Vec<Arc<LoggedTxn>> {
+        self.share_if_committed();
+        let (base, mut ready) = (&mut *self.base, Vec::new());
+        while base.step_left > 0
+            && base.journal.next_applicable().is_some_and(|txn| !base.needs_job(txn))
+            && let Some(txn) = base.journal.take_applicable()
+        {
+            base.step_left = base.step_left.saturating_sub(txn.work());
+            ready.push(txn);
+        }
+        self.apply(&ready);
+        self.start_long_txn();
+        ready
+    }
+
+    /// Events and replies are emitted while the tree's write lock is held: a connection that sees the new tree already
+    /// has them in its inbox.
+    fn apply(&mut self, ready: &[Arc<LoggedTxn>]) {
+        if ready.is_empty() {
+            return;
+        }
+        let shared = Arc::clone(&self.base.shared);
+        {
+            let (mut tree, mut watches) = (shared.tree.write(), shared.watches.lock());
+            for txn in ready {
+                let applied = self.change_tree(txn, &mut tree, &mut watches);
+                self.check_digest(txn, &tree, &applied);
+                if applied.events.has_burst() {
+                    // The memory of the deleted nodes goes to their events.
+                    self.base.memory.count(&tree, &mut watches, &shared.backlog);
+                }
+                self.tell_applied(txn, applied, &shared);
+            }
+            self.base.memory.count(&tree, &mut watches, &shared.backlog);
+        }
+        self.observe(Observation::Committed { zxid: self.base.journal.applied() });
+        self.snapshot_if_due();
+    }
+
+    fn change_tree(
+        &mut self,
+        txn: &Arc<LoggedTxn>,
+        tree: &mut DataTree,
+        watches: &mut WatchManager,
+    ) -> Applied {
+        if self.base.trail.is_some() {
+            self.audit_ephemerals(tree, txn);
+        }
+        if !mutant!("reads_see_later_write") {
+            self.base.clients.answer_reads(txn, tree, &self.base.config.rules, self.out);
+        }
+        let applied = if let Some(copy) = self.base.long_txn.take(txn.zxid()) {
+            let AppliedCopy { tree: new, applied, changes } = *copy;
+            self.out.emit(Effect::Work(Job(Box::new(Task::Free(std::mem::replace(tree, new))))));
+            Applied { events: changes.report_to(watches, &mut || self.out.working()), ..applied }
+        } else {
+            tree.apply_with(&expiry_or_mutant(txn, self.base.config.my_id), watches, &mut || {
+                self.out.working()
+            })
+        };
+        if mutant!("reads_see_later_write") {
+            self.base.clients.answer_reads(txn, tree, &self.base.config.rules, self.out);
+        }
+        applied
+    }
+
+    fn check_digest(&mut self, txn: &LoggedTxn, tree: &DataTree, applied: &Applied) {
+        let zxid = txn.zxid();
+        if let Some((expected, actual)) = applied.digest_mismatch {
+            self.base.digest_mismatches += 1;
+            self.observe(Observation::DigestMismatch { zxid, expected, actual });
+            if self.base.doubts_mismatch_at(zxid) && !mutant!("mismatch_only_counted") {
+                let first = tree.contradiction().unwrap_or(Mismatch { zxid, expected, actual });
+                self.begin_doubt(Doubt::ContradictsLog(first));
+            }
+        } else if txn.digest.is_some() && self.base.compared.is_some_and(|compared| compared < zxid) {
+            self.base.trusted = false;
+        }
+    }
+
+    fn tell_applied(&mut self, txn: &LoggedTxn, mut applied: Applied, shared: &Shared) {
+        if self.base.doubt.is_none() {
+            std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
+                Clients::tell(conn, ClientMessage::of_events(txn.zxid(), delivery), self.out);
+            });
+        }
+        if let Some(resync) = &mut self.base.resync {
+            resync.applied(txn, applied.digest_mismatch);
+        }
+        if let Some(trail) = &mut self.base.trail {
+            trail.applied(txn, &applied, self.out);
+        }
+        self.base.clients.applied(txn, applied, self.out);
+        self.base.snapshots.count(txn.bytes.len());
+    }
+}
+
+/// The transaction to apply: always `txn`, unless the mutant `expiry_lost` keeps an expired session on some members.
+fn expiry_or_mutant(txn: &Arc<LoggedTxn>, my_id: ServerId) -> Arc<LoggedTxn> {
+    if !(mutant!("expiry_lost") && is_expiry(txn) && my_id.0 % 2 == 1) {
+        return Arc::clone(txn);
+    }
+    let header = TxnHeader { op: OpCode::Error as i32, ..txn.header };
+    Arc::new(LoggedTxn::new(header, Txn::Error { err: 0 }, None))
+}
