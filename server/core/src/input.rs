@@ -167,6 +167,13 @@ pub enum ClientCommand {
     Disconnected,
 }
 
+impl ClientCommand {
+    /// True if it must follow all earlier writes.
+    pub(crate) const fn is_ordered(&self) -> bool {
+        matches!(self, Self::Request(_) | Self::Reattach { .. })
+    }
+}
+
 /// One request that needs the core.
 #[derive(Clone, Debug)]
 pub struct ClientRequest {

@@ -65,7 +65,6 @@ impl Job {
             Task::Prepare(id, preparation) => {
                 let Preparation { mut prep, tree, mut sessions, now, zxid, request } = *preparation;
                 let txn = prep.prepare_with(&tree, &mut sessions, (now, zxid), &request, working);
-                prep.free_undo();
                 Some(JobResult(id, Product::Prepared(Box::new(Prepared { prep, txn }))))
             }
             Task::Apply(id, mut tree, txn) => {

@@ -152,7 +152,8 @@ impl Driver {
         let mut accepted = self.peer.accepted_inputs();
         // A learner that does not know this member's memory can fill its link with requests. The acknowledgements that would make room for them
         // are behind them.
-        accepted.requests = accepted.requests || accepted.links && self.sink.is_learner_blocked();
+        accepted.requests = accepted.requests
+            || accepted.links && self.sink.is_learner_blocked() && self.peer.may_pass_intake();
         accepted.requests &= !self.sink.has_laggards();
         self.lanes.pop(accepted)
     }
@@ -197,7 +198,7 @@ impl Driver {
         }
     }
 
-    /// Requests that do not fit before the `end` of the batch wait for the next one.
+    /// Requests that do not fit before the `end` of the batch, or follow a long one, wait for the next batch.
     fn message(&mut self, message: Message, end: Instant) {
         match message {
             Message::Input(input) => self.handle(input),
@@ -206,7 +207,7 @@ impl Driver {
                     (self.now.mono.ms_since(queued), inputs.len(), inputs.into_iter());
                 for input in rest.by_ref() {
                     self.handle(input);
-                    if self.now.mono >= end {
+                    if self.now.mono >= end || self.peer.has_long_request() {
                         break;
                     }
                 }

@@ -11,7 +11,7 @@ const BYTES_OF_A_NODE: usize = 32;
 
 impl Peer {
     pub(super) fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
-        let waits = self.defers() || self.has_long_request() || !self.base.clients.deferred.is_empty();
+        let waits = self.defers() || !self.base.clients.deferred.is_empty();
         match command {
             ClientCommand::Movable => _ = self.base.clients.movable.insert(conn),
             // The end of the hold renews all sessions.
@@ -42,8 +42,15 @@ impl Peer {
         })
     }
 
-    /// A leader that resigns has given up its long request.
-    pub(super) fn has_long_request(&self) -> bool {
+    /// True if the adapter may hand over a request that the member does not accept, to reach the ACKs behind it. While the
+    /// member makes progress without those, the request waits.
+    pub fn may_pass_intake(&self) -> bool {
+        let awaits_job = self.base.long_txn.is_running() || self.primary().is_some_and(Primary::awaits_job);
+        !awaits_job && self.base.is_stalled_with_room()
+    }
+
+    /// True while the next request would make the core prepare a long one itself. A leader that resigns has given it up.
+    pub fn has_long_request(&self) -> bool {
         self.primary().is_some_and(Primary::has_long_request)
             && !matches!(&self.role, RoleState::Leading(leader) if leader.is_resigning())
     }

@@ -10,7 +10,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 struct OpenClose {
     request: ProposedRequest,
-    /// The last piece, and when it was proposed.
+    /// The last piece, and the earliest time of the next one.
     piece: (Zxid, Instant),
 }
 
@@ -22,9 +22,9 @@ pub(super) struct OpenCloses {
 }
 
 impl OpenCloses {
-    /// `request` has to be prepared again when `piece` is applied.
-    pub(super) fn add(&mut self, request: ProposedRequest, piece: Zxid, now: Instant) {
-        self.queue.push_back(OpenClose { request, piece: (piece, now) });
+    /// `request` has to be prepared again when `piece` is applied, and not before `from`.
+    pub(super) fn add(&mut self, request: ProposedRequest, piece: Zxid, from: Instant) {
+        self.queue.push_back(OpenClose { request, piece: (piece, from) });
     }
 
     /// If the session of `request` is being closed, its `closeSession` will answer this request. False otherwise.
@@ -41,13 +41,14 @@ impl OpenCloses {
         self.applied = zxid;
     }
 
-    /// Set, and in the past, while [`Self::take_due`] has a request.
+    /// When [`Self::take_due`] has a request, unless that waits for its last piece.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let (piece, at) = self.queue.front()?.piece;
         (piece <= self.applied).then_some(at)
     }
 
-    pub(super) fn take_due(&mut self) -> Option<ProposedRequest> {
-        self.queue.pop_front_if(|open| open.piece.0 <= self.applied).map(|open| open.request)
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<ProposedRequest> {
+        self.deadline().filter(|at| *at <= now)?;
+        self.queue.pop_front().map(|open| open.request)
     }
 }

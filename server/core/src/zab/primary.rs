@@ -74,7 +74,9 @@ impl Primary {
             } else {
                 sessions.add(session, timeout_ms, ctx.now);
                 sessions.set_closing(session);
-                closes.add(own_close(session, config.my_id), Zxid::ZERO, ctx.now.mono);
+                // If a client waits for this close, its member repeats the request. Only then does the last transaction answer it.
+                let from = ctx.now.mono.plus_ms(config.timing.silence_ms);
+                closes.add(own_close(session, config.my_id), Zxid::ZERO, from);
             }
         }
         let mut prep = Prep::new(config.rules.clone());
@@ -161,8 +163,12 @@ impl Primary {
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
         }
-        if request.op == OpCode::CloseSession as i32 && first_of_piece(&txn).is_some() {
-            self.closes.add(request.clone(), zxid, ctx.now.mono);
+        if request.op == OpCode::CloseSession as i32 {
+            // A job has only a copy of the session.
+            self.sessions.set_closing(request.session);
+            if first_of_piece(&txn).is_some() {
+                self.closes.add(request.clone(), zxid, ctx.now.mono);
+            }
         }
         self.last_zxid = zxid;
         ctx.append(Arc::clone(&txn));
@@ -174,12 +180,15 @@ impl Primary {
         self.long.is_some()
     }
 
+    pub(crate) fn awaits_job(&self) -> bool {
+        self.long.as_ref().is_some_and(|long| long.job.is_some())
+    }
+
     /// Hands the long request to a job, as soon as the outstanding changes are few enough to copy.
     fn start_job(&mut self, ctx: &mut Ctx<'_>) -> Result<(), RoleEnd> {
         let waits = self.prep.outstanding_changes() > 2 * ctx.base.config.rules.atomic_nodes();
         let Some(mut long) = self.long.take_if(|long| long.job.is_none() && !waits) else { return Ok(()) };
         let ((now, zxid), request) = (self.begin_transaction(ctx)?, long.request.clone());
-        self.prep.free_undo();
         let sessions = self.sessions.excerpt(request.session, request.owner, now);
         let (prep, tree) = (self.prep.clone(), ctx.base.shared.tree.read().clone());
         let preparation = Box::new(Preparation { prep, tree, sessions, now, zxid, request });
@@ -326,14 +335,15 @@ impl Primary {
         heard_until: Instant,
     ) -> Result<Proposed, RoleEnd> {
         let (mut proposed, mut nodes) = (Proposed::new(), 0);
-        if self.has_long_request() {
-            return Ok(proposed);
-        }
         while nodes < ctx.base.config.rules.step_nodes
+            && !self.has_long_request()
             && let Some(close) = self.next_close(ctx, heard_until)
         {
             nodes += 1 + ctx.base.shared.tree.read().ephemerals_count_of(close.session);
             proposed.extend(self.submit(ctx, &close)?);
+        }
+        if self.has_long_request() {
+            return Ok(proposed);
         }
         for request in self.due_deletes(ctx) {
             proposed.extend(self.submit(ctx, &request)?);
@@ -348,7 +358,7 @@ impl Primary {
             ctx.observe(Observation::SessionExpired { session, ephemerals });
             return Some(own_close(session, ctx.base.my_id()));
         }
-        let Some(session) = self.orphans.0.pop() else { return self.closes.take_due() };
+        let Some(session) = self.orphans.0.pop() else { return self.closes.take_due(ctx.now.mono) };
         let path = ctx.base.shared.tree.read().ephemerals_of(session).next().cloned().unwrap_or_default();
         let text =
             format!("session {session} is not open, so its ephemeral nodes are deleted, first {path:?}");
@@ -384,9 +394,12 @@ impl Primary {
         Some(at).filter(|_| !self.has_long_request())
     }
 
-    /// True from the first piece of the end of `session` until its `closeSession` is proposed.
+    /// True from the first piece or the job of the end of `session` until its `closeSession` is proposed.
     pub(crate) fn is_closing(&self, session: SessionId) -> bool {
-        self.closes.contains(session)
+        let closes = |long: &LongRequest| {
+            (long.request.session, long.request.op) == (session, OpCode::CloseSession as i32)
+        };
+        self.closes.contains(session) || self.long.as_ref().is_some_and(closes)
     }
 
     /// A session was heard from through a learner.

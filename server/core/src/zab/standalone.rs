@@ -24,6 +24,9 @@ impl Standalone {
     }
 
     pub(crate) fn client(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, command: ClientCommand) -> RoleResult {
+        if command.is_ordered() {
+            self.primary.submit_long_now(ctx)?;
+        }
         self.primary.client(ctx, conn, command)?;
         Ok(())
     }

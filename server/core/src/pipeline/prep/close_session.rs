@@ -11,9 +11,10 @@ use std::sync::Arc;
 use zk_jute::OpCode;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};
 
-use super::{NextLeaders, Step};
+use super::Step;
+use super::next_leaders::NextLeaders;
 use crate::mutants::mutant;
-use crate::tree::{CLOSING_TIMEOUT, SPLIT_CXID};
+use crate::tree::SPLIT_CXID;
 
 /// Bytes of a transaction around its list: header (8 + 4 + 8 + 8 + 4), count, digest.
 pub(super) const FRAME: usize = 32 + 4 + TxnDigest::ENCODED_LEN;
@@ -31,12 +32,7 @@ impl Step<'_> {
         self.sessions.set_closing(self.request.session);
         let (session, max_buffer) = (self.request.session, self.rules.max_buffer);
         let piece = if mutant!("close_in_one_step") { usize::MAX - 1 } else { self.rules.step_nodes };
-        let has_begun = self.tree.session_timeout(session) == Some(CLOSING_TIMEOUT);
-        let most = match self.next_leaders {
-            NextLeaders::Older => usize::MAX - 1,
-            NextLeaders::Unknown if !has_begun => piece.max(max_buffer / LISTED),
-            NextLeaders::Unknown | NextLeaders::KnowPieces => piece,
-        };
+        let most = self.next_leaders.nodes_at_once(self.tree, session, self.rules).unwrap_or(piece);
         let paths = self.overlay.ephemerals(self.tree, session, most + 1);
         let listed: usize = FRAME + paths.iter().map(|path| LISTED + path.len()).sum::<usize>();
         let is_long = self.rules.close_session_txn && listed > max_buffer && paths.len() > 1;
@@ -65,8 +61,6 @@ impl Step<'_> {
             let node = self.overlay.get(self.tree, path).expect("an ephemeral of the session must exist");
             self.remove(path, &node);
             (self.working)();
-            // Nothing here is undone, and the notes for that would hold a copy of the parent for each node.
-            self.overlay.checkpoint();
         }
     }
 }

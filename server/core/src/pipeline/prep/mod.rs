@@ -16,6 +16,7 @@ mod growth;
 mod guard;
 mod keeper;
 mod multi;
+mod next_leaders;
 mod overlay;
 mod write;
 
@@ -31,6 +32,7 @@ use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 use self::allowance::Allowance;
 pub use self::guard::{Guard, WriteRoom};
 pub use self::keeper::keeper_answer;
+pub use self::next_leaders::NextLeaders;
 use self::overlay::Overlay;
 use crate::config::{Membership, Rules};
 use crate::mutants::mutant;
@@ -81,16 +83,6 @@ impl ProposedRequest {
             _ => 0,
         }
     }
-}
-
-/// Whether the other voters would go on with a close in pieces. A leader that does not would let the client resume its session.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum NextLeaders {
-    KnowPieces,
-    /// A voter is not connected. A session gets pieces only if its paths do not fit into one transaction.
-    Unknown,
-    /// A voter is a Java server or an earlier release. No session gets pieces.
-    Older,
 }
 
 /// Prepares requests in the order in which they will be committed.
@@ -212,7 +204,10 @@ impl Prep {
         working: &mut dyn FnMut(),
     ) -> Option<LoggedTxn> {
         let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * BYTES_OF_A_NODE);
-        if request.body.len() > bytes && request.parsed_bytes() > bytes {
+        let is_long_close = request.op == OpCode::CloseSession as i32
+            && tree.ephemerals_count_of(request.session) > nodes
+            && self.next_leaders.nodes_at_once(tree, request.session, &self.rules).is_some();
+        if is_long_close || request.body.len() > bytes && request.parsed_bytes() > bytes {
             return None;
         }
         let mut allowance = Allowance::of_step(nodes);
@@ -222,11 +217,6 @@ impl Prep {
             return None;
         }
         Some(txn)
-    }
-
-    /// Frees the notes with which the last transaction could have been taken back.
-    pub(crate) fn free_undo(&mut self) {
-        self.overlay.free_undo();
     }
 
     fn prepare_within(

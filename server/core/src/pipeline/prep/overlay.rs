@@ -83,11 +83,15 @@ struct Change {
     growth: Growth,
 }
 
-#[derive(Clone, Debug)]
+/// What a rollback needs. It stays small for a long transaction, because it has only what earlier ones had changed.
+#[derive(Clone, Debug, Default)]
 struct Undo {
-    path: Arc<str>,
-    slot: Option<Slot>,
-    owned: Option<(SessionId, Option<(Zxid, bool)>)>,
+    /// The changes at the end of the log that go.
+    changes: usize,
+    slots: Vec<(Arc<str>, Slot)>,
+    owned: Vec<(SessionId, Arc<str>, (Zxid, bool))>,
+    digest: i64,
+    memory: isize,
 }
 
 /// Outstanding changes by node and by session, in the order of their transactions.
@@ -101,10 +105,7 @@ pub(super) struct Overlay {
     log: VecDeque<Change>,
     /// Tree digest after everything outstanding.
     digest: i64,
-    /// What to restore if the current transaction fails, newest last.
-    undo: Vec<Undo>,
-    undo_digest: i64,
-    undo_memory: isize,
+    undo: Undo,
     pending: Pending,
 }
 
@@ -117,9 +118,7 @@ impl Overlay {
             owned: HashMap::default(),
             log: VecDeque::new(),
             digest: 0,
-            undo: Vec::new(),
-            undo_digest: 0,
-            undo_memory: 0,
+            undo: Undo::default(),
             pending: Pending::default(),
         }
     }
@@ -143,7 +142,7 @@ impl Overlay {
 
     /// The counted bytes that the changes since the last checkpoint add in all.
     pub(super) fn grown(&self) -> usize {
-        usize::try_from(self.pending.memory() - self.undo_memory).unwrap_or(0)
+        usize::try_from(self.pending.memory() - self.undo.memory).unwrap_or(0)
     }
 
     /// The last change takes `bytes` beside its node.
@@ -180,7 +179,7 @@ impl Overlay {
             }
         }
         if self.log.is_empty() && self.log.capacity() > 4 * KEPT_CAPACITY {
-            self.undo = Vec::new();
+            self.undo = Undo::default();
             self.log.shrink_to(KEPT_CAPACITY);
             self.nodes.shrink_to(KEPT_CAPACITY);
         }
@@ -196,39 +195,28 @@ impl Overlay {
         }
     }
 
-    /// From here on a failure takes everything back.
+    /// A transaction begins.
     pub(super) fn checkpoint(&mut self) {
-        self.undo.clear();
-        self.undo_digest = self.digest;
-        self.undo_memory = self.pending.memory();
-    }
-
-    /// Nothing will be taken back before the next checkpoint.
-    pub(super) fn free_undo(&mut self) {
-        self.undo = Vec::new();
+        self.undo.slots.clear();
+        self.undo.owned.clear();
+        (self.undo.changes, self.undo.digest, self.undo.memory) = (0, self.digest, self.pending.memory());
     }
 
     /// Back to the last checkpoint.
     pub(super) fn rollback(&mut self) {
-        while let Some(undo) = self.undo.pop() {
+        for _ in 0..std::mem::take(&mut self.undo.changes) {
             let change = self.log.pop_back().expect("every change to undo must be in the log");
             self.pending.count(&change.path, change.growth, -1);
-            if let Some((session, previous)) = undo.owned {
-                let owned = self.owned.entry(session).or_default();
-                match previous {
-                    Some(previous) => owned.insert(undo.path.clone(), previous),
-                    None => owned.remove(&undo.path),
-                };
-                if owned.is_empty() {
-                    self.owned.remove(&session);
-                }
+            if let Some(session) = change.session {
+                self.drop_owned(session, &change);
             }
-            match undo.slot {
-                Some(slot) => self.nodes.insert(undo.path, slot),
-                None => self.nodes.remove(&undo.path),
-            };
+            self.nodes.remove(&change.path);
         }
-        self.digest = self.undo_digest;
+        self.nodes.extend(self.undo.slots.drain(..));
+        for (session, path, earlier) in self.undo.owned.drain(..) {
+            self.owned.entry(session).or_default().insert(path, earlier);
+        }
+        self.digest = self.undo.digest;
     }
 
     /// The node at `path` after everything outstanding; "" is the root.
@@ -310,13 +298,19 @@ impl Overlay {
             bytes: new.bytes - old.bytes,
         };
         self.pending.count(&path, growth, 1);
-        let slot = self.nodes.insert(path.clone(), Slot { zxid, record });
-        let owned = owned.map(|(session, gained)| {
-            let changes = self.owned.entry(session).or_default();
-            (session, changes.insert(path.clone(), (zxid, gained)))
-        });
+        if let Some(earlier) =
+            self.nodes.insert(path.clone(), Slot { zxid, record }).filter(|slot| slot.zxid != zxid)
+        {
+            self.undo.slots.push((path.clone(), earlier));
+        }
+        if let Some((session, gained)) = owned
+            && let Some(earlier) = self.owned.entry(session).or_default().insert(path.clone(), (zxid, gained))
+            && earlier.0 != zxid
+        {
+            self.undo.owned.push((session, path.clone(), earlier));
+        }
+        self.undo.changes += 1;
         let session = owned.map(|(session, _)| session);
-        self.undo.push(Undo { path: path.clone(), slot, owned });
         self.log.push_back(Change { zxid, path, session, growth });
     }
 

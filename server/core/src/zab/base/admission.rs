@@ -35,14 +35,25 @@ impl Base {
         self.memory.lost(learner, &self.quorum);
     }
 
+    /// Each change makes a snapshot hold one more old node, until it is written.
+    fn has_room_for_changes(&self) -> bool {
+        !(self.snapshots.is_in_flight() && self.memory.is_image_full())
+    }
+
+    /// True if nothing was applied for a while, and memory has room for a request that [`Self::accepted_inputs`] refuses.
+    pub(crate) fn is_stalled_with_room(&self) -> bool {
+        self.clock.real_now().ms_since(self.last_applied_at) >= 2 * self.config.timing.heartbeat_ms
+            && self.has_room_for_changes()
+            && self.journal.unapplied_weight() < self.memory.proposed_at_most()
+    }
+
     /// The inputs that a member accepts while it serves. `orders`: it leads, or is standalone.
     pub(crate) fn accepted_inputs(&self, orders: bool) -> AcceptedInputs {
         let (limits, journal, memory) = (&self.config.intake, &self.journal, &self.memory);
         let logs = journal.unlogged_count() < limits.unlogged
             && journal.unlogged_bytes() < limits.unlogged_bytes
             && journal.unlogged_weight() < memory.unlogged_max();
-        // Each change makes a snapshot hold one more old node, until it is written.
-        let changes = !(self.snapshots.is_in_flight() && memory.is_image_full());
+        let changes = self.has_room_for_changes();
         let requests = self.clients.outstanding() < limits.requests && self.has_room_for_requests();
         if orders {
             let proposes = journal.unapplied_bytes() < limits.unapplied_bytes

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
-use zk_jute::{OpCode, ServerId};
+use zk_jute::{OpCode, ServerId, SessionId};
 
 use super::{Base, Ctx, LongTxn, is_expiry};
 use crate::Shared;
@@ -18,7 +18,12 @@ use crate::zab::clients::Clients;
 impl Base {
     /// True if `txn` waits for a job. Without memory for the pages that a copy needs, the core applies it in one step.
     fn needs_job(&self, txn: &LoggedTxn) -> bool {
-        let work = txn.work();
+        let work = match txn.txn {
+            Txn::CloseSession { paths: None } => {
+                self.shared.tree.read().ephemerals_count_of(SessionId(txn.header.client_id))
+            }
+            _ => txn.work(),
+        };
         work > self.config.rules.atomic_nodes()
             && !self.long_txn.has(txn.zxid())
             && self.memory.has_room_for_copies(work)
@@ -88,6 +93,7 @@ impl Ctx<'_> {
             }
             self.base.memory.count(&tree, &mut watches, &shared.backlog);
         }
+        self.base.last_applied_at = self.base.clock.real_now();
         self.observe(Observation::Committed { zxid: self.base.journal.applied() });
         self.snapshot_if_due();
     }

@@ -17,6 +17,9 @@ use crate::zab::packets::with_data;
 impl Leader {
     /// A client connected to this member. During a handover, only touches come here.
     pub(crate) fn client(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, command: ClientCommand) -> RoleResult {
+        if command.is_ordered() {
+            self.submit_long_now(ctx)?;
+        }
         if let ClientCommand::Request(request) = &command {
             self.prepare_reconfig(ctx, request.op, &request.body);
         }
