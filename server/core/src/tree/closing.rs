@@ -28,10 +28,9 @@ impl DataTree {
     /// Call it before a multi is applied. The xids of the C client can reach [`SPLIT_CXID`], so the owner counts too.
     pub(super) fn note_piece(&mut self, logged: &LoggedTxn) {
         let session = SessionId(logged.header.client_id);
-        let first = first_of_piece(logged).and_then(|path| self.node(path));
-        if first.is_some_and(|node| node.stat().ephemeral_owner == session.0)
-            && self.sessions.contains_key(&session)
-        {
+        // A wrong tree may lack the node, and become right by this very piece.
+        let is_own = |path| self.node(path).is_none_or(|node| node.stat().ephemeral_owner == session.0);
+        if first_of_piece(logged).is_some_and(is_own) && self.sessions.contains_key(&session) {
             self.sessions.insert(session, CLOSING_TIMEOUT);
         }
     }

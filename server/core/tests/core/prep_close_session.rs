@@ -2,10 +2,11 @@
 
 use crate::prep_support::*;
 use zk_core::config::Rules;
-use zk_core::tree::SPLIT_CXID;
+use zk_core::pipeline::{NextLeaders, ProposedRequest};
+use zk_core::tree::{CLOSING_TIMEOUT, SPLIT_CXID};
 use zk_jute::request::Request;
 use zk_jute::txn::Txn;
-use zk_jute::{ErrorCode, OpCode};
+use zk_jute::{ErrorCode, OpCode, ServerId, Zxid};
 
 fn listed(txn: &Txn) -> Vec<String> {
     let Txn::CloseSession { paths: Some(paths) } = txn else { panic!("a list was expected: {txn:?}") };
@@ -126,4 +127,35 @@ fn a_piece_has_a_bounded_number_of_nodes_also_without_the_list() {
         leader.commit_all();
         assert_eq!((leader.tree.ephemerals_count(), leader.tree.session_timeout(SESSION)), (0, None));
     }
+}
+
+/// Fault: the close of two million nodes beside an earlier release was one step of 8 s, and deposed the leader.
+#[test]
+fn beside_an_older_voter_only_a_huge_session_gets_pieces() {
+    for (nodes, transactions) in [(250, 1), (253, 4)] {
+        let mut leader = Leader::with_rules(Rules { step_nodes: 1, ..Rules::default() });
+        leader.prep.next_leaders = NextLeaders::Older;
+        (0..nodes).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
+        let mut made = 0;
+        while leader.tree.session_timeout(SESSION).is_some() {
+            let (op, body) = (OpCode::CloseSession as i32, bytes::Bytes::new());
+            let (auth, owner) = (std::sync::Arc::default(), ServerId(1));
+            let close = ProposedRequest { session: SESSION, cxid: 0, op, body, auth, owner };
+            let zxid = Zxid(leader.tree.last_processed().0 + 1);
+            let txn = leader.prep.prepare(&leader.tree, &mut leader.sessions, leader.now, zxid, &close);
+            assert_eq!(leader.tree.apply(&txn, &mut leader.watches).digest_mismatch, None);
+            made += 1;
+        }
+        assert_eq!((made, leader.tree.ephemerals_count()), (transactions, 0));
+    }
+}
+
+/// Fault: a member whose wrong tree lacked the first node became right, and let the session resume when it led.
+#[test]
+fn a_piece_marks_its_session_also_in_a_tree_that_lacks_its_nodes() {
+    let mut leader = Leader::with_rules(Rules { step_nodes: 1, ..Rules::default() });
+    let mut wrong = leader.tree.clone();
+    (0..2).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
+    wrong.apply(&leader.ask_many(&Request::CloseSession)[0], &mut leader.watches);
+    assert_eq!(wrong.session_timeout(SESSION), Some(CLOSING_TIMEOUT));
 }
