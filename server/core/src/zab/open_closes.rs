@@ -4,12 +4,15 @@ use std::collections::VecDeque;
 
 use zk_jute::{SessionId, Zxid};
 
+use crate::ids::LinkId;
 use crate::pipeline::ProposedRequest;
 use crate::time::Instant;
 
 #[derive(Debug)]
 struct OpenClose {
     request: ProposedRequest,
+    /// Of the learner that has forwarded it.
+    link: Option<LinkId>,
     /// The last piece, and the earliest time of the next one.
     piece: (Zxid, Instant),
 }
@@ -23,14 +26,26 @@ pub(super) struct OpenCloses {
 
 impl OpenCloses {
     /// `request` has to be prepared again when `piece` is applied, and not before `from`.
-    pub(super) fn add(&mut self, request: ProposedRequest, piece: Zxid, from: Instant) {
-        self.queue.push_back(OpenClose { request, piece: (piece, from) });
+    pub(super) fn add(
+        &mut self,
+        (request, link): (ProposedRequest, Option<LinkId>),
+        piece: Zxid,
+        from: Instant,
+    ) {
+        self.queue.push_back(OpenClose { request, link, piece: (piece, from) });
     }
 
     /// If the session of `request` is being closed, its `closeSession` will answer this request. False otherwise.
-    pub(super) fn join(&mut self, request: &ProposedRequest) -> bool {
+    pub(super) fn join(&mut self, request: &ProposedRequest, link: Option<LinkId>) -> bool {
         let open = self.queue.iter_mut().find(|open| open.request.session == request.session);
-        open.map(|open| open.request = request.clone()).is_some()
+        open.map(|open| (open.request, open.link) = (request.clone(), link)).is_some()
+    }
+
+    /// The closes of `link` go on at `from` as those of the server itself, unless their requests come again.
+    pub(super) fn link_ended(&mut self, link: LinkId, from: Instant) {
+        for open in self.queue.iter_mut().filter(|open| open.link == Some(link)) {
+            (open.request.cxid, open.link, open.piece.1) = (0, None, from);
+        }
     }
 
     pub(super) fn contains(&self, session: SessionId) -> bool {
@@ -47,8 +62,8 @@ impl OpenCloses {
         (piece <= self.applied).then_some(at)
     }
 
-    pub(super) fn take_due(&mut self, now: Instant) -> Option<ProposedRequest> {
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<(ProposedRequest, Option<LinkId>)> {
         self.deadline().filter(|at| *at <= now)?;
-        self.queue.pop_front().map(|open| open.request)
+        self.queue.pop_front().map(|open| (open.request, open.link))
     }
 }

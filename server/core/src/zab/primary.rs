@@ -76,7 +76,7 @@ impl Primary {
                 sessions.set_closing(session);
                 // If a client waits for this close, its member repeats the request. Only then does the last transaction answer it.
                 let from = ctx.now.mono.plus_ms(config.timing.silence_ms);
-                closes.add(own_close(session, config.my_id), Zxid::ZERO, from);
+                closes.add((own_close(session, config.my_id), None), Zxid::ZERO, from);
             }
         }
         let mut prep = Prep::new(config.rules.clone());
@@ -122,7 +122,7 @@ impl Primary {
         link: Option<LinkId>,
     ) -> Result<Proposed, RoleEnd> {
         let mut proposed = self.submit_long_now(ctx)?;
-        if request.op == OpCode::CloseSession as i32 && self.closes.join(request) {
+        if request.op == OpCode::CloseSession as i32 && self.closes.join(request, link) {
             return Ok(proposed);
         }
         let at = self.begin_transaction(ctx)?;
@@ -137,7 +137,7 @@ impl Primary {
         };
         drop(tree);
         if let Some(txn) = txn {
-            proposed.extend(self.append(ctx, request, txn));
+            proposed.extend(self.append(ctx, (request, link), txn));
         } else {
             self.long = Some(LongRequest { request: request.clone(), link, job: None });
             self.start_job(ctx)?;
@@ -155,7 +155,12 @@ impl Primary {
         Ok((ctx.now, self.next_zxid(ctx)?))
     }
 
-    fn append(&mut self, ctx: &mut Ctx<'_>, request: &ProposedRequest, txn: LoggedTxn) -> Proposed {
+    fn append(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        (request, link): (&ProposedRequest, Option<LinkId>),
+        txn: LoggedTxn,
+    ) -> Proposed {
         let (zxid, txn) = (txn.zxid(), Arc::new(txn));
         self.enter_epoch(ctx, zxid.epoch());
         let shared = Arc::clone(&ctx.base.shared);
@@ -167,7 +172,7 @@ impl Primary {
             // A job has only a copy of the session.
             self.sessions.set_closing(request.session);
             if first_of_piece(&txn).is_some() {
-                self.closes.add(request.clone(), zxid, ctx.now.mono);
+                self.closes.add((request.clone(), link), zxid, ctx.now.mono);
             }
         }
         self.last_zxid = zxid;
@@ -203,22 +208,32 @@ impl Primary {
         let next_leaders = std::mem::replace(&mut self.prep, made.prep).next_leaders;
         self.prep.next_leaders = next_leaders;
         self.prep.committed(ctx.base.journal.applied());
-        self.append(ctx, &long.request, made.txn)
+        self.append(ctx, (&long.request, long.link), made.txn)
     }
 
     /// Prepares the long request in this step, because something that must follow it cannot wait.
     pub(crate) fn submit_long_now(&mut self, ctx: &mut Ctx<'_>) -> Result<Proposed, RoleEnd> {
-        let Some(LongRequest { request, .. }) = self.long.take() else { return Ok(Proposed::new()) };
+        let Some(LongRequest { request, link, .. }) = self.long.take() else { return Ok(Proposed::new()) };
         let at = self.begin_transaction(ctx)?;
         let (tree, working) = (ctx.base.shared.tree.read(), &mut || ctx.out.working());
         let txn = self.prep.prepare_with(&tree, &mut self.sessions, at, &request, working);
         drop(tree);
-        Ok(self.append(ctx, &request, txn))
+        Ok(self.append(ctx, (&request, link), txn))
     }
 
     /// The learner of `link` repeats its requests on its next link, so none of this link may follow (invariant 23).
-    pub(crate) fn link_ended(&mut self, link: LinkId) {
-        self.long.take_if(|long| long.link == Some(link) && !mutant!("long_request_outlives_its_link"));
+    pub(crate) fn link_ended(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+        if mutant!("long_request_outlives_its_link") {
+            return;
+        }
+        self.closes.link_ended(link, ctx.now.mono.plus_ms(ctx.base.config.timing.silence_ms));
+        let Some(LongRequest { request, .. }) = self.long.take_if(|long| long.link == Some(link)) else {
+            return;
+        };
+        // The session may have lost nodes already.
+        if request.op == OpCode::CloseSession as i32 {
+            self.closes.add((own_close(request.session, request.owner), None), Zxid::ZERO, ctx.now.mono);
+        }
     }
 
     /// True if writes that add data are refused because memory is full.
@@ -337,10 +352,10 @@ impl Primary {
         let (mut proposed, mut nodes) = (Proposed::new(), 0);
         while nodes < ctx.base.config.rules.step_nodes
             && !self.has_long_request()
-            && let Some(close) = self.next_close(ctx, heard_until)
+            && let Some((close, link)) = self.next_close(ctx, heard_until)
         {
             nodes += 1 + ctx.base.shared.tree.read().ephemerals_count_of(close.session);
-            proposed.extend(self.submit(ctx, &close)?);
+            proposed.extend(self.submit_from(ctx, &close, link)?);
         }
         if self.has_long_request() {
             return Ok(proposed);
@@ -352,18 +367,22 @@ impl Primary {
     }
 
     /// Expiries come first, because other clients may wait for their locks.
-    fn next_close(&mut self, ctx: &mut Ctx<'_>, heard_until: Instant) -> Option<ProposedRequest> {
+    fn next_close(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        heard_until: Instant,
+    ) -> Option<(ProposedRequest, Option<LinkId>)> {
         if let Some(session) = self.sessions.next_expired(Now { mono: heard_until, ..ctx.now }) {
             let ephemerals = ctx.base.shared.tree.read().ephemerals_count_of(session);
             ctx.observe(Observation::SessionExpired { session, ephemerals });
-            return Some(own_close(session, ctx.base.my_id()));
+            return Some((own_close(session, ctx.base.my_id()), None));
         }
         let Some(session) = self.orphans.0.pop() else { return self.closes.take_due(ctx.now.mono) };
         let path = ctx.base.shared.tree.read().ephemerals_of(session).next().cloned().unwrap_or_default();
         let text =
             format!("session {session} is not open, so its ephemeral nodes are deleted, first {path:?}");
         ctx.observe(Observation::Note(text.into()));
-        Some(own_close(session, ctx.base.my_id()))
+        Some((own_close(session, ctx.base.my_id()), None))
     }
 
     fn due_deletes(&mut self, ctx: &mut Ctx<'_>) -> Vec<ProposedRequest> {

@@ -532,7 +532,7 @@ impl Leader {
     }
 
     fn remove_learner(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<LearnerHandler> {
-        self.primary.iter_mut().for_each(|primary| primary.link_ended(link));
+        self.primary.iter_mut().for_each(|primary| primary.link_ended(ctx, link));
         let mut removed = self.handlers.remove(&link);
         removed.iter_mut().for_each(|handler| handler.close_beside(ctx.out));
         self.alone_until.get_or_insert(Self::end_of_patience(ctx));
