@@ -90,6 +90,15 @@ impl Handle {
         drop(self.sender.send(message));
     }
 
+    /// Sends `messages` so that the driver wakes once.
+    pub fn send_all(&self, mut messages: Vec<Message>) {
+        if messages.len() > 1 {
+            self.send(Message::Several(messages));
+        } else if let Some(message) = messages.pop() {
+            self.send(message);
+        }
+    }
+
     /// Sends one input of the core to the driver.
     pub fn input(&self, input: Input) {
         self.send(Message::Input(input));

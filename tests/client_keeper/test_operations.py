@@ -4,7 +4,6 @@ import re
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import astuple, replace
-from pathlib import Path
 
 import keeper
 import pytest
@@ -97,19 +96,15 @@ def test_long_multi_reads_take_little_more_memory_than_their_bytes(tmp_path):
     """Fault: each took 25 times its bytes, and more than 131,072 parts were refused."""
     member = Member(tmp_path, OURS, settings={"memory.limitBytes": 256 << 20}).start()
     clients, request = [in_dialect(member.port) for _ in range(8)], wire.multi([("getData", wire.path_watch("/"))] * 140_000)
-    before = peak_mib(member)
+    before = member.peak_mib()
     with ThreadPoolExecutor(len(clients)) as pool:
         replies = list(pool.map(lambda client: client.call("multiRead", request), clients))
     assert [(reply.error, len(reply.body)) for reply in replies] == [(0, 140_000 * (9 + 4 + 68) + 9)] * len(clients)
-    assert peak_mib(member) - before < 64
+    assert member.peak_mib() - before < 64
     with pytest.raises((wire.Closed, ConnectionError)):
         clients[0].call("multiRead", request * 5)
     wait_until(lambda: "exceeds /keeper/max_request_size (8388608 bytes)" in member.log.read_text(), 10, "the cause")
     member.stop()
-
-
-def peak_mib(member):
-    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{member.pid}/status").read_text())[1]) >> 10
 
 
 def test_each_field_of_a_stat_is_checked(client):

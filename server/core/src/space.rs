@@ -43,6 +43,15 @@ pub struct Volume {
 impl Volume {
     /// A file system that does not report its size.
     pub const UNKNOWN: Self = Self { total: u64::MAX, free: u64::MAX };
+
+    /// The free space below which the room is low, with the settings [`Space::low`] and [`Space::critical`].
+    pub fn low(self, low: Option<u64>, critical: Option<u64>) -> u64 {
+        low.unwrap_or((self.total / LOW_SHARE).min(LOW_MOST)).max(self.critical(critical))
+    }
+
+    fn critical(self, critical: Option<u64>) -> u64 {
+        critical.unwrap_or((self.total / CRITICAL_SHARE).min(CRITICAL_MOST))
+    }
 }
 
 /// One measurement, with the settings that judge it.
@@ -162,11 +171,11 @@ impl Space {
     }
 
     fn low_of(&self, volume: Volume) -> u64 {
-        self.low.unwrap_or((volume.total / LOW_SHARE).min(LOW_MOST)).max(self.critical_of(volume))
+        volume.low(self.low, self.critical)
     }
 
     fn critical_of(&self, volume: Volume) -> u64 {
-        self.critical.unwrap_or((volume.total / CRITICAL_SHARE).min(CRITICAL_MOST))
+        volume.critical(self.critical)
     }
 }
 

@@ -25,7 +25,7 @@ use tracing::{error, warn};
 use zk_core::effect::{Effect, HaltReason, Sink};
 use zk_core::facts::Facts;
 use zk_core::input::{LinkEvent, LinkId};
-use zk_core::intake::Lanes;
+use zk_core::intake::{Lane, Lanes};
 use zk_core::time::{Instant, Now};
 use zk_core::{Input, Peer, Shared};
 use zk_jute::quorum::PacketType;
@@ -150,10 +150,6 @@ impl Driver {
     /// The next message that the peer takes in now.
     fn next(&mut self) -> Option<Message> {
         let mut accepted = self.peer.accepted_inputs();
-        // A learner that does not know this member's memory can fill its link with requests. The acknowledgements that would make room for them
-        // are behind them.
-        accepted.requests = accepted.requests
-            || accepted.links && self.sink.is_learner_blocked() && self.peer.may_pass_intake();
         accepted.requests &= !self.sink.has_laggards();
         self.lanes.pop(accepted)
     }
@@ -222,12 +218,13 @@ impl Driver {
                 self.handle(Input::Link { link: id, event });
             }
             Message::Link { id, event, cost } => {
+                let lane = Lane::of_link(&event);
                 // The core has closed a link that is not known here. Its packets are dropped.
                 if self.sink.link(id).is_some() {
                     self.packet(id, event);
                 }
                 if let Some(link) = self.sink.link(id) {
-                    link.release(cost);
+                    link.budget(lane).release(cost);
                 }
             }
             Message::Several(_) => unreachable!("each of them has its own place in a lane"),

@@ -127,11 +127,6 @@ impl DriverSink {
         self.links.get(&id).map(|link| &**link)
     }
 
-    /// True if a learner cannot send more until its waiting packets are handled.
-    pub fn is_learner_blocked(&self) -> bool {
-        self.links.iter().any(|(id, link)| id.0 & LinkId::ACCEPTED != 0 && link.is_blocked())
-    }
-
     /// Sets how many bytes may wait for a learner. What the core appends until the next call comes on top.
     pub const fn set_lag_max(&mut self, bytes: usize) {
         self.lag_max = bytes;

@@ -3,10 +3,10 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use zk_core::intake::Lane;
 use zk_core::tree::DataTree;
 use zk_core::zab::repeated_ping;
 use zk_jute::quorum::{PacketType, QuorumPacket};
@@ -30,11 +30,46 @@ pub struct Link {
     wake: Notify,
     /// Tells the reader to end.
     closed: Notify,
-    /// One permit for each byte that may be received before the driver must handle some.
-    received_budget: Semaphore,
-    received_max: u32,
-    /// The reader waits for permits.
-    blocked: AtomicBool,
+    /// Requests have a budget of their own, so that they cannot hold back acknowledgements.
+    requests: Budget,
+    others: Budget,
+}
+
+/// The bytes that may be received before the driver must handle some.
+#[derive(Debug)]
+pub struct Budget {
+    /// One permit for each byte.
+    free: Semaphore,
+    most: u32,
+}
+
+impl Budget {
+    fn new(most: usize) -> Self {
+        let most = u32::try_from(most).unwrap_or(u32::MAX);
+        Self { free: Semaphore::new(most as usize), most }
+    }
+
+    fn cost(&self, bytes: usize) -> u32 {
+        u32::try_from(bytes).map_or(self.most, |bytes| bytes.min(self.most))
+    }
+
+    /// Takes room for a received packet of `bytes` if it is free now, and returns its cost.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<u32> {
+        let cost = self.cost(bytes);
+        self.free.try_acquire_many(cost).ok().map(SemaphorePermit::forget).map(|()| cost)
+    }
+
+    /// Waits until a received packet of `bytes` has room, and returns its cost.
+    pub(crate) async fn reserve(&self, bytes: usize) -> u32 {
+        let cost = self.cost(bytes);
+        self.free.acquire_many(cost).await.expect("the budget is never closed").forget();
+        cost
+    }
+
+    /// The driver has handled a packet of this cost.
+    pub fn release(&self, cost: u32) {
+        self.free.add_permits(cost as usize);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -63,47 +98,20 @@ pub struct Pushed {
 }
 
 impl Link {
-    /// `received_max`: bytes that may be received and not handled.
-    pub fn new(received_max: usize) -> Arc<Self> {
-        let received_max = u32::try_from(received_max).unwrap_or(u32::MAX);
+    /// The arguments are the bytes that may be received and not handled: of requests, and of all `others`.
+    pub fn new(others: usize, requests: usize) -> Arc<Self> {
         Arc::new(Self {
             queue: Mutex::default(),
             wake: Notify::new(),
             closed: Notify::new(),
-            received_budget: Semaphore::new(received_max as usize),
-            received_max,
-            blocked: AtomicBool::new(false),
+            requests: Budget::new(requests),
+            others: Budget::new(others),
         })
     }
 
-    /// Takes room for received packets of `bytes`, if it is free now.
-    pub(crate) fn try_reserve(&self, bytes: usize) -> bool {
-        let permit =
-            u32::try_from(bytes).ok().and_then(|cost| self.received_budget.try_acquire_many(cost).ok());
-        permit.map(SemaphorePermit::forget).is_some()
-    }
-
-    /// Waits until a received packet of `bytes` has room, and returns its cost. Calls `blocked` before it has to wait.
-    pub(crate) async fn reserve(&self, bytes: usize, blocked: impl FnOnce()) -> u32 {
-        let cost = u32::try_from(bytes).map_or(self.received_max, |bytes| bytes.min(self.received_max));
-        if self.try_reserve(cost as usize) {
-            return cost;
-        }
-        self.blocked.store(true, Ordering::SeqCst);
-        blocked();
-        self.received_budget.acquire_many(cost).await.expect("the budget is never closed").forget();
-        self.blocked.store(false, Ordering::SeqCst);
-        cost
-    }
-
-    /// The driver has handled a packet of this cost.
-    pub fn release(&self, cost: u32) {
-        self.received_budget.add_permits(cost as usize);
-    }
-
-    /// True while nothing is read until the driver handles a packet.
-    pub fn is_blocked(&self) -> bool {
-        self.blocked.load(Ordering::SeqCst)
+    /// The budget of the received events that wait in `lane`.
+    pub fn budget(&self, lane: Lane) -> &Budget {
+        if lane == Lane::Requests { &self.requests } else { &self.others }
     }
 
     /// Queues a packet. The caller bounds the queue.

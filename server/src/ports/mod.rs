@@ -6,10 +6,12 @@
 mod beyond_limit;
 pub mod client_port;
 pub mod election_port;
+mod link_reader;
 mod link_writer;
 pub mod quorum_port;
 pub mod request_budget;
 mod sasl;
+mod spool;
 #[cfg(test)]
 mod tests;
 mod word_only;

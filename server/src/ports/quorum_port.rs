@@ -1,7 +1,6 @@
 //! Links between learners and their leader or observer master (upstream `LearnerCnxAcceptor`, `Learner.connectToLeader`).
 //!
-//! A link has two halves: the reader in this file, and the writer in `super::link_writer`. The reader stops while
-//! the driver has more unhandled bytes than the budget of the link. TCP then slows the sender down.
+//! A link has two halves: `super::link_reader` and `super::link_writer`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,34 +8,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use parking_lot::Mutex;
-use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
-use zk_core::Input;
 use zk_core::effect::Port;
 use zk_core::input::{LinkEvent, LinkId};
-use zk_core::tree::TreeBuilder;
 use zk_core::zab::opens_heartbeat_link;
 use zk_jute::damage::{Gap, Offer};
-use zk_jute::image::SnapshotSink;
-use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
-use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
+use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 use zk_store::{FileDisk, LogPlace};
 
+use super::link_reader::{LinkReader, READ_CHUNK};
 use super::link_writer::{self, Progress};
 use super::sasl;
+use super::spool;
 use crate::config::{Config, HostPort};
 use crate::disk::store_config::store_config;
-use crate::ensemble_id::EnsembleIds;
 use crate::handle::{Handle, Message};
 use crate::members::Members;
 use crate::net::link::Link;
-use crate::net::stream::{ReadHalf, Stream, refused};
+use crate::net::stream::{Stream, refused};
 use crate::net::{MemberTransport, dial};
 
 /// Attempts to connect to a leader, which may not listen yet, and the pause between them (upstream
@@ -47,12 +42,6 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 const ACCEPTED_MAX: usize = 1024;
 /// Offers that are read at a time.
 const OFFERS_MAX: usize = 4;
-/// Bytes read at once.
-const READ_CHUNK: usize = 64 << 10;
-/// Bytes of a received packet beside its data, while it waits for the driver.
-const PARSED_PACKET: usize = 256;
-/// Packets that a reader parses before the budget of its link counts them.
-const EVENTS_AT_ONCE: usize = 256;
 /// How long a closed link may take to send what was queued.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
@@ -127,16 +116,20 @@ impl QuorumPort {
             return refused("quorum port", from, &error);
         }
         let id = LinkId(LinkId::ACCEPTED | self.next_accepted.fetch_add(1, Ordering::Relaxed));
-        // The requests of a learner's clients wait here until the core has room for them.
-        let link = Link::new(2 * self.config.peer.memory.requests);
+        let link = self.new_link();
         let event = if observers { LinkEvent::AcceptedObserver } else { LinkEvent::Accepted };
         self.driver.send(Message::LinkOpened { id, link: link.clone(), event });
         self.run(id, link, (stream, received), false).await;
     }
 
+    fn new_link(&self) -> Arc<Link> {
+        let memory = &self.config.peer.memory;
+        Link::new(memory.received, 2 * memory.requests)
+    }
+
     /// Opens link `id` to `to`. Reports all events to the driver.
     pub fn connect(self: &Arc<Self>, id: LinkId, to: ServerId, port: Port) -> Arc<Link> {
-        let link = Link::new(self.config.peer.memory.received);
+        let link = self.new_link();
         let opening = link.clone();
         let this = self.clone();
         self.runtime.spawn(async move {
@@ -264,12 +257,14 @@ impl QuorumPort {
     ) {
         let remote = stream.socket().peer_addr();
         let (read, write) = stream.into_split();
+        let (spool, spooled) = spool::new(Arc::clone(&self.config));
         let mut reader = LinkReader {
             id,
             link: link.clone(),
             driver: self.driver.clone(),
             socket: read,
             received,
+            spool,
             limit: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
             may_receive_snapshot,
             unchecked: remote
@@ -281,6 +276,7 @@ impl QuorumPort {
         let mut writer = std::pin::pin!(link_writer::run(&link, write, progress));
         let reason = tokio::select! {
             ended = reader.read() => ended.err().map_or_else(|| "closed".to_owned(), |error| error.to_string()),
+            error = spooled.hand_over(id, &link, &self.driver) => format!("cannot read its waiting requests: {error}"),
             ended = &mut writer => ended.err().map_or_else(|| "closed".to_owned(), |error| error.to_string()),
             () = link.wait_closed() => {
                 // The driver closed the link. What it queued before may still be sent, within a limit. A writer that
@@ -293,128 +289,4 @@ impl QuorumPort {
         };
         self.driver.send(Message::LinkEnded { id, reason });
     }
-}
-
-/// The receive side of one link.
-struct LinkReader {
-    id: LinkId,
-    link: Arc<Link>,
-    driver: Handle,
-    socket: ReadHalf,
-    received: BytesMut,
-    /// Longest packet, in bytes; `received` never holds more than that and one chunk.
-    limit: usize,
-    may_receive_snapshot: bool,
-    /// Until the first packet of a link that this member has accepted: the sender, and the ids that it must fit.
-    unchecked: Option<(SocketAddr, EnsembleIds)>,
-}
-
-impl LinkReader {
-    async fn read(&mut self) -> io::Result<()> {
-        let mut events: Vec<(LinkEvent, usize)> = Vec::new();
-        // Set while a packet is not whole. On a narrow link, one packet can take longer than a member may be silent.
-        let mut partial: Option<Progress> = None;
-        loop {
-            let decoded = QuorumPacket::try_decode_limited(&self.received, self.limit);
-            let Ok(Some((packet, len))) = decoded else {
-                self.report_all(&mut events).await;
-                decoded.map_err(invalid)?;
-                if !self.received.is_empty() && self.unchecked.is_none() {
-                    partial.get_or_insert_with(|| Progress::new(self.id, self.driver.clone())).moved();
-                }
-                self.fill().await?;
-                continue;
-            };
-            partial = None;
-            self.received.advance(len);
-            if let Some((remote, ids)) = self.unchecked.take() {
-                ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;
-            }
-            let (kind, zxid) = (packet.kind, packet.zxid);
-            if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
-                events.push((LinkEvent::Packet(packet), len + PARSED_PACKET));
-            }
-            if kind == PacketType::Snap || events.len() == EVENTS_AT_ONCE {
-                self.report_all(&mut events).await;
-            }
-            if kind == PacketType::Snap {
-                self.read_snapshot(zxid).await?;
-            }
-        }
-    }
-
-    /// One message has all events, if the budget allows it. With one for each, the driver would wake for the first, and
-    /// the disk would sync small batches.
-    async fn report_all(&self, events: &mut Vec<(LinkEvent, usize)>) {
-        if events.len() > 1 && self.link.try_reserve(events.iter().map(|(_, bytes)| bytes).sum()) {
-            let message = |(event, bytes)| Message::Link { id: self.id, event, cost: bytes as u32 };
-            self.driver.send(Message::Several(events.drain(..).map(message).collect()));
-        }
-        for (event, bytes) in events.drain(..) {
-            self.report(event, bytes).await;
-        }
-    }
-
-    async fn fill(&mut self) -> io::Result<()> {
-        self.received.reserve(READ_CHUNK);
-        match self.socket.read_buf(&mut self.received).await? {
-            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other side closed the connection")),
-            _ => Ok(()),
-        }
-    }
-
-    /// Sends an event to the driver when the budget of the link allows it.
-    async fn report(&self, event: LinkEvent, bytes: usize) {
-        let cost = self.link.reserve(bytes, || self.driver.input(Input::Tick)).await;
-        self.driver.send(Message::Link { id: self.id, event, cost });
-    }
-
-    /// Reads the snapshot that follows SNAP, record by record, and its signature.
-    async fn read_snapshot(&mut self, zxid: Zxid) -> io::Result<()> {
-        if !self.may_receive_snapshot {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a learner sent SNAP"));
-        }
-        // The core takes an event after SNAP only when its own tree is freed. Each of these reports takes the whole
-        // budget, so the second waits until the core has handled the first.
-        for _ in 0..2 {
-            self.report(LinkEvent::Progress, usize::MAX).await;
-        }
-        let mut decoder = SnapshotDecoder::with_limit(self.limit);
-        let mut builder = TreeBuilder::new();
-        let mut progress = Progress::new(self.id, self.driver.clone());
-        'stream: loop {
-            decoder.push(&self.received);
-            self.received.clear();
-            while let Some(piece) = decoder.next().map_err(invalid)? {
-                match piece {
-                    SnapshotPiece::Head(head) => builder.head(head),
-                    SnapshotPiece::Node(node) => builder.node(node).map_err(io::Error::other)?,
-                    SnapshotPiece::End => break 'stream,
-                }
-            }
-            self.fill().await?;
-            progress.moved();
-        }
-        self.received.extend_from_slice(&decoder.take_rest());
-        self.read_signature().await?;
-        let tree = builder.finish(SnapshotTail::default(), zxid).map_err(io::Error::other)?;
-        self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await;
-        Ok(())
-    }
-
-    async fn read_signature(&mut self) -> io::Result<()> {
-        let len = 4 + SNAP_SIGNATURE.len();
-        while self.received.len() < len {
-            self.fill().await?;
-        }
-        let signature = self.received.split_to(len);
-        if &signature[4..] == SNAP_SIGNATURE.as_bytes() {
-            return Ok(());
-        }
-        Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot does not end in its signature"))
-    }
-}
-
-fn invalid(error: zk_jute::DecodeError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }

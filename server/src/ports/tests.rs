@@ -1,4 +1,5 @@
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use zk_core::Input;
 use zk_core::config::Configurations;
 use zk_core::input::{LinkEvent, LinkId};
+use zk_core::intake::Lane;
 use zk_core::sasl::{Answer, Credentials, Service};
 use zk_core::tree::DataTree;
 use zk_jute::election::{InitialMessage, Notification, PROTOCOL_VERSION_V1, PeerState, frame, try_unframe};
@@ -43,7 +45,7 @@ const MOST: usize = 16 << 20;
 
 #[test]
 fn only_the_first_packet_since_a_flush_asks_for_one() {
-    let link = Link::new(MOST);
+    let link = Link::new(MOST, MOST);
     let ping = || packet(PacketType::Ping, 1, &Bytes::new());
     assert_eq!((link.push(ping()).needs_flush, link.push(ping()).needs_flush), (true, false));
     link.flush();
@@ -53,7 +55,7 @@ fn only_the_first_packet_since_a_flush_asks_for_one() {
 #[tokio::test]
 async fn a_snapshot_leaves_between_the_packets_around_it_and_last_words_leave_before_the_close() {
     let (near, mut far) = pair().await;
-    let link = Link::new(MOST);
+    let link = Link::new(MOST, MOST);
     let data = Bytes::from_static(b"data");
     link.push(packet(PacketType::Snap, 7, &data));
     link.push_snapshot(Box::new(DataTree::new()));
@@ -307,26 +309,34 @@ async fn a_connection_that_is_replaced_ends_though_its_peer_does_not_read() {
 
 /// A configuration of server 1, standalone but for its sockets.
 fn config() -> Arc<Config> {
-    let dir = tempfile::tempdir().expect("directory");
-    let file = dir.path().join("zoo.cfg");
-    std::fs::write(&file, format!("dataDir={}\n", dir.path().display())).expect("write");
+    config_in(tempfile::tempdir().expect("directory").path(), "")
+}
+
+fn config_in(dir: &Path, settings: &str) -> Arc<Config> {
+    let file = dir.join("zoo.cfg");
+    std::fs::write(&file, format!("dataDir={}\n{settings}\n", dir.display())).expect("write");
     let sources = Sources { file: Some(file), ..Sources::default() };
     Arc::new(config::load(&sources).expect("valid").config)
 }
 
+type Inputs = std::sync::mpsc::Receiver<Message>;
+
 /// The next message to the driver. Panics if there is none for long.
-async fn next(inputs: std::sync::mpsc::Receiver<Message>) -> (Message, std::sync::mpsc::Receiver<Message>) {
+async fn next(inputs: Inputs) -> (Message, Inputs) {
     let wait = move || (inputs.recv_timeout(Duration::from_secs(30)), inputs);
     let (message, inputs) = tokio::task::spawn_blocking(wait).await.expect("join");
     (message.expect("a message"), inputs)
 }
 
 /// A connection to a quorum port, and the messages of that port to the driver.
-async fn learner_at_a_port() -> (TcpStream, std::sync::mpsc::Receiver<Message>) {
+async fn learner_at_a_port() -> (TcpStream, Inputs) {
+    learner_at(config()).await
+}
+
+async fn learner_at(config: Arc<Config>) -> (TcpStream, Inputs) {
     let (driver, inputs) = Handle::new();
     let members = Arc::new(Members::bare(ServerId(1)));
-    let port =
-        QuorumPort::new(config(), plain_transport(), members, driver, tokio::runtime::Handle::current());
+    let port = QuorumPort::new(config, plain_transport(), members, driver, tokio::runtime::Handle::current());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
     let address = listener.local_addr().expect("address");
     tokio::spawn(port.serve(listener, false));
@@ -438,4 +448,82 @@ fn logs_that_are_not_read_in_time_give_way_to_a_snapshot() {
     port.read_history(LinkId(1), Zxid(1), Zxid(9), 1 << 20);
     let answer = inputs.recv_timeout(Duration::from_secs(30));
     assert!(matches!(answer, Ok(Message::Link { event: LinkEvent::History(None), .. })));
+}
+
+/// Sends an ACK behind so many requests of 1 MB, numbered from 0.
+fn flood(mut learner: TcpStream, requests: i64) {
+    tokio::spawn(async move {
+        let megabyte = |number: i64| Bytes::from(vec![number as u8; 1_000_000]);
+        let requests = (0..requests).map(|number| packet(PacketType::Request, number, &megabyte(number)));
+        for packet in requests.chain([packet(PacketType::Ack, 0, &Bytes::new())]) {
+            learner.write_all(&Writer::build(|w| packet.encode(w))).await.expect("sent");
+        }
+        std::future::pending::<()>().await;
+    });
+}
+
+/// The next packet for the driver, and its cost.
+async fn next_packet(mut inputs: Inputs) -> ((QuorumPacket, u32), Inputs) {
+    loop {
+        let (message, rest) = next(inputs).await;
+        inputs = rest;
+        match message {
+            Message::Link { event: LinkEvent::Packet(packet), cost, .. } => return ((packet, cost), inputs),
+            Message::Link { event: LinkEvent::Progress, .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// Fault: the leader stopped reading a link that was full of requests, and waited for the ACK behind them.
+#[tokio::test]
+async fn an_ack_overtakes_requests_beyond_the_budget_and_they_keep_their_order() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (learner, inputs) =
+        learner_at(config_in(dir.path(), "memory.limitBytes=134217728\ndisk.lowBytes=0")).await;
+    let (Message::LinkOpened { link, .. }, mut inputs) = next(inputs).await else { panic!("no link") };
+    flood(learner, 30);
+    let mut held = Vec::new();
+    loop {
+        let (received, rest) = next_packet(inputs).await;
+        inputs = rest;
+        if received.0.kind == PacketType::Ack {
+            break;
+        }
+        held.push(received);
+    }
+    assert_eq!(held.len(), 8, "twice a 32nd of the limit");
+    for number in 0..30 {
+        link.budget(Lane::Requests).release(held[number].1);
+        assert_eq!(
+            held[number].0,
+            packet(PacketType::Request, number as i64, &vec![number as u8; 1_000_000].into())
+        );
+        if held.len() < 30 {
+            let (received, rest) = next_packet(inputs).await;
+            inputs = rest;
+            held.push(received);
+        }
+    }
+    assert_eq!(std::fs::read_dir(dir.path()).expect("listing").count(), 1, "only zoo.cfg has a name");
+}
+
+#[tokio::test]
+async fn on_a_full_disk_requests_beyond_the_budget_wait_in_the_socket() {
+    let dir = tempfile::tempdir().expect("directory");
+    let settings = "memory.limitBytes=134217728\ndisk.lowBytes=1000000000000000";
+    let (learner, inputs) = learner_at(config_in(dir.path(), settings)).await;
+    let (Message::LinkOpened { link, .. }, mut inputs) = next(inputs).await else { panic!("no link") };
+    flood(learner, 12);
+    let mut costs = Vec::new();
+    for number in 0..11 {
+        if number >= 8 {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            link.budget(Lane::Requests).release(costs[number - 8]);
+        }
+        let ((request, cost), rest) = next_packet(inputs).await;
+        assert_eq!((request.kind, request.zxid), (PacketType::Request, Zxid(number as i64)));
+        inputs = rest;
+        costs.push(cost);
+    }
 }

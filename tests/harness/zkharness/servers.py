@@ -161,6 +161,10 @@ class Member:
     def pid(self):
         return self.process.pid
 
+    def peak_mib(self):
+        """The most resident memory that the process has had."""
+        return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1]) >> 10
+
     def launch(self):
         """Starts the process, without waiting for it to serve."""
         assert self.process is None or self.process.poll() is not None, f"member {self.sid} runs already"

@@ -6,8 +6,8 @@ use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
 use crate::zab::primary::Primary;
 
-/// A `multi` can change a node with about so many bytes.
-const BYTES_OF_A_NODE: usize = 32;
+/// The shortest part of a `multi` has about so many bytes.
+const SHORTEST_PART: usize = 32;
 
 impl Peer {
     pub(super) fn client(&mut self, parts: &mut CtxParts<'_>, conn: ConnId, command: ClientCommand) {
@@ -31,7 +31,7 @@ impl Peer {
             && let Some((conn, command)) = self.base.clients.deferred.pop_front()
         {
             let bytes = if let ClientCommand::Request(request) = &command { request.body.len() } else { 0 };
-            left = left.saturating_sub(1 + bytes / BYTES_OF_A_NODE);
+            left = left.saturating_sub(1 + bytes / SHORTEST_PART);
             self.take_command(parts, conn, command);
         }
     }
@@ -40,13 +40,6 @@ impl Peer {
         self.base.clients.deferred.front().is_some_and(|(_, next)| {
             !self.defers() && (matches!(next, ClientCommand::Touch { .. }) || self.accepted_inputs().requests)
         })
-    }
-
-    /// True if the adapter may hand over a request that the member does not accept, to reach the ACKs behind it. While the
-    /// member makes progress without those, the request waits.
-    pub fn may_pass_intake(&self) -> bool {
-        let awaits_job = self.base.long_txn.is_running() || self.primary().is_some_and(Primary::awaits_job);
-        !awaits_job && self.base.is_stalled_with_room()
     }
 
     /// True while the next request would make the core prepare a long one itself. A leader that resigns has given it up.

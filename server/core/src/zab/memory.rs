@@ -165,11 +165,6 @@ impl Memory {
         (self.room_of_all() / 10).max(IN_FLIGHT_LEAST)
     }
 
-    /// The same weight, if a learner forwards more than it was offered. It borrows half of the free memory.
-    pub(crate) fn proposed_at_most(&self) -> usize {
-        self.proposed_max() + self.budget.beside(self.tree.footprint) / 2
-    }
-
     /// The weight of the transactions that may wait for the disk. A learner needs half of their weight.
     pub(crate) fn unlogged_max(&self) -> usize {
         (self.room / 5).max(2 * IN_FLIGHT_LEAST)

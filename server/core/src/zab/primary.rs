@@ -185,10 +185,6 @@ impl Primary {
         self.long.is_some()
     }
 
-    pub(crate) fn awaits_job(&self) -> bool {
-        self.long.as_ref().is_some_and(|long| long.job.is_some())
-    }
-
     /// Hands the long request to a job, as soon as the outstanding changes are few enough to copy.
     fn start_job(&mut self, ctx: &mut Ctx<'_>) -> Result<(), RoleEnd> {
         let waits = self.prep.outstanding_changes() > 2 * ctx.base.config.rules.atomic_nodes();

@@ -67,8 +67,8 @@ pub struct ProposedRequest {
     pub owner: ServerId,
 }
 
-/// A part of a `multi` has about so many bytes.
-const BYTES_OF_A_NODE: usize = 64;
+/// A usual part of a `multi` has about so many bytes.
+const USUAL_PART: usize = 64;
 
 impl ProposedRequest {
     /// The length of the request, without data that is only copied.
@@ -203,7 +203,7 @@ impl Prep {
         request: &ProposedRequest,
         working: &mut dyn FnMut(),
     ) -> Option<LoggedTxn> {
-        let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * BYTES_OF_A_NODE);
+        let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * USUAL_PART);
         let is_long_close = request.op == OpCode::CloseSession as i32
             && tree.ephemerals_count_of(request.session) > nodes
             && self.next_leaders.nodes_at_once(tree, request.session, &self.rules).is_some();

@@ -40,13 +40,6 @@ impl Base {
         !(self.snapshots.is_in_flight() && self.memory.is_image_full())
     }
 
-    /// True if nothing was applied for a while, and memory has room for a request that [`Self::accepted_inputs`] refuses.
-    pub(crate) fn is_stalled_with_room(&self) -> bool {
-        self.clock.real_now().ms_since(self.last_applied_at) >= 2 * self.config.timing.heartbeat_ms
-            && self.has_room_for_changes()
-            && self.journal.unapplied_weight() < self.memory.proposed_at_most()
-    }
-
     /// The inputs that a member accepts while it serves. `orders`: it leads, or is standalone.
     pub(crate) fn accepted_inputs(&self, orders: bool) -> AcceptedInputs {
         let (limits, journal, memory) = (&self.config.intake, &self.journal, &self.memory);

@@ -16,13 +16,13 @@ use crate::watch::WatchManager;
 use crate::zab::clients::Clients;
 
 impl Base {
-    /// True if `txn` waits for a job. Without memory for the pages that a copy needs, the core applies it in one step.
-    fn needs_job(&self, txn: &LoggedTxn) -> bool {
+    /// True if `txn`, which has this `work`, waits for a job. Without memory for the pages that a copy needs, the core applies it in one step.
+    fn needs_job(&self, txn: &LoggedTxn, work: usize) -> bool {
         let work = match txn.txn {
             Txn::CloseSession { paths: None } => {
                 self.shared.tree.read().ephemerals_count_of(SessionId(txn.header.client_id))
             }
-            _ => txn.work(),
+            _ => work,
         };
         work > self.config.rules.atomic_nodes()
             && !self.long_txn.has(txn.zxid())
@@ -42,8 +42,10 @@ impl Ctx<'_> {
     /// Starts the job that the next applicable transaction needs.
     fn start_long_txn(&mut self) {
         let base = &*self.base;
-        let next =
-            base.journal.next_applicable().filter(|txn| !base.long_txn.is_running() && base.needs_job(txn));
+        let next = base
+            .journal
+            .next_applicable()
+            .filter(|txn| !base.long_txn.is_running() && base.needs_job(txn, txn.work()));
         let Some(txn) = next.cloned() else { return };
         let tree = base.shared.tree.read().clone();
         self.base.long_txn = LongTxn::Running(self.start_job(|id| Task::Apply(id, tree, txn)));
@@ -62,10 +64,11 @@ impl Ctx<'_> {
         self.share_if_committed();
         let (base, mut ready) = (&mut *self.base, Vec::new());
         while base.step_left > 0
-            && base.journal.next_applicable().is_some_and(|txn| !base.needs_job(txn))
+            && let Some((next, work)) = base.journal.next_applicable().map(|next| (next, next.work()))
+            && !base.needs_job(next, work)
             && let Some(txn) = base.journal.take_applicable()
         {
-            base.step_left = base.step_left.saturating_sub(txn.work());
+            base.step_left = base.step_left.saturating_sub(work);
             ready.push(txn);
         }
         self.apply(&ready);
@@ -93,7 +96,6 @@ impl Ctx<'_> {
             }
             self.base.memory.count(&tree, &mut watches, &shared.backlog);
         }
-        self.base.last_applied_at = self.base.clock.real_now();
         self.observe(Observation::Committed { zxid: self.base.journal.applied() });
         self.snapshot_if_due();
     }

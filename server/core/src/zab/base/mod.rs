@@ -109,8 +109,6 @@ pub(crate) struct Base {
     pub disk_lag: DiskLag,
     /// When the disk last completed an append.
     pub last_logged_at: Instant,
-    /// When a transaction was last applied, in the time of the caller.
-    last_applied_at: Instant,
     /// The last transaction that ends an expired session. It is appended, or a heartbeat link has announced it.
     pub last_expiry: Zxid,
     /// The [work](LoggedTxn::work) that this step may still apply.
@@ -186,7 +184,6 @@ impl Base {
             clock: AwakeClock::new(now),
             disk_lag: DiskLag::default(),
             last_logged_at: now,
-            last_applied_at: now,
             last_expiry: Zxid::ZERO,
             step_left: 0,
             long_txn: LongTxn::None,

@@ -297,7 +297,6 @@ impl Leader {
             Ok(request) => request,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        // The adapter hands over a request that the member does not accept yet if ACKs wait behind it.
         self.submit_long_now(ctx)?;
         let owner = self.handlers.get(&link).map_or(ServerId(0), |handler| handler.sid);
         let resigning = self.is_resigning();

@@ -48,6 +48,10 @@ impl Beside {
         Self { invitation: HEARTBEATS.read(up_to_date), ..Self::default() }
     }
 
+    pub(super) const fn is_invited(&self) -> bool {
+        self.invitation.is_some()
+    }
+
     pub(super) const fn link(&self) -> Option<LinkId> {
         match self.state {
             State::Closed(_) => None,

@@ -9,15 +9,15 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
-use crate::zab::additions::{FITS_UNTIL, HEARTBEATS, WANTS_TO_LEAD};
+use crate::zab::additions::{FITS_UNTIL, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
 use crate::zab::packets::with_data;
 
 impl Learner {
     /// A learner reads no PING until it has applied the history. A leader that invites a heartbeat link takes its reports before that.
-    pub(super) fn expect_heartbeats(&mut self, up_to_date: &QuorumPacket) {
-        let takes_reports = HEARTBEATS.read(up_to_date).is_some() && !mutant!("silent_while_applying");
+    pub(super) fn expect_heartbeats(&mut self) {
+        let takes_reports = self.beside.is_invited() && !mutant!("silent_while_applying");
         self.contact.heartbeat = takes_reports.then(Heartbeat::default);
     }
 

@@ -154,7 +154,7 @@ impl Learner {
             PacketType::UpToDate if self.stage == Stage::AwaitingUpToDate => {
                 self.comparison.accept_verdict(ctx, &packet)?;
                 (self.beside, self.proposed) = (Beside::invited_by(&packet), PROPOSED.read(&packet));
-                self.expect_heartbeats(&packet);
+                self.expect_heartbeats();
                 self.up_to_date(ctx)
             }
             PacketType::Ping => Ok(()),

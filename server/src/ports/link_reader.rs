@@ -1,0 +1,187 @@
+//! Reads the packets of a link, and reports them to the driver.
+//!
+//! The reader stops while the driver has more unhandled bytes than the budget of the link. TCP then slows the sender down.
+//! Requests are the exception: they go to the [spool](super::spool), because acknowledgements are behind them.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use tokio::io::AsyncReadExt;
+use zk_core::input::{LinkEvent, LinkId};
+use zk_core::intake::Lane;
+use zk_core::tree::TreeBuilder;
+use zk_jute::Zxid;
+use zk_jute::image::SnapshotSink;
+use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
+use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
+
+use super::link_writer::Progress;
+use super::spool::Spool;
+use crate::ensemble_id::EnsembleIds;
+use crate::handle::{Handle, Message};
+use crate::net::link::Link;
+use crate::net::stream::{ReadHalf, refused};
+
+/// Bytes read at once.
+pub(super) const READ_CHUNK: usize = 64 << 10;
+/// Bytes of a received packet beside its data, while it waits for the driver.
+const PARSED_PACKET: usize = 256;
+/// Packets that a reader parses before the budget of its link counts them.
+const EVENTS_AT_ONCE: usize = 256;
+/// The pause before the reader tries again to place a request for which neither memory nor the spool has room.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The receive side of one link.
+pub(super) struct LinkReader {
+    pub(super) id: LinkId,
+    pub(super) link: Arc<Link>,
+    pub(super) driver: Handle,
+    pub(super) socket: ReadHalf,
+    pub(super) received: BytesMut,
+    pub(super) spool: Spool,
+    /// Longest packet, in bytes; `received` never holds more than that and one chunk.
+    pub(super) limit: usize,
+    pub(super) may_receive_snapshot: bool,
+    /// Until the first packet of a link that this member has accepted: the sender, and the ids that it must fit.
+    pub(super) unchecked: Option<(SocketAddr, EnsembleIds)>,
+}
+
+impl LinkReader {
+    pub(super) async fn read(&mut self) -> io::Result<()> {
+        let mut events: Vec<(LinkEvent, usize)> = Vec::new();
+        // Set while a packet is not whole. On a narrow link, one packet can take longer than a member may be silent.
+        let mut partial: Option<Progress> = None;
+        loop {
+            let decoded = QuorumPacket::try_decode_limited(&self.received, self.limit);
+            let Ok(Some((packet, len))) = decoded else {
+                self.report_all(&mut events).await;
+                decoded.map_err(invalid)?;
+                if !self.received.is_empty() && self.unchecked.is_none() {
+                    partial.get_or_insert_with(|| Progress::new(self.id, self.driver.clone())).moved();
+                }
+                self.fill().await?;
+                continue;
+            };
+            partial = None;
+            self.received.advance(len);
+            if let Some((remote, ids)) = self.unchecked.take() {
+                ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;
+            }
+            let (kind, zxid) = (packet.kind, packet.zxid);
+            if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
+                events.push((LinkEvent::Packet(packet), len + PARSED_PACKET));
+            }
+            if kind == PacketType::Snap || events.len() == EVENTS_AT_ONCE {
+                self.report_all(&mut events).await;
+            }
+            if kind == PacketType::Snap {
+                self.read_snapshot(zxid).await?;
+            }
+        }
+    }
+
+    /// One message has all events, if the budget allows it. With one for each, the driver would wake for the first, and
+    /// the disk would sync small batches.
+    async fn report_all(&mut self, events: &mut Vec<(LinkEvent, usize)>) {
+        let mut ready = Vec::new();
+        for (event, bytes) in events.drain(..) {
+            let lane = Lane::of_link(&event);
+            if let Some(cost) = self.try_reserve(lane, bytes) {
+                ready.push(Message::Link { id: self.id, event, cost });
+                continue;
+            }
+            self.driver.send_all(std::mem::take(&mut ready));
+            match event {
+                LinkEvent::Packet(request) if lane == Lane::Requests => self.defer(request, bytes).await,
+                event => self.report(event, bytes).await,
+            }
+        }
+        self.driver.send_all(ready);
+    }
+
+    /// A request must not overtake those in the spool.
+    fn try_reserve(&self, lane: Lane, bytes: usize) -> Option<u32> {
+        let has_turn = lane != Lane::Requests || self.spool.is_empty();
+        has_turn.then(|| self.link.budget(lane).try_reserve(bytes))?
+    }
+
+    /// Returns when `request` is in the spool, or with the driver.
+    async fn defer(&mut self, request: QuorumPacket, bytes: usize) {
+        while !self.spool.push(&request, bytes).await {
+            if let Some(cost) = self.try_reserve(Lane::Requests, bytes) {
+                return self.driver.send(Message::Link {
+                    id: self.id,
+                    event: LinkEvent::Packet(request),
+                    cost,
+                });
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn fill(&mut self) -> io::Result<()> {
+        self.received.reserve(READ_CHUNK);
+        match self.socket.read_buf(&mut self.received).await? {
+            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other side closed the connection")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends an event to the driver when the budget of the link allows it.
+    async fn report(&self, event: LinkEvent, bytes: usize) {
+        let cost = self.link.budget(Lane::of_link(&event)).reserve(bytes).await;
+        self.driver.send(Message::Link { id: self.id, event, cost });
+    }
+
+    /// Reads the snapshot that follows SNAP, record by record, and its signature.
+    async fn read_snapshot(&mut self, zxid: Zxid) -> io::Result<()> {
+        if !self.may_receive_snapshot {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "a learner sent SNAP"));
+        }
+        // The core takes an event after SNAP only when its own tree is freed. Each of these reports takes the whole
+        // budget, so the second waits until the core has handled the first.
+        for _ in 0..2 {
+            self.report(LinkEvent::Progress, usize::MAX).await;
+        }
+        let mut decoder = SnapshotDecoder::with_limit(self.limit);
+        let mut builder = TreeBuilder::new();
+        let mut progress = Progress::new(self.id, self.driver.clone());
+        'stream: loop {
+            decoder.push(&self.received);
+            self.received.clear();
+            while let Some(piece) = decoder.next().map_err(invalid)? {
+                match piece {
+                    SnapshotPiece::Head(head) => builder.head(head),
+                    SnapshotPiece::Node(node) => builder.node(node).map_err(io::Error::other)?,
+                    SnapshotPiece::End => break 'stream,
+                }
+            }
+            self.fill().await?;
+            progress.moved();
+        }
+        self.received.extend_from_slice(&decoder.take_rest());
+        self.read_signature().await?;
+        let tree = builder.finish(SnapshotTail::default(), zxid).map_err(io::Error::other)?;
+        self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await;
+        Ok(())
+    }
+
+    async fn read_signature(&mut self) -> io::Result<()> {
+        let len = 4 + SNAP_SIGNATURE.len();
+        while self.received.len() < len {
+            self.fill().await?;
+        }
+        let signature = self.received.split_to(len);
+        if &signature[4..] == SNAP_SIGNATURE.as_bytes() {
+            return Ok(());
+        }
+        Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot does not end in its signature"))
+    }
+}
+
+fn invalid(error: zk_jute::DecodeError) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}

@@ -1,0 +1,153 @@
+//! Keeps the requests of a learner in files while the leader has no memory for them.
+//!
+//! A Java follower or an earlier release does not know the leader's memory, and forwards all that its clients send. The leader
+//! must read on, because the acknowledgements that make room are behind those requests. The files have no names, so they end
+//! with their link or with the process.
+
+use std::fs::File;
+use std::hash::BuildHasher;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+use foldhash::quality::FixedState;
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::task::spawn_blocking;
+use tracing::warn;
+use zk_core::input::{LinkEvent, LinkId};
+use zk_core::intake::Lane;
+use zk_core::space::Volume;
+use zk_jute::Writer;
+use zk_jute::quorum::QuorumPacket;
+use zk_store::{Disk, FileDisk};
+
+use crate::config::{Config, StorageConfig};
+use crate::handle::{Handle, Message};
+use crate::net::link::Link;
+
+/// With the default settings, a Java follower has less unanswered: 1,000 requests of 1 MB, shared among the followers.
+const BYTES_MAX: usize = 1 << 30;
+const REQUESTS_MAX: usize = 1 << 16;
+/// A new file begins after so many bytes, so that the disk gets back the space of requests that are taken.
+const FILE_BYTES: u64 = 8 << 20;
+
+/// One request in a file. The file ends with the last of these.
+#[derive(Debug)]
+struct Entry {
+    file: Arc<File>,
+    at: u64,
+    len: usize,
+    /// Other bytes would become a valid transaction on all members.
+    checksum: u64,
+    /// What it counts in memory.
+    bytes: usize,
+}
+
+/// The side of the link's reader.
+#[derive(Debug)]
+pub(super) struct Spool {
+    config: Arc<Config>,
+    entries: Sender<Entry>,
+    /// The bytes of the requests that the driver does not have yet.
+    waiting: Arc<AtomicUsize>,
+    /// The file of the last request, and its length.
+    last: (Weak<File>, u64),
+    /// The last request has found no room, and the log says so.
+    is_refusing: bool,
+}
+
+/// The side that feeds the driver.
+#[derive(Debug)]
+pub(super) struct Spooled {
+    entries: Receiver<Entry>,
+    waiting: Arc<AtomicUsize>,
+}
+
+pub(super) fn new(config: Arc<Config>) -> (Spool, Spooled) {
+    let ((sender, entries), waiting) = (channel(REQUESTS_MAX), Arc::<AtomicUsize>::default());
+    let spooled = Spooled { entries, waiting: Arc::clone(&waiting) };
+    (Spool { config, entries: sender, waiting, last: Default::default(), is_refusing: false }, spooled)
+}
+
+impl Spool {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.load(Ordering::Acquire) == 0
+    }
+
+    /// Adds `request`, which counts `bytes` in memory. Returns false if there is no room for it.
+    pub(super) async fn push(&mut self, request: &QuorumPacket, bytes: usize) -> bool {
+        let pushed = self.try_push(request, bytes).await;
+        if let (Err(error), false) = (&pushed, std::mem::replace(&mut self.is_refusing, pushed.is_err())) {
+            warn!(%error, "neither memory nor dataDir has room for the requests of a learner, so its link waits");
+        }
+        pushed.is_ok()
+    }
+
+    async fn try_push(&mut self, request: &QuorumPacket, bytes: usize) -> io::Result<()> {
+        let place =
+            self.entries.try_reserve().ok().filter(|_| self.waiting.load(Ordering::Acquire) < BYTES_MAX);
+        let place = place.ok_or_else(|| io::Error::other("too many of its requests wait"))?;
+        let open = self.last.0.upgrade().zip(Some(self.last.1)).filter(|(_, end)| *end < FILE_BYTES);
+        let (config, request) = (Arc::clone(&self.config), request.clone());
+        let write = move || {
+            let (file, at) =
+                open.map_or_else(|| create(&config.storage).map(|file| (Arc::new(file), 0)), Ok)?;
+            let encoded = Writer::build(|writer| request.encode(writer));
+            file.write_all_at(&encoded, at).map(|()| Entry {
+                file,
+                at,
+                len: encoded.len(),
+                checksum: checksum(&encoded),
+                bytes,
+            })
+        };
+        let entry = spawn_blocking(write).await??;
+        self.last = (Arc::downgrade(&entry.file), entry.at + entry.len as u64);
+        self.waiting.fetch_add(bytes, Ordering::AcqRel);
+        place.send(entry);
+        Ok(())
+    }
+}
+
+/// The log must not run out of space because of a spool, so twice the low space stays free.
+fn create(config: &StorageConfig) -> io::Result<File> {
+    let usage = FileDisk.usage(&config.data_dir)?;
+    let low = Volume { total: usage.total, free: usage.free }.low(config.disk_low, config.disk_critical);
+    if usage.total > 0 && usage.free < low.saturating_mul(2).saturating_add(FILE_BYTES) {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "less than twice disk.lowBytes is free"));
+    }
+    tempfile::tempfile_in(&config.data_dir)
+}
+
+impl Spooled {
+    /// Hands each request to the driver when the budget of `link` has room for it. Returns only if a file cannot be read.
+    pub(super) async fn hand_over(mut self, id: LinkId, link: &Link, driver: &Handle) -> io::Error {
+        while let Some(entry) = self.entries.recv().await {
+            let bytes = entry.bytes;
+            let cost = link.budget(Lane::Requests).reserve(bytes).await;
+            match spawn_blocking(move || entry.read()).await.map_err(io::Error::from).flatten() {
+                Ok(request) => driver.send(Message::Link { id, event: LinkEvent::Packet(request), cost }),
+                Err(error) => return error,
+            }
+            self.waiting.fetch_sub(bytes, Ordering::AcqRel);
+        }
+        io::ErrorKind::BrokenPipe.into()
+    }
+}
+
+fn checksum(bytes: &[u8]) -> u64 {
+    FixedState::default().hash_one(bytes)
+}
+
+impl Entry {
+    fn read(self) -> io::Result<QuorumPacket> {
+        let mut encoded = vec![0; self.len];
+        self.file.read_exact_at(&mut encoded, self.at)?;
+        let decoded = QuorumPacket::try_decode_limited(&encoded, self.len).ok().flatten();
+        decoded
+            .filter(|_| checksum(&encoded) == self.checksum)
+            .map(|(request, _)| request)
+            .ok_or_else(|| io::Error::other("the file is damaged"))
+    }
+}

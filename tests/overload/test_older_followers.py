@@ -1,0 +1,36 @@
+"""Followers that do not know the memory of their leader."""
+
+import functools
+from concurrent.futures import ThreadPoolExecutor
+
+from zkharness import largest, wire
+from zkharness.clients import client
+from zkharness.servers import JAVA, JVM_OPTIONS, OURS
+
+
+def test_java_followers_that_forward_more_than_the_leader_can_hold_only_wait(make_ensemble, monkeypatch):
+    """Fault: the leader stopped reading both links. The acknowledgements behind the requests never came, and an election followed."""
+    monkeypatch.setenv("ZKE_JVM_OPTS", f"{JVM_OPTIONS} -Xmx1500m")
+    limit_mib, each = 256, 4
+    ensemble = make_ensemble([JAVA, JAVA, OURS], settings={"memory.limitBytes": limit_mib << 20, "tickTime": 2000, "syncLimit": 5})
+    ensemble.start(first=ensemble[3])
+    assert ensemble.leader() is ensemble[3]
+    connect = functools.partial(wire.Connection, timeout_ms=40_000, reply_timeout_s=120, pings=True)
+    bystander, writers = connect(ensemble[3].port), [connect(ensemble[1 + number % 2].port) for number in range(16)]
+    largest.done(bystander, "create", wire.create("/a", b""))
+    change = wire.set_data("/a", b"")
+    body = largest.longest("setData", lambda _: change)
+
+    def write(writer):
+        for _ in range(each):
+            writer.send("multi", body)
+        return [writer.receive().error for _ in range(each)]
+
+    with ThreadPoolExecutor(len(writers)) as pool:
+        assert list(pool.map(write, writers)) == [[0] * each] * len(writers)
+    with client(ensemble[3].address) as zk:
+        stat = zk.exists("/a")
+    assert stat.version == len(writers) * each * (len(body) // (9 + len(change)))
+    assert stat.mzxid >> 32 == stat.czxid >> 32, "an election"
+    assert ensemble[3].peak_mib() < limit_mib
+    largest.done(bystander, "closeSession")
