@@ -190,6 +190,19 @@ pub const ALL: &[(&str, &str)] = &[
     ("silent_while_applying", "a learner sends no PING until it has applied its history"),
     ("handshake_renews_nothing", "a session expires while its handshake waits behind data"),
     ("debtors_candidate_gives_way", "the only candidate that debtors support votes for a longer log"),
+    (
+        "damaged_member_hears_only_the_proposal",
+        "a candidate that has what a damaged member owes tells it only of a longer log",
+    ),
+    (
+        "candidate_in_doubt_covers",
+        "a damaged member sets its files aside for a candidate whose tree is in doubt",
+    ),
+    ("first_record_goes_back", "a start believes a log and its record that have gone back together"),
+    (
+        "echo_counts_as_exact",
+        "a killed member without the first copy of its record cuts damage off as a torn write",
+    ),
     ("long_work_in_one_step", "the core prepares and applies a long transaction itself"),
     ("long_request_outlives_its_link", "a leader proposes a long request after its learner has repeated it"),
     ("slow_quorum_is_dropped", "a leader drops all followers when its links need longer than syncLimit"),

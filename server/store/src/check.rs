@@ -181,6 +181,11 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
         Some(binding) => compare_epochs(binding, &layout, &mut report),
         None => check_epochs(disk, &layout, last, &mut report)?,
     }
+    if let Some(lost) = binding.as_ref().and_then(|binding| binding.lost.as_ref()) {
+        let what =
+            "this copy of the record of promises is damaged or missing; a start writes it from the other one";
+        report.add(Severity::Warning, lost, None, what.to_owned());
+    }
     let stop_explains_end = check_markers(disk, &layout, last, &mut report)?;
     match log_volume::check(disk, &layout) {
         Err(StoreError::Refused { .. }) if stop_explains_end => {}

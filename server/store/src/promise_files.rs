@@ -3,20 +3,20 @@
 //! Both are overwritten in place, one after the other, so a crash leaves at least one intact. After each fsync of the log,
 //! only the first gets the new zxid, without an fsync of its own. It is beside the logs, so that a snapshot of their volume
 //! never has it ahead of them. Once a second, [`sync_promises`] repeats the first copy behind the second. That *echo* counts
-//! only if the first copy is damaged.
+//! only if the first copy is damaged or has gone back.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{cmp, io};
 
 use zk_jute::Zxid;
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::files;
 use crate::names::{Layout, PROMISES, PROMISES_COPY};
 use crate::promises::{LEN, PromiseWriter, Promises, Stage};
 use crate::store::Store;
+use crate::{files, mutants};
 
 pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
     [layout.log_dir.join(PROMISES), layout.snap_dir.join(PROMISES_COPY)]
@@ -29,8 +29,10 @@ pub(crate) struct Found {
     pub(crate) path: PathBuf,
     /// It is the first copy, which follows each fsync of the log.
     pub(crate) is_first: bool,
-    /// A tool has copied it here, perhaps at another moment than the logs.
+    /// A tool has copied it here, or it is from a later moment than the volume of the logs.
     pub(crate) is_copied: bool,
+    /// The other copy, if it is damaged or missing.
+    pub(crate) lost: Option<PathBuf>,
 }
 
 fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
@@ -45,22 +47,28 @@ fn read_echo<D: Disk>(disk: &D, second: &Found) -> Option<Promises> {
 
 /// A copy that cannot be read counts as absent.
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
-    let [first, second] = paths(layout);
-    let copies = [(first, true), (second, false)].map(|(path, is_first)| {
-        let (promises, file) = read_copy(disk, &path)?;
-        let is_copied = disk.identity(&path).is_some_and(|identity| identity != file);
-        Some(Found { promises, path, is_first, is_copied })
+    let [first_path, second_path] = paths(layout);
+    let [first, second] = [(&first_path, true), (&second_path, false)].map(|(path, is_first)| {
+        let (promises, file) = read_copy(disk, path)?;
+        let is_copied = disk.identity(path).is_some_and(|identity| identity != file);
+        Some(Found { promises, path: path.clone(), is_first, is_copied, lost: None })
     });
-    match copies {
-        [None, Some(second)] => {
-            let echo = read_echo(disk, &second);
-            Some(Found { promises: echo.unwrap_or(second.promises), ..second })
+    let Some(second) = second else { return first.map(|first| Found { lost: Some(second_path), ..first }) };
+    let second = match read_echo(disk, &second) {
+        Some(echo) if first.is_none() || !mutants::is_active("first_record_goes_back") => {
+            Found { promises: echo, ..second }
         }
-        copies => copies
-            .into_iter()
-            .flatten()
-            .max_by_key(|found| (found.promises.generation, found.promises.durable, found.is_first)),
-    }
+        _ => second,
+    };
+    let Some(first) = first else { return Some(Found { lost: Some(first_path), ..second }) };
+    Some(match first.promises.generation.cmp(&second.promises.generation) {
+        cmp::Ordering::Less => second,
+        // Snapshots of two volumes look like that too, if they are from different moments.
+        cmp::Ordering::Equal if first.promises.durable < second.promises.durable => {
+            Found { promises: second.promises, is_copied: true, ..first }
+        }
+        _ => first,
+    })
 }
 
 /// Makes the zxid in the record durable. Call it about once a second while the log grows, from any thread: a power cut

@@ -180,6 +180,7 @@ impl<D: Disk> Store<D> {
         let from = history.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid);
         if let Some(binding) = &binding {
             binding.check(&self.layout, (from, last_logged), &history.walked.epoch_ends)?;
+            history.walked.torn.iter().try_for_each(|torn| binding.check_torn_end(torn))?;
         } else if let Some(found) = found.filter(|found| found.durable > last_logged) {
             repairs.push(Repair::PromisesDropped { promised: found.durable, last: last_logged });
         }
@@ -195,7 +196,11 @@ impl<D: Disk> Store<D> {
         self.reject_snapshots(history.skipped, &mut repairs);
         self.adopt_epochs(&epochs);
         let no_history = self.check_initialize(resync.is_some())?;
+        let lost = binding.as_ref().and_then(|binding| binding.lost.clone());
         let owed = self.renew_promises(binding, &history.walked, no_history)?;
+        // A full disk has no room for a missing copy.
+        let renewed = lost.filter(|file| files::exists(&self.disk, file).is_ok_and(|exists| exists));
+        repairs.extend(renewed.map(|file| Repair::PromisesRenewed { file }));
         self.repair_epochs(epochs, &mut repairs)?;
         let fence = self.read_fence()?;
         self.read_notes();

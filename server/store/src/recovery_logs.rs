@@ -38,6 +38,7 @@ impl<D: Disk> Store<D> {
         for empty in walked.empty.iter().rev() {
             let (file, is_covered) = (empty.file.clone(), covered(&empty.file, snapshot).is_some());
             if is_covered && !empty.headless {
+                self.open_log(&file)?.sync().map_err(StoreError::sync(&file))?;
                 continue;
             }
             if is_covered && self.leave_header(&file)? {

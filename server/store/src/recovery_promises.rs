@@ -7,6 +7,8 @@
 //! A copy of a running server's directory can have a record from a later moment than its logs. Only other voters can tell that
 //! from a lost end of the log.
 
+use std::path::PathBuf;
+
 use zk_jute::damage::{Claim, Damage};
 use zk_jute::{Epoch, Zxid};
 
@@ -14,7 +16,7 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::{NOT_ON_A_MEMBER, StoreError};
 use crate::files::{self, Marker};
-use crate::log_chain::Walked;
+use crate::log_chain::{TornTail, Walked};
 use crate::log_reader::LogReader;
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, Named, RESYNC};
 use crate::promise_files::{self, Found};
@@ -38,13 +40,17 @@ pub(crate) struct Binding {
     is_first: bool,
     /// A tool has copied the files of a server that had not stopped in good order.
     is_live_copy: bool,
+    /// The copy of the record that is damaged or missing.
+    pub(crate) lost: Option<PathBuf>,
+    /// The first copy is lost, and no power cut explains that. The record then lacks up to a second of acknowledgements.
+    lacks_last_second: bool,
 }
 
 impl Binding {
     /// `last` is the end of the history. Returns `None` if the record does not hold any more.
     pub(crate) fn of<D: Disk>(disk: &D, cfg: &StoreConfig, last: Zxid) -> Result<Option<Self>, StoreError> {
         let layout = &Layout::new(cfg);
-        let Some(Found { mut promises, path, is_first, is_copied }) = promise_files::read(disk, layout)
+        let Some(Found { mut promises, path, is_first, is_copied, lost }) = promise_files::read(disk, layout)
         else {
             return Ok(None);
         };
@@ -89,6 +95,14 @@ impl Binding {
         };
         Ok(Some(Self {
             is_live_copy: is_copied && promises.stage == Stage::Running,
+            lacks_last_second: !is_first
+                && lost.is_some()
+                && !is_copied
+                && cfg.asks_voters
+                && !mutants::is_active("echo_counts_as_exact")
+                && promises.stage == Stage::Running
+                && disk.boot() == Some(promises.boot),
+            lost,
             promises,
             epoch_files,
             waived: unmarked || new_volume || is_aside,
@@ -142,6 +156,20 @@ impl Binding {
             second.display()
         );
         Err(StoreError::refused(&layout.log_dir, what))
+    }
+
+    /// Refuses a `torn` end of the log that the record cannot tell from damage.
+    pub(crate) fn check_torn_end(&self, torn: &TornTail) -> Result<(), StoreError> {
+        let Some(lost) = self.lost.as_ref().filter(|_| self.lacks_last_second && !self.waived) else {
+            return Ok(());
+        };
+        let what = format!(
+            "{}, and {} is damaged or missing too, so this member may have acknowledged what the log has lost. Start all other \
+             voters: the member asks them",
+            torn.what,
+            lost.display()
+        );
+        Err(StoreError::corrupt(&torn.file, torn.offset, what))
     }
 
     /// The record after a recovery that has found the history up to `last`.

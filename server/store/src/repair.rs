@@ -33,6 +33,8 @@ pub enum Repair {
     BackupRestored { stopped: Zxid, last: Zxid },
     /// The record of promises does not fit the files, and is a copy or older than all of them.
     PromisesDropped { promised: Zxid, last: Zxid },
+    /// One copy of the record of promises was damaged or missing.
+    PromisesRenewed { file: PathBuf },
     /// A marker file without a zxid in it was ignored.
     MarkerIgnored { file: PathBuf, content: String },
 }
@@ -86,6 +88,9 @@ impl fmt::Display for Repair {
                 f,
                 "the files were copied or replaced after this member had logged {promised}: the history now ends at {last}"
             ),
+            Self::PromisesRenewed { file } => {
+                write!(f, "wrote {} again from its other copy: it was damaged or missing", file.display())
+            }
             Self::MarkerIgnored { file, content } => {
                 write!(f, "ignored {}: {content:?} is not a zxid", file.display())
             }

@@ -28,6 +28,8 @@ pub enum ElectionAction {
     Broadcast,
     /// Send the current proposal to one member that is behind.
     Answer(ServerId),
+    /// Send this member's own vote to a damaged one, which asks whether a candidate has what it owes.
+    AnswerDamaged(ServerId, Vote),
     /// The election is over.
     Decided(Outcome),
 }
@@ -364,6 +366,10 @@ impl Election {
         quorum: &QuorumVerifier,
         now: Instant,
     ) -> Vec<ElectionAction> {
+        let is_damaged = (vote.zxid, vote.round) == (Zxid::NONE, Round::NONE) && vote.peer_epoch > 0;
+        if is_damaged && self.own.leader == self.my_id && !mutant!("damaged_member_hears_only_the_proposal") {
+            return vec![ElectionAction::AnswerDamaged(from, self.own)];
+        }
         // A member without history takes no part in choosing a leader, and votes for one without history do not count:
         // two wiped members must never elect one of themselves (invariant 9).
         if self.own.zxid == Zxid::NONE || vote.zxid == Zxid::NONE || self.candidacy == Candidacy::NonVoter {

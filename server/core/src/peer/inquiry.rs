@@ -4,6 +4,9 @@
 //! with its own vote, and does not count the question as a vote, because of its old round and its zxid -1. Members that
 //! run this server do not answer during a reconfiguration, because it is not known then which members are needed.
 //!
+//! A damaged member names the epoch that it owes in its question. A candidate answers that with its own vote, and not with the
+//! one that it has adopted.
+//!
 //! The first message of a new connection between members may be an old one that was sent before. So the first message
 //! of a voter does not count.
 //!
@@ -137,15 +140,17 @@ impl Inquiry {
         })
     }
 
-    /// True if another member has all that this one has `promised`: a leader that serves, or a candidate.
+    /// True if another member has all that this one has `promised`: a leader that serves, or a candidate. Only the candidate
+    /// itself knows whether its data is in doubt.
     pub(super) fn finds_history(&self, (epoch, zxid): Promised, quorum: &QuorumVerifier) -> bool {
         let epoch = i64::from(epoch.get());
         let mut heard =
-            self.answers.values().filter(|answer| answer.count >= HEARD_AT && answer.leader != self.my_id);
-        heard.any(|answer| match answer.state {
+            self.answers.iter().filter(|(_, answer)| answer.count >= HEARD_AT && answer.leader != self.my_id);
+        heard.any(|(sid, answer)| match answer.state {
             PeerState::Leading | PeerState::Following => answer.reliable && answer.epoch >= epoch,
             PeerState::Looking => {
                 quorum.is_voter(answer.leader)
+                    && (answer.leader == *sid || mutant!("candidate_in_doubt_covers"))
                     && answer.reliable
                     && covers((answer.epoch, answer.zxid), (epoch, zxid))
             }

@@ -5,7 +5,8 @@ use zk_jute::{ServerId, Zxid};
 
 use super::inquiry::{UNRELIABLE, is_question};
 use super::pending_act::PendingAct;
-use super::{CtxParts, Peer, RoleState};
+use super::{CtxParts, Peer, RoleState, Unusable};
+use crate::doubt::Doubt;
 use crate::effect::{Effect, Observation};
 use crate::election::{ElectionAction, Round, Vote};
 use crate::mutants::mutant;
@@ -97,11 +98,7 @@ impl Peer {
             // This member took its vote from such an answer.
             vote.zxid = self.base.journal.applied();
         }
-        let mut answer = self.notification(vote, state);
-        if unreliable {
-            answer.config = answer.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
-        }
-        answer
+        warn_if(unreliable, self.notification(vote, state))
     }
 
     /// Keeps the newest vote of a voter that looks for a leader. Votes of members with a leader may be wrong by the
@@ -143,6 +140,7 @@ impl Peer {
                         self.send_vote(parts, to, election.vote_for(to), PeerState::Looking);
                     }
                 }
+                ElectionAction::AnswerDamaged(to, own) => self.send_vote(parts, to, own, PeerState::Looking),
                 ElectionAction::Decided(outcome) => self.decided(parts, outcome),
             }
         }
@@ -170,13 +168,17 @@ impl Peer {
     pub(super) fn ask(&self, parts: &mut CtxParts<'_>, to: ServerId) {
         let leader = self.base.my_id();
         let state = PeerState::Looking;
-        let question =
-            Vote { leader, zxid: Zxid::NONE, peer_epoch: 0, round: Round::NONE, state, version: 2 };
+        let owed = self.unusable().and_then(Unusable::promised);
+        let peer_epoch = owed.map_or(0, |(epoch, _)| i64::from(epoch.get()));
+        let question = Vote { leader, zxid: Zxid::NONE, peer_epoch, round: Round::NONE, state, version: 2 };
         self.send_vote(parts, to, question, state);
     }
 
     fn send_vote(&self, parts: &mut CtxParts<'_>, to: ServerId, vote: Vote, state: PeerState) {
-        parts.out.emit(Effect::SendVote { to, notification: self.notification(vote, state) });
+        // A member that set its files aside for this candidate could lose the only right copy.
+        let in_doubt = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_))) && !self.base.is_trusted();
+        let warns = in_doubt && vote.leader == self.base.my_id() && !mutant!("candidate_in_doubt_covers");
+        parts.out.emit(Effect::SendVote { to, notification: warn_if(warns, self.notification(vote, state)) });
     }
 
     fn notification(&self, vote: Vote, state: PeerState) -> Notification {
@@ -190,4 +192,11 @@ impl Peer {
             config: Some(self.members_for_vote(vote.leader)),
         }
     }
+}
+
+fn warn_if(is_unreliable: bool, mut notification: Notification) -> Notification {
+    if is_unreliable {
+        notification.config = notification.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
+    }
+    notification
 }

@@ -215,7 +215,7 @@ impl Player {
     /// `remember N PATH`: keeps the durable bytes of the newest file whose path contains PATH.
     pub(super) fn remember_file(&mut self, id: i64, path: &str) -> Step {
         let node = self.world.node_mut(id);
-        let found = node.disk.paths().into_iter().rfind(|name| name.contains(path));
+        let found = find_file(node.disk.paths(), path);
         let bytes = found.and_then(|name| node.disk.durable_bytes(&name)).ok_or("there is no such file")?;
         node.damage.earlier.insert(path.to_owned(), bytes);
         Ok(())
@@ -229,8 +229,7 @@ impl Player {
 
     fn change_file(&mut self, id: i64, path: &str, change: impl FnOnce(&mut Vec<u8>) -> Option<()>) -> Step {
         let node = self.world.node_mut(id);
-        let path =
-            node.disk.paths().into_iter().rfind(|name| name.contains(path)).ok_or("there is no such file")?;
+        let path = find_file(node.disk.paths(), path).ok_or("there is no such file")?;
         let mut bytes = node.disk.durable_bytes(&path).unwrap_or_default();
         change(&mut bytes).ok_or("there is no such byte")?;
         node.disk.overwrite(&path, &bytes);
@@ -258,4 +257,9 @@ impl Player {
         self.world.node(id).disk.plan(fault);
         Ok(())
     }
+}
+
+/// The file whose path ends with `part`, or else the newest whose path contains it.
+fn find_file(paths: Vec<String>, part: &str) -> Option<String> {
+    paths.into_iter().filter(|path| path.contains(part)).max_by_key(|path| path.ends_with(part))
 }

@@ -32,6 +32,7 @@ use super::sessions::create;
 use super::start::number;
 use crate::clock::MS;
 use crate::node::server_line;
+use crate::storage::DATA_DIR;
 use crate::world::reconfig;
 use crate::wrong_tree::{with_other_acl, without_node};
 
@@ -140,8 +141,9 @@ impl Player {
                 Ok(())
             }
             ("write-back", []) => {
-                self.world.node(id).disk.write_back();
-                Ok(())
+                let disk = &self.world.node(id).disk;
+                let synced = zk_store::sync_promises(disk, &zk_store::StoreConfig::new(DATA_DIR));
+                synced.map(|()| disk.write_back()).map_err(|error| error.to_string())
             }
             ("remember", [path]) => self.remember_file(id, path),
             ("stale", [path]) => self.make_stale(id, path),

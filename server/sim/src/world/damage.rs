@@ -144,7 +144,7 @@ impl World {
     }
 
     /// The damage comes more than a second after the last write, so the record of promises is durable. Now and then the files of a
-    /// stopped member are copied meanwhile. A copy need not keep a write that was never committed, so only members without one move.
+    /// stopped member are copied meanwhile.
     /// Returns false if another fault has kept the record from the disk.
     fn let_a_second_pass(&mut self, id: i64) -> bool {
         let synced = zk_store::sync_promises(&self.node(id).disk, &zk_store::StoreConfig::new(DATA_DIR));
@@ -153,15 +153,19 @@ impl World {
         }
         let disk = &self.node(id).disk;
         disk.write_back();
-        let committed = self.oracles.committed.last();
-        let is_committed =
-            |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
-        let may_move = !self.node(id).is_up() && self.oracles.ledgers.get(&id).is_some_and(is_committed);
-        if may_move && (self.now() / MS + id.unsigned_abs()).is_multiple_of(2) {
+        if self.may_move(id) && (self.now() / MS + id.unsigned_abs()).is_multiple_of(2) {
             disk.copy_files();
             self.note(&format!("the files of {id} are copied"));
         }
         true
+    }
+
+    /// A copy need not keep a write that was never committed, so only the files of a stopped member without one move.
+    fn may_move(&self, id: i64) -> bool {
+        let committed = self.oracles.committed.last();
+        let is_committed =
+            |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
+        !self.node(id).is_up() && self.oracles.ledgers.get(&id).is_some_and(is_committed)
     }
 
     /// True if the member runs with files that it has read, and that no damage has struck yet.
@@ -283,6 +287,16 @@ impl World {
             _ => disk.overwrite(path, &bytes),
         }
         self.note(&format!("damage {harm:?} {id} {path} at {at}"));
+        // A volume of logs that goes back takes the first copy of the record with it.
+        let record = format!("{DATA_DIR}/version-2/promises");
+        if harm == Harm::StaleCopy
+            && path.contains("/log.")
+            && self.may_move(id)
+            && let Some(earlier) = self.node(id).damage.earlier.get(&record)
+        {
+            disk.overwrite(&record, earlier);
+            self.note(&format!("damage {harm:?} {id} {record}"));
+        }
         let damage = &mut self.node_mut(id).damage;
         (damage.struck, damage.is_open) = (true, true);
         damage.file = Some((path.to_owned(), disk.durable_bytes(path)));

@@ -1,16 +1,19 @@
 //! The record of promises tells damage from a torn write, and says what a damaged member owes.
 
 use std::fs;
+use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
 use crate::common::*;
+use zk_jute::damage::Claim;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{FileDisk, MemDisk, Store, StoreConfig, sync_promises};
+use zk_store::{Disk, DiskFile, FileDisk, MemDisk, Repair, Store, StoreConfig, sync_promises};
 
 const LAST_LOG: &str = "log.100000004";
 type Harm = fn(&MemDisk);
+type File = (&'static str, Vec<u8>);
 
 fn damage_of(disk: &MemDisk) -> Option<Option<(Epoch, Zxid)>> {
     let mut store = Store::open(disk.clone(), config());
@@ -273,7 +276,65 @@ fn a_member_that_owes_an_earlier_epoch_does_not_start_with_its_files() {
     store = Store::open(disk.clone(), config());
     store.recover(Image::default).expect_err("it is damaged");
     store.begin_resync(0, "", owed).expect("mark");
-    zk_store::Disk::remove(&disk, "/data/resync".as_ref()).expect("remove the mark");
+    disk.remove("/data/resync".as_ref()).expect("remove the mark");
     write(&disk, LAST_LOG, &intact);
     assert_eq!(damage_of(&disk), Some(owed));
+}
+
+/// A member of an ensemble that has logged up to 1/8 a second ago, and its logs and first record when it had 1/7.
+fn member_at_8() -> (MemDisk, Store<MemDisk>, [File; 2]) {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    log(&mut store, 1, 7..=7);
+    let earlier = ["log.100000007", "promises"].map(|name| (name, read(&disk, name)));
+    log(&mut store, 1, 8..=8);
+    sync_promises(&disk, &config()).expect("sync");
+    (disk, store, earlier)
+}
+
+/// Fault: only the volume of the logs went back, and the member voted without acknowledged writes.
+#[test]
+fn the_second_copy_shows_logs_that_have_gone_back_with_the_first() {
+    let (disk, _, earlier) = member_at_8();
+    earlier.iter().for_each(|(name, bytes)| write(&disk, name, bytes));
+    let mut member = Store::open(disk.clone(), StoreConfig { asks_voters: true, ..config() });
+    member.recover(Image::default).expect_err("it is damaged");
+    assert_eq!(member.damage().map(|damage| damage.claim), Some(Claim::AtLeast((Epoch::ZERO, zxid(1, 7)))));
+    let (_, alone) = recovered(&disk);
+    assert!(alone.repairs.contains(&Repair::PromisesDropped { promised: zxid(1, 8), last: zxid(1, 7) }));
+}
+
+#[test]
+fn a_power_cut_may_tear_the_log_and_the_first_copy_together() {
+    let (disk, mut store, _) = member_at_8();
+    log(&mut store, 1, 9..=9);
+    disk.power_cut(Survival::Nothing);
+    flip(&disk, "promises", 30);
+    flip(&disk, "log.100000007", log_len(&disk, "log.100000007") - 3);
+    let (_, found) = recovered_with(&disk, StoreConfig { asks_voters: true, ..config() });
+    assert_eq!(found.last_logged, zxid(1, 8));
+}
+
+/// Fault: a start kept such a log as it read it, and a power cut could bring its records back.
+#[test]
+fn a_start_makes_an_emptied_log_behind_the_snapshot_durable() {
+    let disk = two_logs();
+    snapshot(&mut recovered(&disk).0, zxid(1, 6));
+    let log = Path::new("/data/version-2").join(LAST_LOG);
+    disk.open(&log, true).and_then(|mut file| file.set_len(16)).expect("cut");
+    recovered(&disk);
+    disk.power_cut(Survival::Nothing);
+    assert_eq!(read(&disk, LAST_LOG).len(), 16);
+}
+
+#[test]
+fn a_start_and_a_check_report_a_damaged_copy_of_the_record() {
+    for name in ["promises", "promises-copy"] {
+        let (disk, ..) = member_at_8();
+        flip(&disk, name, 30);
+        let file = Path::new("/data/version-2").join(name);
+        let report = zk_store::check::check_dir(&disk, &config()).expect("readable");
+        assert!(report.is_usable() && format!("{report:?}").contains("record of promises is damaged"));
+        assert!(recovered(&disk).1.repairs.contains(&Repair::PromisesRenewed { file }));
+    }
 }
