@@ -203,6 +203,10 @@ pub const ALL: &[(&str, &str)] = &[
         "echo_counts_as_exact",
         "a killed member without the first copy of its record cuts damage off as a torn write",
     ),
+    (
+        "silent_until_up_to_date",
+        "a follower acknowledges no open proposal until UPTODATE has come behind all of them",
+    ),
     ("long_work_in_one_step", "the core prepares and applies a long transaction itself"),
     ("long_request_outlives_its_link", "a leader proposes a long request after its learner has repeated it"),
     ("slow_quorum_is_dropped", "a leader drops all followers when its links need longer than syncLimit"),

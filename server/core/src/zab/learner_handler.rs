@@ -390,9 +390,11 @@ impl LearnerHandler {
     pub(crate) fn excuse_delays(&mut self, committed: Zxid, now: Instant) {
         let logged = self.beside.as_ref().map_or(Zxid::ZERO, |beside| beside.logged);
         let watched = [&mut self.unacked, &mut self.next_unacked].into_iter().flatten();
-        for watched in watched.filter(|watched| {
-            self.answers.has_leases() && (watched.zxid > committed || watched.zxid <= logged)
-        }) {
+        // A member that knows pieces has leases, also before its first PING.
+        let has_leases = self.answers.has_leases() || self.knows_pieces;
+        for watched in
+            watched.filter(|watched| has_leases && (watched.zxid > committed || watched.zxid <= logged))
+        {
             watched.owed = now;
         }
     }

@@ -125,6 +125,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("candidate_in_doubt_covers", "damaged_member_keeps_its_files_beside_a_doubt", "leaders []"),
     ("first_record_goes_back", "logs_go_back_with_their_record", "Durability"),
     ("echo_counts_as_exact", "log_and_record_are_damaged_together", "Durability"),
+    ("silent_until_up_to_date", "open_proposals_on_a_narrow_link", "silent for too long"),
     ("long_work_in_one_step", "long_write_runs_beside_the_core", "r's request is failed"),
     ("long_request_outlives_its_link", "long_request_ends_with_its_link", "OnceOnly"),
     ("slow_quorum_is_dropped", "slow_quorum_keeps_its_leader", "3 link fault"),

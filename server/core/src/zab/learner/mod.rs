@@ -120,7 +120,7 @@ pub(crate) struct Learner {
     pub stands_aside: bool,
     /// End of what is known to be committed while synchronizing; becomes `journal.committed()` with UPTODATE.
     sync_committed: Zxid,
-    /// End of the history that NEWLEADER's ACK covers; later proposals are acknowledged one by one.
+    /// End of what was acknowledged before UPTODATE. NEWLEADER's ACK covers the history, and each later proposal gets its own.
     acked_history: Zxid,
     sessions: LearnerSessions,
     /// How many REVALIDATEs of each session are unanswered. Only the last answer is for the connection that waits.
@@ -375,6 +375,12 @@ impl Learner {
                 }
                 self.apply(ctx);
             }
+            // On a narrow link, UPTODATE can be more than syncLimit behind the open proposals.
+            IoKind::Append(_)
+                if self.stage == Stage::AwaitingUpToDate && !mutant!("silent_until_up_to_date") =>
+            {
+                self.acknowledge_durable(ctx);
+            }
             IoKind::Members(_) => return self.configured(ctx),
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
@@ -409,6 +415,17 @@ impl Learner {
         }
     }
 
+    /// A Java leader needs an ACK for each proposal that came during the synchronization.
+    fn acknowledge_durable(&mut self, ctx: &mut Ctx<'_>) {
+        let durable = ctx.base.journal.durable();
+        let owed: Vec<Zxid> =
+            ctx.base.journal.history(self.acked_history, durable).map(|txn| txn.zxid()).collect();
+        for zxid in owed {
+            self.acknowledge(ctx, zxid);
+            self.acked_history = zxid;
+        }
+    }
+
     /// UPTODATE: the history is committed by a quorum, and so are the members that NEWLEADER named.
     fn up_to_date(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         if self.agreed.take().is_some_and(|agreed| ctx.commit_members(agreed)) {
@@ -437,14 +454,7 @@ impl Learner {
         if mutant!("observer_master_skips") {
             self.skip_until = ctx.base.journal.appended();
         }
-        // Proposals that came during the synchronization are durable or being written. Each is acknowledged like any
-        // other.
-        let durable = ctx.base.journal.durable();
-        let owed: Vec<Zxid> =
-            ctx.base.journal.history(self.acked_history, durable).map(|txn| txn.header.zxid).collect();
-        for zxid in owed {
-            self.acknowledge(ctx, zxid);
-        }
+        self.acknowledge_durable(ctx);
         self.joins_at = Some(ctx.base.clients.settle(self.epoch, self.proposed));
         self.apply(ctx);
         Ok(())
