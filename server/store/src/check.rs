@@ -181,11 +181,7 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
         Some(binding) => compare_epochs(binding, &layout, &mut report),
         None => check_epochs(disk, &layout, last, &mut report)?,
     }
-    if let Some(lost) = binding.as_ref().and_then(|binding| binding.lost.as_ref()) {
-        let what =
-            "this copy of the record of promises is damaged or missing; a start writes it from the other one";
-        report.add(Severity::Warning, lost, None, what.to_owned());
-    }
+    check_record(binding.as_ref(), (promised, last.unwrap_or_default()), &layout, &mut report);
     let stop_explains_end = check_markers(disk, &layout, last, &mut report)?;
     match log_volume::check(disk, &layout) {
         Err(StoreError::Refused { .. }) if stop_explains_end => {}
@@ -368,6 +364,26 @@ fn check_log<D: Disk>(
         records,
     });
     Ok(())
+}
+
+/// A check does not know the other voters, so it cannot say how such a start ends.
+fn check_record(
+    binding: Option<&Binding>,
+    (promised, last): (Zxid, Zxid),
+    layout: &Layout,
+    report: &mut CheckReport,
+) {
+    if let Some(lost) = binding.and_then(|binding| binding.lost.as_ref()) {
+        let what = "this copy of the record of promises is damaged or missing; a start writes it from the other one. If a log \
+                    has a torn end too, a member may first ask the other voters";
+        report.add(Severity::Warning, lost, None, what.to_owned());
+    } else if binding.is_none() && last < promised {
+        let what = format!(
+            "the history ends at {last}, and the record of promises has {promised}, so the files were copied or replaced, \
+             or the logs have gone back. A member may first ask the other voters whether they have more"
+        );
+        report.add(Severity::Warning, &layout.log_dir, None, what);
+    }
 }
 
 fn compare_epochs(binding: &Binding, layout: &Layout, report: &mut CheckReport) {

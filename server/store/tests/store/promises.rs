@@ -300,6 +300,8 @@ fn the_second_copy_shows_logs_that_have_gone_back_with_the_first() {
     let mut member = Store::open(disk.clone(), StoreConfig { asks_voters: true, ..config() });
     member.recover(Image::default).expect_err("it is damaged");
     assert_eq!(member.damage().map(|damage| damage.claim), Some(Claim::AtLeast((Epoch::ZERO, zxid(1, 7)))));
+    let report = zk_store::check::check_dir(&disk, &config()).expect("readable");
+    assert!(format!("{report:?}").contains("the record of promises has 0x100000008"));
     let (_, alone) = recovered(&disk);
     assert!(alone.repairs.contains(&Repair::PromisesDropped { promised: zxid(1, 8), last: zxid(1, 7) }));
 }
