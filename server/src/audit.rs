@@ -78,7 +78,7 @@ pub(crate) fn user_of(ids: &[Id]) -> String {
     ids.iter().map(user_name).collect::<Vec<_>>().join(",")
 }
 
-/// Writes the lines of a report. The caller waits for the log, so no line is dropped and none piles up.
+/// Writes the lines of a report, and waits for the log.
 pub(crate) fn write(audited: &Audited) {
     match audited {
         Audited::Ephemerals { session, paths } => {

@@ -9,6 +9,7 @@
 //! Other threads and tasks reach the driver through [`crate::handle`], and it reaches client connections through
 //! [`crate::mailbox`]. Only `server` imports this folder.
 
+pub mod audit_queue;
 mod keep_alive;
 mod laggards;
 mod resident;
@@ -43,8 +44,8 @@ const BATCH_MS: u64 = 5;
 /// Longest sleep, so that a clock that was set back cannot stall timers.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// Longest sleep while requests wait for a follower. Its writer does not report progress.
-const SLEEP_FOR_LAGGARDS: Duration = Duration::from_millis(2);
+/// Longest sleep while requests wait for a follower or for the audit log. Their writers do not report progress.
+const SLEEP_WHILE_HELD: Duration = Duration::from_millis(2);
 
 /// A round that ends this much later than planned counts as a time in which the process did not run.
 const LATE: Duration = Duration::from_millis(500);
@@ -120,6 +121,7 @@ impl Driver {
                 // clients would find out only by a timeout.
                 self.sink.emit(Effect::CloseAllClients);
                 self.sink.flush();
+                self.sink.audit.finish();
                 return reason;
             }
         }
@@ -127,7 +129,7 @@ impl Driver {
 
     fn time_to_deadline(&self) -> Duration {
         let deadline = self.peer.next_deadline();
-        let most = if self.sink.has_laggards() { SLEEP_FOR_LAGGARDS } else { SLEEP_MAX };
+        let most = if self.sink.holds_requests() { SLEEP_WHILE_HELD } else { SLEEP_MAX };
         deadline.map_or(most, |deadline| deadline.until(self.clock.mono())).min(most)
     }
 
@@ -150,7 +152,7 @@ impl Driver {
     /// The next message that the peer takes in now.
     fn next(&mut self) -> Option<Message> {
         let mut accepted = self.peer.accepted_inputs();
-        accepted.requests &= !self.sink.has_laggards();
+        accepted.requests &= !self.sink.holds_requests();
         self.lanes.pop(accepted)
     }
 

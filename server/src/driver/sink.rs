@@ -17,10 +17,10 @@ use zk_core::watch::EventKind;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
 
+use super::audit_queue::AuditQueue;
 use super::keep_alive::KeepAlive;
 use super::laggards::Laggards;
 use super::worker::Worker;
-use crate::audit;
 use crate::disk::handle::StorageHandle;
 use crate::mailbox::Mailbox;
 use crate::members::Members;
@@ -51,6 +51,9 @@ pub struct DriverSink {
     persist: Vec<(IoId, PersistOp)>,
     /// Reports of this batch. Their lines are written when the tree is not locked.
     audited: Vec<Audited>,
+    pub(super) audit: AuditQueue,
+    /// The audit queue was full at the last flush.
+    is_audit_full: bool,
     wake_clients: Vec<Arc<Mailbox>>,
     /// The watch event that is being delivered, and the number of connections that have it.
     notified: Option<(WatcherEvent, u64)>,
@@ -69,7 +72,7 @@ pub struct DriverSink {
 
 impl DriverSink {
     pub fn new(
-        (storage, worker): (StorageHandle, Worker),
+        (storage, worker, audit): (StorageHandle, Worker, AuditQueue),
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
         (metrics, record): (Arc<Metrics>, Arc<Record>),
@@ -87,6 +90,8 @@ impl DriverSink {
             record,
             persist: Vec::new(),
             audited: Vec::new(),
+            audit,
+            is_audit_full: false,
             wake_clients: Vec::new(),
             notified: None,
             wake_links: Vec::new(),
@@ -149,6 +154,11 @@ impl DriverSink {
         self.halt.is_some()
     }
 
+    /// True while new requests must wait for a follower or for the audit log.
+    pub fn holds_requests(&self) -> bool {
+        self.has_laggards() || self.is_audit_full
+    }
+
     pub fn take_halt(&mut self) -> Option<HaltReason> {
         self.halt.take()
     }
@@ -167,7 +177,10 @@ impl DriverSink {
                 link.flush();
             }
         }
-        self.audited.drain(..).for_each(|audited| audit::write(&audited));
+        if self.is_audit_full || !self.audited.is_empty() {
+            self.audit.write(&mut self.audited);
+            self.is_audit_full = self.audit.is_full();
+        }
         for mailbox in self.wake_clients.drain(..) {
             mailbox.wake();
         }

@@ -51,6 +51,7 @@ use crate::config::{self, Config, Sources};
 use crate::disk::Storage;
 use crate::disk::status::StorageStatus;
 use crate::driver::Driver;
+use crate::driver::audit_queue::AuditQueue;
 use crate::driver::sink::DriverSink;
 use crate::driver::worker::Worker;
 use crate::handle::Handle;
@@ -332,8 +333,8 @@ impl Server {
         let acts =
             Acts::new(driver.clone(), storage_handle.clone(), shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
-        let (threads, timing) = ((storage_handle, Worker::start(driver.clone())?), config.peer.timing);
-        let sink = DriverSink::new(threads, ports, members.clone(), reports, timing.heartbeat_ms);
+        let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
+        let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
         let (peer_config, for_core, for_driver) = (config.peer.clone(), shared.clone(), published.clone());
         thread::Builder::new().name("core".to_owned()).spawn(move || {
