@@ -1,18 +1,25 @@
 """Followers that do not know the memory of their leader."""
 
 import functools
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from zkharness import largest, wire
 from zkharness.clients import client
 from zkharness.servers import JAVA, JVM_OPTIONS, OURS
 
+SYSTEM_ERROR = -1
 
-def test_java_followers_that_forward_more_than_the_leader_can_hold_only_wait(make_ensemble, monkeypatch):
+
+@pytest.mark.parametrize("disk_has_room", (True, False))
+def test_java_followers_that_forward_more_than_the_leader_can_hold_cause_no_election(make_ensemble, monkeypatch, tmp_path, disk_has_room):
     """Fault: the leader stopped reading both links. The acknowledgements behind the requests never came, and an election followed."""
     monkeypatch.setenv("ZKE_JVM_OPTS", f"{JVM_OPTIONS} -Xmx1500m")
     limit_mib, each = 256, 4
-    ensemble = make_ensemble([JAVA, JAVA, OURS], settings={"memory.limitBytes": limit_mib << 20, "tickTime": 2000, "syncLimit": 5})
+    low = 0 if disk_has_room else shutil.disk_usage(tmp_path).free * 2 // 3
+    settings = {"memory.limitBytes": limit_mib << 20, "disk.lowBytes": low, "tickTime": 2000, "syncLimit": 5}
+    ensemble = make_ensemble([JAVA, JAVA, OURS], settings)
     ensemble.start(first=ensemble[3])
     assert ensemble.leader() is ensemble[3]
     connect = functools.partial(wire.Connection, timeout_ms=40_000, reply_timeout_s=120, pings=True)
@@ -27,10 +34,11 @@ def test_java_followers_that_forward_more_than_the_leader_can_hold_only_wait(mak
         return [writer.receive().error for _ in range(each)]
 
     with ThreadPoolExecutor(len(writers)) as pool:
-        assert list(pool.map(write, writers)) == [[0] * each] * len(writers)
+        errors = [error for errors in pool.map(write, writers) for error in errors]
+    assert set(errors) == ({0} if disk_has_room else {0, SYSTEM_ERROR})
     with client(ensemble[3].address) as zk:
         stat = zk.exists("/a")
-    assert stat.version == len(writers) * each * (len(body) // (9 + len(change)))
+    assert stat.version == errors.count(0) * (len(body) // (9 + len(change)))
     assert stat.mzxid >> 32 == stat.czxid >> 32, "an election"
     assert ensemble[3].peak_mib() < limit_mib
     largest.done(bystander, "closeSession")

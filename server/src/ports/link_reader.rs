@@ -6,7 +6,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::AsyncReadExt;
@@ -31,8 +30,6 @@ pub(super) const READ_CHUNK: usize = 64 << 10;
 const PARSED_PACKET: usize = 256;
 /// Packets that a reader parses before the budget of its link counts them.
 const EVENTS_AT_ONCE: usize = 256;
-/// The pause before the reader tries again to place a request for which neither memory nor the spool has room.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The receive side of one link.
 pub(super) struct LinkReader {
@@ -95,7 +92,7 @@ impl LinkReader {
             }
             self.driver.send_all(std::mem::take(&mut ready));
             match event {
-                LinkEvent::Packet(request) if lane == Lane::Requests => self.defer(request, bytes).await,
+                LinkEvent::Packet(request) if lane == Lane::Requests => self.spool.push(request, bytes).await,
                 event => self.report(event, bytes).await,
             }
         }
@@ -106,20 +103,6 @@ impl LinkReader {
     fn try_reserve(&self, lane: Lane, bytes: usize) -> Option<u32> {
         let has_turn = lane != Lane::Requests || self.spool.is_empty();
         has_turn.then(|| self.link.budget(lane).try_reserve(bytes))?
-    }
-
-    /// Returns when `request` is in the spool, or with the driver.
-    async fn defer(&mut self, request: QuorumPacket, bytes: usize) {
-        while !self.spool.push(&request, bytes).await {
-            if let Some(cost) = self.try_reserve(Lane::Requests, bytes) {
-                return self.driver.send(Message::Link {
-                    id: self.id,
-                    event: LinkEvent::Packet(request),
-                    cost,
-                });
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
     }
 
     async fn fill(&mut self) -> io::Result<()> {

@@ -10,6 +10,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use foldhash::quality::FixedState;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -18,6 +19,7 @@ use tracing::warn;
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::intake::Lane;
 use zk_core::space::Volume;
+use zk_core::zab::without_payload;
 use zk_jute::Writer;
 use zk_jute::quorum::QuorumPacket;
 use zk_store::{Disk, FileDisk};
@@ -28,46 +30,53 @@ use crate::net::link::Link;
 
 /// With the default settings, a Java follower has less unanswered: 1,000 requests of 1 MB, shared among the followers.
 const BYTES_MAX: usize = 1 << 30;
-const REQUESTS_MAX: usize = 1 << 16;
+const REQUESTS_MAX: usize = 1 << 14;
+/// A request that counts no more stays in memory.
+const SHORT_BYTES: usize = 512;
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 /// A new file begins after so many bytes, so that the disk gets back the space of requests that are taken.
 const FILE_BYTES: u64 = 8 << 20;
 
+#[derive(Debug)]
+enum Entry {
+    Short(Box<QuorumPacket>),
+    Written(Written),
+}
+
 /// One request in a file. The file ends with the last of these.
 #[derive(Debug)]
-struct Entry {
+struct Written {
     file: Arc<File>,
     at: u64,
     len: usize,
     /// Other bytes would become a valid transaction on all members.
     checksum: u64,
-    /// What it counts in memory.
-    bytes: usize,
 }
 
 /// The side of the link's reader.
 #[derive(Debug)]
 pub(super) struct Spool {
     config: Arc<Config>,
-    entries: Sender<Entry>,
+    /// Each with the bytes that it counts in memory.
+    entries: Sender<(Entry, usize)>,
     /// The bytes of the requests that the driver does not have yet.
     waiting: Arc<AtomicUsize>,
     /// The file of the last request, and its length.
     last: (Weak<File>, u64),
-    /// The last request has found no room, and the log says so.
-    is_refusing: bool,
+    warned: Option<Instant>,
 }
 
 /// The side that feeds the driver.
 #[derive(Debug)]
 pub(super) struct Spooled {
-    entries: Receiver<Entry>,
+    entries: Receiver<(Entry, usize)>,
     waiting: Arc<AtomicUsize>,
 }
 
 pub(super) fn new(config: Arc<Config>) -> (Spool, Spooled) {
     let ((sender, entries), waiting) = (channel(REQUESTS_MAX), Arc::<AtomicUsize>::default());
     let spooled = Spooled { entries, waiting: Arc::clone(&waiting) };
-    (Spool { config, entries: sender, waiting, last: Default::default(), is_refusing: false }, spooled)
+    (Spool { config, entries: sender, waiting, last: Default::default(), warned: None }, spooled)
 }
 
 impl Spool {
@@ -75,38 +84,43 @@ impl Spool {
         self.waiting.load(Ordering::Acquire) == 0
     }
 
-    /// Adds `request`, which counts `bytes` in memory. Returns false if there is no room for it.
-    pub(super) async fn push(&mut self, request: &QuorumPacket, bytes: usize) -> bool {
-        let pushed = self.try_push(request, bytes).await;
-        if let (Err(error), false) = (&pushed, std::mem::replace(&mut self.is_refusing, pushed.is_err())) {
-            warn!(%error, "neither memory nor dataDir has room for the requests of a learner, so its link waits");
-        }
-        pushed.is_ok()
+    /// Adds `request`, which counts `bytes` in memory. If no file has room for a large one, its client gets an error.
+    pub(super) async fn push(&mut self, request: QuorumPacket, bytes: usize) {
+        let entry = if bytes <= SHORT_BYTES {
+            (Entry::Short(Box::new(request)), bytes)
+        } else {
+            match self.write(request.clone()).await {
+                Ok(written) => (Entry::Written(written), bytes),
+                Err(error) => {
+                    if self.warned.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
+                        self.warned = Some(Instant::now());
+                        warn!(%error, "neither memory nor dataDir has room for the writes of a learner, so some are refused");
+                    }
+                    (Entry::Short(Box::new(without_payload(request))), SHORT_BYTES)
+                }
+            }
+        };
+        self.waiting.fetch_add(entry.1, Ordering::AcqRel);
+        // The other side ends only with the link.
+        drop(self.entries.send(entry).await);
     }
 
-    async fn try_push(&mut self, request: &QuorumPacket, bytes: usize) -> io::Result<()> {
-        let place =
-            self.entries.try_reserve().ok().filter(|_| self.waiting.load(Ordering::Acquire) < BYTES_MAX);
-        let place = place.ok_or_else(|| io::Error::other("too many of its requests wait"))?;
+    async fn write(&mut self, request: QuorumPacket) -> io::Result<Written> {
+        if self.waiting.load(Ordering::Acquire) >= BYTES_MAX {
+            return Err(io::Error::other("1 GiB of them wait"));
+        }
         let open = self.last.0.upgrade().zip(Some(self.last.1)).filter(|(_, end)| *end < FILE_BYTES);
-        let (config, request) = (Arc::clone(&self.config), request.clone());
+        let config = Arc::clone(&self.config);
         let write = move || {
             let (file, at) =
                 open.map_or_else(|| create(&config.storage).map(|file| (Arc::new(file), 0)), Ok)?;
             let encoded = Writer::build(|writer| request.encode(writer));
-            file.write_all_at(&encoded, at).map(|()| Entry {
-                file,
-                at,
-                len: encoded.len(),
-                checksum: checksum(&encoded),
-                bytes,
-            })
+            file.write_all_at(&encoded, at)?;
+            io::Result::Ok(Written { file, at, len: encoded.len(), checksum: checksum(&encoded) })
         };
-        let entry = spawn_blocking(write).await??;
-        self.last = (Arc::downgrade(&entry.file), entry.at + entry.len as u64);
-        self.waiting.fetch_add(bytes, Ordering::AcqRel);
-        place.send(entry);
-        Ok(())
+        let written = spawn_blocking(write).await??;
+        self.last = (Arc::downgrade(&written.file), written.at + written.len as u64);
+        Ok(written)
     }
 }
 
@@ -123,10 +137,15 @@ fn create(config: &StorageConfig) -> io::Result<File> {
 impl Spooled {
     /// Hands each request to the driver when the budget of `link` has room for it. Returns only if a file cannot be read.
     pub(super) async fn hand_over(mut self, id: LinkId, link: &Link, driver: &Handle) -> io::Error {
-        while let Some(entry) = self.entries.recv().await {
-            let bytes = entry.bytes;
+        while let Some((entry, bytes)) = self.entries.recv().await {
             let cost = link.budget(Lane::Requests).reserve(bytes).await;
-            match spawn_blocking(move || entry.read()).await.map_err(io::Error::from).flatten() {
+            let request = match entry {
+                Entry::Short(request) => Ok(*request),
+                Entry::Written(written) => {
+                    spawn_blocking(move || written.read()).await.map_err(io::Error::from).flatten()
+                }
+            };
+            match request {
                 Ok(request) => driver.send(Message::Link { id, event: LinkEvent::Packet(request), cost }),
                 Err(error) => return error,
             }
@@ -140,7 +159,7 @@ fn checksum(bytes: &[u8]) -> u64 {
     FixedState::default().hash_one(bytes)
 }
 
-impl Entry {
+impl Written {
     fn read(self) -> io::Result<QuorumPacket> {
         let mut encoded = vec![0; self.len];
         self.file.read_exact_at(&mut encoded, self.at)?;

@@ -507,23 +507,3 @@ async fn an_ack_overtakes_requests_beyond_the_budget_and_they_keep_their_order()
     }
     assert_eq!(std::fs::read_dir(dir.path()).expect("listing").count(), 1, "only zoo.cfg has a name");
 }
-
-#[tokio::test]
-async fn on_a_full_disk_requests_beyond_the_budget_wait_in_the_socket() {
-    let dir = tempfile::tempdir().expect("directory");
-    let settings = "memory.limitBytes=134217728\ndisk.lowBytes=1000000000000000";
-    let (learner, inputs) = learner_at(config_in(dir.path(), settings)).await;
-    let (Message::LinkOpened { link, .. }, mut inputs) = next(inputs).await else { panic!("no link") };
-    flood(learner, 12);
-    let mut costs = Vec::new();
-    for number in 0..11 {
-        if number >= 8 {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            link.budget(Lane::Requests).release(costs[number - 8]);
-        }
-        let ((request, cost), rest) = next_packet(inputs).await;
-        assert_eq!((request.kind, request.zxid), (PacketType::Request, Zxid(number as i64)));
-        inputs = rest;
-        costs.push(cost);
-    }
-}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
-use zk_jute::{Reader, SessionId, Zxid};
+use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
 /// A packet without data.
 pub(crate) const fn bare(kind: PacketType, zxid: Zxid) -> QuorumPacket {
@@ -54,6 +54,22 @@ impl ForwardedRequest {
             auth_info: Some(self.auth.to_vec()),
         }
     }
+}
+
+/// A few bytes that stand for a learner's `request` for which the leader has no room. A write becomes the operation `error`, which
+/// fails with `SystemError` in its turn. The others lose only what the leader does not read.
+pub fn without_payload(request: QuorumPacket) -> QuorumPacket {
+    let is_request = request.kind == PacketType::Request;
+    let Some(forwarded) = ForwardedRequest::decode(&request).ok().filter(|_| is_request) else {
+        let data = request.data.as_ref().map(|data| Bytes::copy_from_slice(&data[..data.len().min(16)]));
+        return QuorumPacket { data, auth_info: None, ..request };
+    };
+    let op = match OpCode::from_i32(forwarded.op) {
+        Some(op @ (OpCode::CreateSession | OpCode::CloseSession | OpCode::Sync)) => op,
+        _ => OpCode::Error,
+    };
+    let body = forwarded.body.slice(..forwarded.body.len().min(4));
+    ForwardedRequest { op: op as i32, body, auth: Arc::default(), ..forwarded }.encode()
 }
 
 /// Current epoch (-1: does not count) and last logged zxid of an ACKEPOCH.

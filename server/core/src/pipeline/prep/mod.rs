@@ -269,6 +269,10 @@ impl Step<'_> {
         let op =
             OpCode::from_i32(self.request.op).filter(|op| self.rules.keeper_extensions || !op.is_keepers());
         let op = op.ok_or(ErrorCode::Unimplemented)?;
+        // See `zab::without_payload`.
+        if op == OpCode::Error {
+            return Err(ErrorCode::SystemError);
+        }
         let mut reader = Reader::new(self.request.body.clone());
         Request::decode(op, &mut reader).map_err(|_| ErrorCode::MarshallingError)
     }
