@@ -13,6 +13,8 @@ from zkharness.servers import server_binary, wait_until
 
 # Longer than an election, the 4 s of a lock's session, and a tick.
 OUTAGE_S = 8
+# Longer than `syncLimit`, for which a member without a leader holds its connections.
+CUT_S = 12
 
 
 def wait_for_successor(zoo, leader):
@@ -58,7 +60,7 @@ def cut_off(zoo, clients, turn):
     # Without the proxy, the holder of the lock is then a client of this member.
     wait_until(lambda: clients.report()["holder"] == member.sid - 1, 30, "its group has the lock")
     with zoo.cut_off(member):
-        time.sleep(OUTAGE_S)
+        time.sleep(CUT_S)
         wait_until(lambda: member.mode() is None, 30, "it serves no more")
         wait_for_successor(zoo, member)
 
@@ -87,7 +89,7 @@ FAULTS = {
     freeze_leader: (3, 3, HELD),
     cut_off: (2, 1, CLOSED | {"expired sessions"}),
     depose: (3, 3, HELD),
-    reset_links: (4, 0, CLOSED),
+    reset_links: (4, 0, set()),
 }
 
 
@@ -115,7 +117,7 @@ def test_guarantees_hold(zoo, start_clients, tmp_path, fault, route):
         assert proxy.moves() or fault is not restart
         if proxy.moves():
             expected -= {"reconnections"}
-    if fault is hand_over or (proxy and fault is restart):
+    if fault in (hand_over, reset_links) or (proxy and fault is restart):
         assert "reconnections" not in report["met"]
     assert set(report["met"]) >= expected | {"linearizable registers", "refused writes"}
 

@@ -17,9 +17,6 @@ impl World {
         if !self.node(id).is_up() {
             return;
         }
-        if act == Act::Unfence {
-            self.oracles.fences.lifted(id);
-        }
         self.node_mut(id).vouched_for = matches!(act, Act::Initialize { beside: Some(_) });
         self.node_mut(id).may_resync |= matches!(act, Act::Resync { .. });
         self.last_act += 1;

@@ -1,6 +1,7 @@
 //! One input into one peer, and everything that follows from it at the same moment.
 
 use bytes::Bytes;
+use zk_core::acts::Act;
 use zk_core::effect::{Effect, PersistOp, Port, Sink};
 use zk_core::facts::Facts;
 use zk_core::input::{Input, LinkEvent, LinkId};
@@ -65,6 +66,10 @@ impl World {
     fn take_in(&mut self, id: i64, input: Input) {
         let now = self.agenda.now();
         let slowness = self.options.slowness;
+        // A request that waits for a busy member can come after the answer to an earlier fence.
+        if matches!(input, Input::Act { act: Act::Unfence, .. }) {
+            self.oracles.fences.lifted(id);
+        }
         let text = if self.trace.keeps_lines() { describe(&input) } else { String::new() };
         let node = self.node_mut(id);
         let local = node.clock.at(now);
