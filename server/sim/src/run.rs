@@ -96,6 +96,17 @@ fn settle(world: &mut World) {
     let began = world.now();
     // A single voter can commit faster than a narrow link carries its writes to an observer.
     let limit = began.max(world.net.drained_at()) + world.options.liveness;
+    // The same holds for a synchronization that begins after the faults. That extends the limit only once.
+    while world.now() < limit && world.oracles.violation().is_none() && converged(world).is_err() {
+        let next = world.now() + LOOK_EVERY;
+        world.run_until(next, |_| false);
+    }
+    let is_carrying = world.now() >= limit && world.net.drained_at() > world.now() + LOOK_EVERY;
+    let limit = if is_carrying && world.options.slowness.is_some() {
+        world.net.drained_at() + world.options.liveness
+    } else {
+        limit
+    };
     if !converge(world, limit) {
         return;
     }

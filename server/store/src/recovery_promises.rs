@@ -21,6 +21,7 @@ use crate::log_reader::LogReader;
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Layout, Named, RESYNC};
 use crate::promise_files::{self, Found};
 use crate::promises::{Promises, Stage};
+use crate::quarantine::Resync;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::recovery_stop::{is_replaced_since, is_restored};
 use crate::store::Store;
@@ -215,7 +216,7 @@ impl<D: Disk> Store<D> {
         &mut self,
         binding: Option<Binding>,
         Walked { last, epoch_ends, .. }: &Walked,
-        no_history: bool,
+        (no_history, resync): (bool, Option<&Resync>),
     ) -> Result<Option<(Epoch, Zxid)>, StoreError> {
         let mut promises = match binding {
             Some(binding) if binding.promises.stage == Stage::Owing && no_history => binding.promises,
@@ -225,6 +226,8 @@ impl<D: Disk> Store<D> {
         // A power cut or another server may have left some out.
         epoch_ends.iter().for_each(|end| promises.add_epoch_end(*end));
         let generation = self.record.promises.as_ref().map_or(0, |earlier| earlier.generation);
+        // A resync may have taken the record away. A first copy from before it must not outrank the new second one.
+        let generation = generation.max(resync.map_or(0, |resync| resync.since_ms));
         let promises = Promises { generation, accepted: self.accepted, current: self.current, ..promises };
         let owed = (promises.stage == Stage::Owing).then(|| promises.claim());
         self.begin_promises(promises)?;

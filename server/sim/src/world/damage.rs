@@ -160,12 +160,15 @@ impl World {
         true
     }
 
-    /// A copy need not keep a write that was never committed, so only the files of a stopped member without one move.
+    /// A copy need not keep a write that was never committed, so only the files of a stopped member without one move. A
+    /// member with a short copy must ask all voters, and a Java server does not answer.
     fn may_move(&self, id: i64) -> bool {
         let committed = self.oracles.committed.last();
         let is_committed =
             |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
-        !self.node(id).is_up() && self.oracles.ledgers.get(&id).is_some_and(is_committed)
+        self.options.java_like.is_none()
+            && !self.node(id).is_up()
+            && self.oracles.ledgers.get(&id).is_some_and(is_committed)
     }
 
     /// True if the member runs with files that it has read, and that no damage has struck yet.

@@ -340,3 +340,19 @@ fn a_start_and_a_check_report_a_damaged_copy_of_the_record() {
         assert!(recovered(&disk).1.repairs.contains(&Repair::PromisesRenewed { file }));
     }
 }
+
+/// Fault: generations began again after a resync, so a first copy from before it hid the loss of the new logs.
+#[test]
+fn a_first_copy_from_before_a_resync_does_not_count() {
+    let disk = two_logs();
+    (0..10).for_each(|_| drop(recovered(&disk)));
+    let earlier = read(&disk, "promises");
+    recovered(&disk).0.begin_resync(1_000, "", None).expect("mark");
+    let (mut store, _) = recovered(&disk);
+    store.install_snapshot(&image("leader", zxid(1, 6)), zxid(1, 6), &[], Epoch::new(1)).expect("install");
+    log(&mut store, 1, 7..=8);
+    sync_promises(&disk, &config()).expect("sync");
+    write(&disk, "promises", &earlier);
+    remove(&disk, "log.100000007");
+    assert!(refused(&disk).to_string().contains("this member has logged 0x100000008"));
+}

@@ -380,6 +380,10 @@ impl Learner {
                 if self.stage == Stage::AwaitingUpToDate && !mutant!("silent_until_up_to_date") =>
             {
                 self.acknowledge_durable(ctx);
+                // An observer has no other sign of life. Each leader ignores this zxid.
+                if self.observer {
+                    self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
+                }
             }
             IoKind::Members(_) => return self.configured(ctx),
             IoKind::AcceptedEpoch(_)
