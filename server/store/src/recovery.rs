@@ -196,11 +196,8 @@ impl<D: Disk> Store<D> {
         self.reject_snapshots(history.skipped, &mut repairs);
         self.adopt_epochs(&epochs);
         let no_history = self.check_initialize(resync.is_some())?;
-        let lost = binding.as_ref().and_then(|binding| binding.lost.clone());
-        let owed = self.renew_promises(binding, &history.walked, (no_history, resync.as_ref()))?;
-        // A full disk has no room for a missing copy.
-        let renewed = lost.filter(|file| files::exists(&self.disk, file).is_ok_and(|exists| exists));
-        repairs.extend(renewed.map(|file| Repair::PromisesRenewed { file }));
+        let owed =
+            self.renew_promises(binding, &history.walked, (no_history, resync.as_ref()), &mut repairs)?;
         self.repair_epochs(epochs, &mut repairs)?;
         let fence = self.read_fence()?;
         self.read_notes();

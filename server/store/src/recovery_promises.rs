@@ -24,6 +24,7 @@ use crate::promises::{Promises, Stage};
 use crate::quarantine::Resync;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::recovery_stop::{is_replaced_since, is_restored};
+use crate::repair::Repair;
 use crate::store::Store;
 use crate::{log_volume, mutants};
 
@@ -217,7 +218,9 @@ impl<D: Disk> Store<D> {
         binding: Option<Binding>,
         Walked { last, epoch_ends, .. }: &Walked,
         (no_history, resync): (bool, Option<&Resync>),
+        repairs: &mut Vec<Repair>,
     ) -> Result<Option<(Epoch, Zxid)>, StoreError> {
+        let lost = binding.as_ref().and_then(|binding| binding.lost.clone());
         let mut promises = match binding {
             Some(binding) if binding.promises.stage == Stage::Owing && no_history => binding.promises,
             Some(binding) => binding.recovered(*last),
@@ -231,6 +234,9 @@ impl<D: Disk> Store<D> {
         let promises = Promises { generation, accepted: self.accepted, current: self.current, ..promises };
         let owed = (promises.stage == Stage::Owing).then(|| promises.claim());
         self.begin_promises(promises)?;
+        // A full disk has no room for a missing copy.
+        let renewed = lost.filter(|file| files::exists(&self.disk, file).is_ok_and(|exists| exists));
+        repairs.extend(renewed.map(|file| Repair::PromisesRenewed { file }));
         Ok(owed)
     }
 

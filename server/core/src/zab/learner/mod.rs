@@ -375,16 +375,7 @@ impl Learner {
                 }
                 self.apply(ctx);
             }
-            // On a narrow link, UPTODATE can be more than syncLimit behind the open proposals.
-            IoKind::Append(_)
-                if self.stage == Stage::AwaitingUpToDate && !mutant!("silent_until_up_to_date") =>
-            {
-                self.acknowledge_durable(ctx);
-                // An observer has no other sign of life. Each leader ignores this zxid.
-                if self.observer {
-                    self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
-                }
-            }
+            IoKind::Append(_) if self.stage == Stage::AwaitingUpToDate => self.acknowledge_early(ctx),
             IoKind::Members(_) => return self.configured(ctx),
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
@@ -416,17 +407,6 @@ impl Learner {
     fn acknowledge(&self, ctx: &mut Ctx<'_>, zxid: Zxid) {
         if !self.observer && zxid > self.acked_history {
             self.send(ctx, bare(PacketType::Ack, zxid));
-        }
-    }
-
-    /// A Java leader needs an ACK for each proposal that came during the synchronization.
-    fn acknowledge_durable(&mut self, ctx: &mut Ctx<'_>) {
-        let durable = ctx.base.journal.durable();
-        let owed: Vec<Zxid> =
-            ctx.base.journal.history(self.acked_history, durable).map(|txn| txn.zxid()).collect();
-        for zxid in owed {
-            self.acknowledge(ctx, zxid);
-            self.acked_history = zxid;
         }
     }
 

@@ -25,6 +25,7 @@ use crate::zab::additions::PROPOSED;
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
+use crate::zab::packets::bare;
 
 /// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
 const OUTLINED_PER_MS: u64 = 200;
@@ -228,6 +229,29 @@ impl Learner {
             self.new_leader_durable(ctx);
         }
         self.persist_epoch(ctx)
+    }
+
+    /// On a narrow link, UPTODATE can be more than syncLimit behind the open proposals.
+    pub(super) fn acknowledge_early(&mut self, ctx: &mut Ctx<'_>) {
+        if mutant!("silent_until_up_to_date") {
+            return;
+        }
+        self.acknowledge_durable(ctx);
+        // An observer has no other sign of life. Each leader ignores this zxid.
+        if self.observer {
+            self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
+        }
+    }
+
+    /// A Java leader needs an ACK for each proposal that came during the synchronization.
+    pub(super) fn acknowledge_durable(&mut self, ctx: &mut Ctx<'_>) {
+        let durable = ctx.base.journal.durable();
+        let owed: Vec<Zxid> =
+            ctx.base.journal.history(self.acked_history, durable).map(|txn| txn.zxid()).collect();
+        for zxid in owed {
+            self.acknowledge(ctx, zxid);
+            self.acked_history = zxid;
+        }
     }
 
     /// Packets of the broadcast phase.
