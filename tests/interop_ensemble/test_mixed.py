@@ -66,16 +66,13 @@ def finish(ensemble, copies=(0, 0, 0)):
 
 
 def lead_with(ensemble, sid):
-    """Starts the ensemble so that the member `sid`, of the highest id, leads.
-
-    On a busy machine the others may agree before its vote has reached them; nothing is written yet, so they try again."""
-    for _ in range(3):
-        ensemble.start(first=ensemble[sid])
-        leader = ensemble.leader()
-        if leader.sid == sid:
-            return leader
-        ensemble.stop()
-    raise AssertionError(f"{leader} leads")
+    """Starts the ensemble so that the member `sid`, of the highest id, leads. Until then, no quorum runs without it."""
+    first = [ensemble[sid], *ensemble.members[: len(ensemble.members) // 2]]
+    for member in first:
+        member.launch()
+    assert ensemble.leader() is ensemble[sid]
+    ensemble.start()
+    return ensemble[sid]
 
 
 MIXES = {
