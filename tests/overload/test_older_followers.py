@@ -42,3 +42,26 @@ def test_java_followers_that_forward_more_than_the_leader_can_hold_cause_no_elec
     assert stat.mzxid >> 32 == stat.czxid >> 32, "an election"
     assert ensemble[3].peak_mib() < limit_mib
     largest.done(bystander, "closeSession")
+
+
+def test_a_java_follower_does_not_fall_behind_through_its_own_writes(make_ensemble, monkeypatch):
+    """Fault: the other two voters committed its writes faster than it logged them. The leader dropped it, and its sessions expired."""
+    monkeypatch.setenv("ZKE_JVM_OPTS", f"{JVM_OPTIONS} -Xmx1500m")
+    ensemble = make_ensemble([JAVA, OURS, OURS], {"tickTime": 500, "syncLimit": 5, "maxSessionTimeout": 40_000})
+    ensemble.start(first=ensemble[3])
+    leader, each = ensemble.leader(), 6
+    writers = [wire.Connection(ensemble[1].port, timeout_ms=40_000, reply_timeout_s=120, pings=True) for _ in range(32)]
+    largest.done(writers[0], "create", wire.create("/a", b""))
+    body = wire.set_data("/a", bytes(1_000_000))
+
+    def write(writer):
+        errors = []
+        for _ in range(2):
+            for _ in range(each):
+                writer.send("setData", body)
+            errors += [writer.receive().error for _ in range(each)]
+        return errors
+
+    with ThreadPoolExecutor(len(writers)) as pool:
+        assert {error for errors in pool.map(write, writers) for error in errors} == {0}
+    assert "link failed" not in leader.log.read_text()

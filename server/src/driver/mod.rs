@@ -222,9 +222,8 @@ impl Driver {
             Message::Link { id, event, cost } => {
                 let lane = Lane::of_link(&event);
                 // The core has closed a link that is not known here. Its packets are dropped.
-                if self.sink.link(id).is_some() {
-                    self.packet(id, event);
-                }
+                let Some(cost) = self.sink.link(id).map(|link| link.taken(&event, cost)) else { return };
+                self.packet(id, event);
                 if let Some(link) = self.sink.link(id) {
                     link.budget(lane).release(cost);
                 }

@@ -2,15 +2,19 @@
 //! `ports::link_writer` sends it in order (invariant 7).
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use zk_core::input::LinkEvent;
 use zk_core::intake::Lane;
 use zk_core::tree::DataTree;
 use zk_core::zab::repeated_ping;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
+
+use super::pacing::{Pacing, WINDOW};
 
 /// What one packet costs apart from its data: the slot in the queue and the header on the wire.
 const PACKET_OVERHEAD: usize = 96;
@@ -33,6 +37,8 @@ pub struct Link {
     /// Requests have a budget of their own, so that they cannot hold back acknowledgements.
     requests: Budget,
     others: Budget,
+    /// For a Java learner, this budget replaces that of the requests.
+    paced: OnceLock<(Budget, Mutex<Pacing>)>,
 }
 
 /// The bytes that may be received before the driver must handle some.
@@ -106,12 +112,41 @@ impl Link {
             closed: Notify::new(),
             requests: Budget::new(requests),
             others: Budget::new(others),
+            paced: OnceLock::new(),
         })
     }
 
     /// The budget of the received events that wait in `lane`.
     pub fn budget(&self, lane: Lane) -> &Budget {
-        if lane == Lane::Requests { &self.requests } else { &self.others }
+        let requests = self.paced.get().map_or(&self.requests, |(window, _)| window);
+        if lane == Lane::Requests { requests } else { &self.others }
+    }
+
+    /// Begins the [pacing](super::pacing), before the first request. Returns the bytes by which the budget has shrunk.
+    pub(crate) fn pace(&self) -> usize {
+        let most = self.requests.most as usize;
+        self.paced.get_or_init(|| (Budget::new(most.min(WINDOW)), Mutex::default()));
+        most.saturating_sub(WINDOW)
+    }
+
+    fn free_paced(&self, freed: impl FnOnce(&mut Pacing) -> u32) {
+        if let Some((window, pacing)) = self.paced.get() {
+            window.release(freed(&mut pacing.lock()));
+        }
+    }
+
+    /// The core takes `event` next. Returns the cost that the caller must release afterwards.
+    pub fn taken(&self, event: &LinkEvent, cost: u32) -> u32 {
+        match (event, self.paced.get()) {
+            (LinkEvent::Packet(packet), Some((_, pacing))) if packet.kind == PacketType::Request => {
+                pacing.lock().taken(packet, cost, Instant::now())
+            }
+            (LinkEvent::Packet(packet), _) if packet.kind == PacketType::Ack => {
+                self.free_paced(|pacing| pacing.acknowledged(packet.zxid));
+                cost
+            }
+            _ => cost,
+        }
     }
 
     /// Queues a packet. The caller bounds the queue.
@@ -128,6 +163,7 @@ impl Link {
         let behind = queue.bytes;
         let cost = if queue.synchronizing { 0 } else { cost };
         queue.bytes += cost;
+        self.free_paced(|pacing| pacing.queued(&packet, queue.bytes, Instant::now));
         queue.items.push_back(Item::Packet(packet, cost));
         Pushed { needs_flush: !std::mem::replace(&mut queue.dirty, true), behind }
     }
@@ -203,6 +239,8 @@ impl Link {
 
     /// Packets of this cost have left.
     pub(crate) fn sent(&self, cost: usize) {
-        self.queue.lock().bytes -= cost;
+        let mut queue = self.queue.lock();
+        queue.bytes -= cost;
+        self.free_paced(|pacing| pacing.sent(cost));
     }
 }

@@ -5,6 +5,7 @@ pub mod dial;
 pub mod link;
 pub mod listen;
 pub mod log_limit;
+mod pacing;
 pub mod stream;
 
 use self::dial::MemberDialer;

@@ -66,6 +66,10 @@ impl LinkReader {
             self.received.advance(len);
             if let Some((remote, ids)) = self.unchecked.take() {
                 ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;
+                // Only a Java learner adds nothing to its first packet.
+                if packet.auth_info.as_ref().is_none_or(Vec::is_empty) {
+                    self.spool.keep_in_memory(self.link.pace());
+                }
             }
             let (kind, zxid) = (packet.kind, packet.zxid);
             if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {

@@ -39,7 +39,7 @@ const FILE_BYTES: u64 = 8 << 20;
 
 #[derive(Debug)]
 enum Entry {
-    Short(Box<QuorumPacket>),
+    InMemory(Box<QuorumPacket>),
     Written(Written),
 }
 
@@ -61,6 +61,8 @@ pub(super) struct Spool {
     entries: Sender<(Entry, usize)>,
     /// The bytes of the requests that the driver does not have yet.
     waiting: Arc<AtomicUsize>,
+    /// While no more bytes wait, no request goes to a file.
+    memory: usize,
     /// The file of the last request, and its length.
     last: (Weak<File>, u64),
     warned: Option<Instant>,
@@ -76,18 +78,22 @@ pub(super) struct Spooled {
 pub(super) fn new(config: Arc<Config>) -> (Spool, Spooled) {
     let ((sender, entries), waiting) = (channel(REQUESTS_MAX), Arc::<AtomicUsize>::default());
     let spooled = Spooled { entries, waiting: Arc::clone(&waiting) };
-    (Spool { config, entries: sender, waiting, last: Default::default(), warned: None }, spooled)
+    (Spool { config, entries: sender, waiting, memory: 0, last: Default::default(), warned: None }, spooled)
 }
 
 impl Spool {
+    pub(super) const fn keep_in_memory(&mut self, bytes: usize) {
+        self.memory = bytes;
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.load(Ordering::Acquire) == 0
     }
 
     /// Adds `request`, which counts `bytes` in memory. If no file has room for a large one, its client gets an error.
     pub(super) async fn push(&mut self, request: QuorumPacket, bytes: usize) {
-        let entry = if bytes <= SHORT_BYTES {
-            (Entry::Short(Box::new(request)), bytes)
+        let entry = if bytes <= SHORT_BYTES || self.waiting.load(Ordering::Acquire) + bytes <= self.memory {
+            (Entry::InMemory(Box::new(request)), bytes)
         } else {
             match self.write(request.clone()).await {
                 Ok(written) => (Entry::Written(written), bytes),
@@ -96,7 +102,7 @@ impl Spool {
                         self.warned = Some(Instant::now());
                         warn!(%error, "neither memory nor dataDir has room for the writes of a learner, so some are refused");
                     }
-                    (Entry::Short(Box::new(without_payload(request))), SHORT_BYTES)
+                    (Entry::InMemory(Box::new(without_payload(request))), SHORT_BYTES)
                 }
             }
         };
@@ -140,7 +146,7 @@ impl Spooled {
         while let Some((entry, bytes)) = self.entries.recv().await {
             let cost = link.budget(Lane::Requests).reserve(bytes).await;
             let request = match entry {
-                Entry::Short(request) => Ok(*request),
+                Entry::InMemory(request) => Ok(*request),
                 Entry::Written(written) => {
                     spawn_blocking(move || written.read()).await.map_err(io::Error::from).flatten()
                 }
