@@ -1,6 +1,8 @@
 //! The members and their addresses, as the core last reported them. The ports connect to these addresses, and the
 //! admin commands show them.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -34,6 +36,8 @@ pub struct Members {
     client: Mutex<Option<HostPort>>,
     /// The configuration in the last notification of a voter.
     announced: Mutex<Option<Bytes>>,
+    /// The other end of each open connection between election ports.
+    seen_at: Mutex<BTreeMap<ServerId, IpAddr>>,
 }
 
 impl Members {
@@ -52,8 +56,8 @@ impl Members {
 
     /// A member without a configuration.
     pub fn bare(my_id: ServerId) -> Self {
-        let (initial_line, home, given_ids, is_copy, known, client, announced) = Default::default();
-        Self { my_id, initial_line, home, given_ids, is_copy, known, client, announced }
+        let (initial_line, home, given_ids, is_copy, known, client, announced, seen_at) = Default::default();
+        Self { my_id, initial_line, home, given_ids, is_copy, known, client, announced, seen_at }
     }
 
     /// Replaces the known configurations. No host of a copied configuration gets past this point.
@@ -124,6 +128,17 @@ impl Members {
             }
             sleep(RESOLVE_EVERY).await;
         }
+    }
+
+    /// The address of a member, for as long as its election port is connected. Later it may belong to another host.
+    pub fn seen_at(&self, id: ServerId) -> Option<IpAddr> {
+        self.seen_at.lock().get(&id).copied()
+    }
+
+    pub fn set_seen_at(&self, id: ServerId, address: Option<IpAddr>) {
+        let mut seen_at = self.seen_at.lock();
+        seen_at.remove(&id);
+        seen_at.extend(address.map(|address| (id, address)));
     }
 
     /// Keeps the configuration that came with a notification.

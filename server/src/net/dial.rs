@@ -1,7 +1,7 @@
 //! Accepts connections, and dials with the name resolved at each attempt (invariant 12).
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,11 +44,24 @@ impl MemberDialer {
     /// # Errors
     /// The error of the last address; `TimedOut` if it did not answer.
     pub async fn connect(&self, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
+        self.connect_seen(addresses, None, limit).await
+    }
+
+    /// As [`Self::connect`]. `seen_at` stands in for a name without an address: DNS learns of a new pod seconds after its start.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_seen(
+        &self,
+        addresses: &[HostPort],
+        seen_at: Option<IpAddr>,
+        limit: Duration,
+    ) -> io::Result<Stream> {
         let deadline = Instant::now() + limit;
         let mut last = io::Error::new(io::ErrorKind::NotFound, "no address to connect to");
         for (index, address) in addresses.iter().enumerate() {
             let until = Instant::now() + share(deadline, addresses.len() - index);
-            match self.connect_name(address, until).await {
+            match self.connect_name(address, seen_at, until).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => last = io::Error::new(error.kind(), format!("{address}: {error}")),
             }
@@ -57,8 +70,17 @@ impl MemberDialer {
     }
 
     /// The error names each address, because a refusal at one address must not hide a TLS fault at another.
-    async fn connect_name(&self, address: &HostPort, until: Instant) -> io::Result<Stream> {
-        let found = within(until, resolve(address)).await?;
+    async fn connect_name(
+        &self,
+        address: &HostPort,
+        seen_at: Option<IpAddr>,
+        until: Instant,
+    ) -> io::Result<Stream> {
+        let lookup_ends = seen_at.map_or(until, |_| Instant::now() + share(until, 2));
+        let found = within(lookup_ends, resolve(address)).await;
+        let found = found.or_else(|error| {
+            Ok::<_, io::Error>(vec![SocketAddr::new(seen_at.ok_or(error)?, address.port)])
+        })?;
         let (mut kind, mut causes) = (None, Vec::new());
         for (index, resolved) in found.iter().enumerate() {
             let until = Instant::now() + share(until, found.len() - index);
@@ -85,6 +107,12 @@ impl MemberDialer {
             None => Ok(socket.into()),
         }
     }
+}
+
+/// The address of the other machine. `None` if a proxy on this one, such as a sidecar, may have made the connection.
+pub(crate) fn other_machine(socket: &TcpStream) -> Option<IpAddr> {
+    let (remote, local) = (socket.peer_addr().ok()?.ip(), socket.local_addr().ok()?.ip());
+    Some(remote.to_canonical()).filter(|address| remote != local && !address.is_loopback())
 }
 
 /// The share of the remaining time that one of `candidates` may take.

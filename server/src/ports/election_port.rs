@@ -8,7 +8,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -140,7 +140,7 @@ impl ElectionPort {
         };
         peer.wake.notify_one();
         if dial {
-            self.spawn_dial(to, peer, self.addresses(to));
+            self.spawn_dial(to, peer, self.addresses(to), None);
         }
     }
 
@@ -169,12 +169,18 @@ impl ElectionPort {
         Some(peers.entry(id).or_default().clone())
     }
 
-    fn spawn_dial(self: &Arc<Self>, to: ServerId, peer: Arc<Peer>, addresses: Vec<HostPort>) {
+    fn spawn_dial(
+        self: &Arc<Self>,
+        to: ServerId,
+        peer: Arc<Peer>,
+        addresses: Vec<HostPort>,
+        seen_at: Option<IpAddr>,
+    ) {
         let port = self.clone();
         let mut connections = peer.generation.subscribe();
         self.runtime.spawn(async move {
             let opened = tokio::select! {
-                opened = port.open(&addresses) => opened,
+                opened = port.open(&addresses, seen_at) => opened,
                 // Another dial was faster, or the other member has asked for a new one.
                 _ = connections.changed() => return,
             };
@@ -199,8 +205,8 @@ impl ElectionPort {
 
     /// Connects and sends the initial message in one segment, because upstream reads the address with a single
     /// `read`. Returns the connection with what the other member has sent already.
-    async fn open(&self, addresses: &[HostPort]) -> io::Result<(Stream, BytesMut)> {
-        let mut stream = self.transport.dialer.connect(addresses, self.connect_timeout).await?;
+    async fn open(&self, addresses: &[HostPort], seen_at: Option<IpAddr>) -> io::Result<(Stream, BytesMut)> {
+        let mut stream = self.transport.dialer.connect_seen(addresses, seen_at, self.connect_timeout).await?;
         stream.write_all(&self.hello()).await?;
         stream.flush().await?;
         let host = addresses.first().map_or("", |address| &address.host);
@@ -251,6 +257,7 @@ impl ElectionPort {
         stream: Stream,
         message: InitialMessage,
     ) {
+        let seen_at = dial::other_machine(stream.socket());
         drop(stream);
         let mut addresses: Vec<HostPort> =
             message.addresses.iter().filter_map(|text| server_line::parse_host_port(text).ok()).collect();
@@ -260,11 +267,12 @@ impl ElectionPort {
             let mut state = peer.state.lock();
             // The other member has closed its old connection, or it would not have opened another.
             (state.connected, state.dialling) = (None, None);
+            self.members.set_seen_at(sid, None);
             peer.generation.send_modify(|generation| *generation += 1);
             state.begins_dial()
         };
         if dial {
-            self.spawn_dial(sid, peer, addresses);
+            self.spawn_dial(sid, peer, addresses, seen_at);
         }
     }
 
@@ -276,6 +284,7 @@ impl ElectionPort {
             peer.generation.send_modify(|generation| *generation += 1);
             let generation = *peer.generation.borrow();
             (state.connected, state.dialling) = (Some(generation), None);
+            self.members.set_seen_at(sid, dial::other_machine(stream.socket()));
             if state.pending.is_none() {
                 state.pending = state.last_sent.clone();
             }
@@ -303,6 +312,7 @@ impl ElectionPort {
         let mut state = peer.state.lock();
         if state.connected == Some(generation) {
             state.connected = None;
+            self.members.set_seen_at(sid, None);
             drop(state);
             if self.members.line(sid).is_none() {
                 self.peers.lock().remove(&sid);

@@ -214,7 +214,7 @@ impl QuorumPort {
         let mut last = io::Error::from(io::ErrorKind::NotConnected);
         for attempt in 1..=CONNECT_TRIES {
             let left = deadline.saturating_duration_since(Instant::now());
-            match self.dial(&addresses, left).await {
+            match self.dial(to, &addresses, left).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => {
                     info!(peer = to.0, attempt, %error, "quorum port: cannot connect");
@@ -226,8 +226,9 @@ impl QuorumPort {
         Err(last)
     }
 
-    async fn dial(&self, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
-        let mut stream = self.transport.dialer.connect(addresses, limit).await?;
+    async fn dial(&self, to: ServerId, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
+        let mut stream =
+            self.transport.dialer.connect_seen(addresses, self.members.seen_at(to), limit).await?;
         let host = addresses.first().map_or("", |address| &address.host);
         let received = sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
         // A leader sends nothing before the first packet of the learner.

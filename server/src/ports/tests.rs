@@ -26,7 +26,7 @@ use crate::handle::{Handle, Message};
 use crate::login::{ClientLogin, Login, MemberLogin};
 use crate::members::Members;
 use crate::net::MemberTransport;
-use crate::net::dial::MemberDialer;
+use crate::net::dial::{MemberDialer, other_machine};
 use crate::net::link::Link;
 use crate::net::stream::{Acceptor, Stream};
 
@@ -420,6 +420,19 @@ async fn an_address_that_does_not_answer_leaves_time_for_the_next() {
     }
     let opened = member_dialer(false).connect(&[at(&full), at(&good)], Duration::from_secs(2)).await;
     assert_eq!(opened.expect("the second answers").socket().peer_addr().ok(), good.local_addr().ok());
+}
+
+/// Fault: a restarted pod won the election, and its followers could not reach it until DNS had its name.
+#[tokio::test]
+async fn a_member_whose_name_has_no_address_is_dialled_where_it_was_seen() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
+    let local = listener.local_addr().expect("address");
+    // The resolver refuses an empty label, and asks no name server.
+    let (name, limit) = ([HostPort { host: "a..b".to_owned(), port: local.port() }], Duration::from_secs(5));
+    member_dialer(false).connect(&name, limit).await.expect_err("no address");
+    let opened =
+        member_dialer(false).connect_seen(&name, Some(local.ip()), limit).await.expect("a connection");
+    assert_eq!(other_machine(opened.socket()), None, "a sidecar connects from such an address");
 }
 
 /// Fault: the first report came after 250 ms, so with a shorter `initLimit` the leader gave up every transfer before it.
