@@ -87,6 +87,8 @@ pub struct Recovery {
     pub no_history: bool,
     /// With `no_history`: what the member had promised before it set its damaged data aside.
     pub owed: Option<Promised>,
+    /// With `owed`: how much of that history the member knew to be committed.
+    pub owed_commit: Zxid,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub is_refilled: bool,
     /// See [`crate::acts::Mark::Copy`].

@@ -212,6 +212,11 @@ pub const ALL: &[(&str, &str)] = &[
     ("slow_quorum_is_dropped", "a leader drops all followers when its links need longer than syncLimit"),
     ("hold_ends_early", "a member without a leader closes connections whose leases have not ended"),
     ("old_leader_gets_a_snapshot", "a leader that stood still gets a snapshot, and closes its connections"),
+    ("half_of_the_voters_wait", "a damaged member insists on a write that half of the voters never had"),
+    ("debtor_forgets_its_commits", "a debtor supports a candidate that lacks what it knew to be committed"),
+    ("damaged_member_forgets_its_commits", "a damaged member sets the last copy of a commit aside"),
+    ("votes_bound_no_claim", "a member that does not know its claim waits for the answer of a Java server"),
+    ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -44,6 +44,8 @@ impl Claim {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Damage {
     pub claim: Claim,
+    /// The member knew that all up to here is committed.
+    pub committed: Zxid,
     /// Why an operator wants this member to take part in nothing, if so.
     pub fence: Option<Arc<str>>,
     /// The files are intact, and other members have shown their tree to be wrong.

@@ -97,10 +97,7 @@ fn settle(world: &mut World) {
     // A single voter can commit faster than a narrow link carries its writes to an observer.
     let limit = began.max(world.net.drained_at()) + world.options.liveness;
     // The same holds for a synchronization that begins after the faults. That extends the limit only once.
-    while world.now() < limit && world.oracles.violation().is_none() && converged(world).is_err() {
-        let next = world.now() + LOOK_EVERY;
-        world.run_until(next, |_| false);
-    }
+    await_convergence(world, limit);
     let is_carrying = world.now() >= limit && world.net.drained_at() > world.now() + LOOK_EVERY;
     let limit = if is_carrying && world.options.slowness.is_some() {
         world.net.drained_at() + world.options.liveness
@@ -155,24 +152,23 @@ fn settle(world: &mut World) {
     }
 }
 
-/// Goes on until every member serves the same state, or the limit.
-fn converge(world: &mut World, limit: Nanos) -> bool {
-    loop {
-        if world.oracles.violation().is_some() {
-            return false;
-        }
-        let Err(lacking) = converged(world) else { return true };
-        if world.now() >= limit {
-            let text = format!(
-                "not converged {} s after the faults ended: {lacking}",
-                world.options.liveness / (1000 * MS)
-            );
-            world.oracles.check(Err(Violation::new("Liveness", text)));
-            return false;
-        }
+/// Goes on until every member serves the same state, an oracle fails, or the limit comes.
+fn await_convergence(world: &mut World, limit: Nanos) {
+    while world.now() < limit && world.oracles.violation().is_none() && converged(world).is_err() {
         let next = world.now() + LOOK_EVERY;
         world.run_until(next, |_| false);
     }
+}
+
+/// It is a violation if the members have not converged at the limit.
+fn converge(world: &mut World, limit: Nanos) -> bool {
+    await_convergence(world, limit);
+    if let (None, Err(lacking)) = (world.oracles.violation(), converged(world)) {
+        let seconds = world.options.liveness / (1000 * MS);
+        let text = format!("not converged {seconds} s after the faults ended: {lacking}");
+        world.oracles.check(Err(Violation::new("Liveness", text)));
+    }
+    world.oracles.violation().is_none()
 }
 
 /// Checks for one leader, all members serving, and equal epochs, zxids and digests. Otherwise returns what is

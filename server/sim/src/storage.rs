@@ -308,6 +308,7 @@ impl Storage {
             current: found.current,
             no_history: found.no_history,
             owed: found.owed,
+            owed_commit: found.owed_commit,
             is_refilled: found.is_refilled,
             is_copy: found.is_copy,
             fence: found.fence.map(Into::into),

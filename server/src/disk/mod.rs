@@ -437,6 +437,7 @@ impl Storage {
             current: recovered.current,
             no_history: recovered.no_history,
             owed: recovered.owed,
+            owed_commit: recovered.owed_commit,
             is_refilled: recovered.is_refilled,
             is_copy: recovered.is_copy,
             fence: recovered.fence.map(Into::into),

@@ -56,6 +56,8 @@ pub struct Recovered<T> {
     /// With `no_history`: the current epoch and the last zxid of the damaged history that was set aside. The member may
     /// vote for a candidate that has as much.
     pub owed: Option<(Epoch, Zxid)>,
+    /// With `owed`: how much of that history the member knew to be committed.
+    pub owed_commit: Zxid,
     /// The logs may have records that [`Store::refill`] took from other members.
     pub is_refilled: bool,
     /// See [`Store::mark_copy`].
@@ -217,6 +219,7 @@ impl<D: Disk> Store<D> {
             current: self.current,
             no_history,
             owed,
+            owed_commit: self.record.promises.as_ref().map_or(Zxid::ZERO, |promises| promises.committed),
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
             is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
             fence,

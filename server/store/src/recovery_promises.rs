@@ -246,7 +246,8 @@ impl<D: Disk> Store<D> {
         let seen = self.last_intact().ok();
         let fence = self.read_fence().ok()?.map(Into::into);
         let Some(binding) = Binding::of(&self.disk, &self.cfg, seen.unwrap_or_default()).ok()? else {
-            let damage = Damage { claim: Claim::Unknown, fence, diverged: true, short_copy: None };
+            let (claim, committed) = (Claim::Unknown, Zxid::ZERO);
+            let damage = Damage { claim, committed, fence, diverged: true, short_copy: None };
             return self.diverged.then_some((damage, None));
         };
         let Binding { mut promises, is_exact, is_first, is_live_copy, .. } = binding;
@@ -264,7 +265,7 @@ impl<D: Disk> Store<D> {
         let promised = promises.claim().min((shown, promises.durable));
         let short_copy = short_copy.map(|_| promises.current);
         let claim = if is_known { Claim::Exactly(promised) } else { Claim::AtLeast(promised) };
-        Some((Damage { claim, fence, diverged, short_copy }, Some(promises)))
+        Some((Damage { claim, committed: promises.committed, fence, diverged, short_copy }, Some(promises)))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.

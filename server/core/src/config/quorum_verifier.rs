@@ -70,6 +70,20 @@ impl QuorumVerifier {
         let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         self.views.iter().all(|view| view.is_quorum(&members))
     }
+
+    /// True if each quorum has one of `members`, so that each commit has reached one of them. Half of the voters are enough.
+    pub fn meets_every_quorum(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
+        let mut others = self.voters();
+        members.into_iter().for_each(|member| _ = others.remove(&member));
+        !self.is_quorum_of_any(others)
+    }
+
+    /// True if `members` have each commit, and need another member for a quorum.
+    pub fn needs_only_votes(&self, members: impl IntoIterator<Item = ServerId> + Clone) -> bool {
+        self.meets_every_quorum(members.clone())
+            && !self.is_quorum(members)
+            && !mutant!("half_of_the_voters_wait")
+    }
 }
 
 impl View {
@@ -128,6 +142,17 @@ mod tests {
     }
 
     #[test]
+    fn only_half_of_an_even_number_has_each_commit_without_being_a_quorum() {
+        for voters in 1..=7 {
+            let servers: String = (1..=voters).map(|id| format!("server.{id}=h{id}:1:2\n")).collect();
+            let quorum = QuorumVerifier::new(&membership(&servers));
+            for some in 0..=voters {
+                assert_eq!(quorum.needs_only_votes((1..=some).map(ServerId)), 2 * some == voters);
+            }
+        }
+    }
+
+    #[test]
     fn a_hierarchy_needs_most_weight_in_most_groups() {
         let servers: String = (1..=6).map(|id| format!("server.{id}=h{id}:1:2\n")).collect();
         let text = format!("{servers}group.1=1:2:3\ngroup.2=4:5\ngroup.3=6\nweight.5=3\nweight.6=0");
@@ -147,5 +172,6 @@ mod tests {
         assert!(!quorum.is_quorum(ids(&[4, 5])));
         assert!(quorum.is_quorum(ids(&[2, 3, 4])));
         assert_eq!(quorum.voters().len(), 5);
+        assert!(!quorum.meets_every_quorum(ids(&[1, 2])), "3 and 4 may have committed more");
     }
 }

@@ -61,8 +61,9 @@ pub enum Candidacy {
     /// Votes for others only. It may be a voter of a configuration that is proposed and that it does not know. Members
     /// that know the configuration count its vote.
     Elector,
-    /// Votes only for others that have all that it once acknowledged. It has lost that history itself.
-    Debtor,
+    /// Votes only for others that have all that it once acknowledged, or that provably have each commit. It has lost its
+    /// history, and knows that this much of it was committed.
+    Debtor(Zxid),
     /// Waits until the others have a leader.
     NonVoter,
 }
@@ -73,8 +74,12 @@ impl Candidacy {
         match self {
             Self::Candidate => true,
             Self::NewVoter(turns) => turns.offers(round),
-            Self::Elector | Self::Debtor | Self::NonVoter => false,
+            Self::Elector | Self::Debtor(_) | Self::NonVoter => false,
         }
+    }
+
+    const fn is_debtor(&self) -> bool {
+        matches!(self, Self::Debtor(_))
     }
 
     const fn turn_ends(&self) -> Option<Instant> {
@@ -205,7 +210,7 @@ impl Election {
             return self.own;
         }
         // An inquiry would take the zxid that is owed for a history.
-        let has_none = self.candidacy == Candidacy::Debtor && self.proposal.leader == NO_CANDIDATE;
+        let has_none = self.candidacy.is_debtor() && self.proposal.leader == NO_CANDIDATE;
         Vote { zxid: if has_none { Zxid::NONE } else { self.proposal.zxid }, ..self.proposal }
     }
 
@@ -398,19 +403,35 @@ impl Election {
             actions.push(ElectionAction::Answer(from));
         }
         self.received.insert(from, vote);
+        if self.settles_for(vote, weight, quorum) {
+            (self.proposal, self.finalize_at) = (self.adopted(vote), None);
+            actions = vec![ElectionAction::Broadcast];
+        }
         self.evaluate(quorum, now);
         actions
     }
 
+    /// True if a debtor supports `vote`, which lacks a part of its debt. If the supporters meet every quorum, that part was
+    /// never committed. Votes can be old, so the leader checks that again.
+    fn settles_for(&self, vote: Vote, weight: u32, quorum: &QuorumVerifier) -> bool {
+        let Candidacy::Debtor(committed) = self.candidacy else { return false };
+        let supporters = self.received.iter().filter(|(_, other)| vote.supports(other)).map(|(sid, _)| *sid);
+        self.is_better(vote, weight) && vote.zxid >= committed && quorum.needs_only_votes(supporters)
+    }
+
+    /// The order of a debtor, whose first proposal is no candidate.
+    fn is_better(&self, vote: Vote, weight: u32) -> bool {
+        let is_first = self.proposal.leader == NO_CANDIDATE && weight > 0;
+        vote.leader != self.my_id && (is_first || vote.beats(&self.proposal, weight))
+    }
+
     /// True if `vote` replaces the proposal.
     fn prefers(&self, vote: Vote, weight: u32) -> bool {
-        if self.candidacy != Candidacy::Debtor {
+        if !self.candidacy.is_debtor() {
             return vote.beats(&self.proposal, weight);
         }
-        let is_first = self.proposal.leader == NO_CANDIDATE && weight > 0;
-        vote.leader != self.my_id
+        self.is_better(vote, weight)
             && covers((vote.peer_epoch, vote.zxid), (self.own.peer_epoch, self.own.zxid))
-            && (is_first || vote.beats(&self.proposal, weight))
     }
 
     /// Other members propose this member with a longer log than it has: the one that it offered before its log was
@@ -497,7 +518,7 @@ impl Election {
         let supporters = votes.iter().filter(|(_, other)| vote.supports(other)).map(|(sid, _)| *sid);
         if vote.leader == self.my_id {
             // A member without history is never made leader by stale votes of the others.
-            let has_history = self.own.zxid != Zxid::NONE && self.candidacy != Candidacy::Debtor;
+            let has_history = self.own.zxid != Zxid::NONE && !self.candidacy.is_debtor();
             return quorum.is_quorum(supporters) && vote.round == self.round && has_history;
         }
         if !quorum.is_quorum_of_any(supporters) {

@@ -367,7 +367,11 @@ impl Peer {
             return;
         }
         let Some(PendingAct { step: Step::Asking(inquiry), .. }) = &mut self.acting else { return };
-        if inquiry.hear(from, notification) {
+        let asks_again = inquiry.hear(from, notification);
+        if let Some(refilling) = self.role.refilling() {
+            refilling.note_votes(inquiry.votes());
+        }
+        if asks_again {
             self.ask(parts, from);
         }
         self.act_on_answers(parts);
@@ -381,7 +385,9 @@ impl Peer {
             Act::Resync { reason } => {
                 let owed = self.unusable().and_then(Unusable::promised);
                 let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone(), owed };
-                let is_covered = owed.is_some_and(|owed| inquiry.finds_history(owed, quorum));
+                let is_covered = owed.zip(self.unusable()).is_some_and(|(owed, unusable)| {
+                    inquiry.finds_history(owed, quorum) || inquiry.finds_commits(unusable.committed, quorum)
+                });
                 (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
             }
             Act::Initialize { beside: Some(beside) } => {

@@ -2,7 +2,6 @@
 
 use super::{CtxParts, Peer, RoleState};
 use crate::acts::Mark;
-use crate::doubt::Doubt;
 use crate::effect::PersistOp;
 use crate::role::EndCause;
 use crate::zab::base::RoleEnd;
@@ -21,7 +20,7 @@ impl Peer {
     /// A refilled log that contradicts its digests may have the wrong record of another member. That member and its copy would
     /// outvote the right one, so this member counts as diverged before it votes. Returns true if so.
     pub(super) fn rejects_refill(&mut self, parts: &mut CtxParts<'_>) -> bool {
-        let contradicts = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_)));
+        let contradicts = self.base.contradicts_log();
         if contradicts {
             self.base.io.submit(PersistOp::Mark(Mark::Diverged), parts.out);
             self.base.journal.mark_dirty();
@@ -36,8 +35,8 @@ impl Peer {
         if self.base.is_trusted() {
             return 0;
         }
-        let contradicts = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_)));
-        let behind_sound_members = if contradicts { 2 * self.base.config.election_finalize_ms } else { 0 };
+        let behind_sound_members =
+            if self.base.contradicts_log() { 2 * self.base.config.election_finalize_ms } else { 0 };
         // The others pause between their attempts too, and with a short tick they would always come too late.
         let give_way_ms = self.base.ticks_ms(GIVE_WAY_TICKS).max(2 * self.pause_ms());
         behind_sound_members + if self.gave_way { give_way_ms } else { 0 }

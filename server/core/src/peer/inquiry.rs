@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use zk_jute::damage::covers;
 use zk_jute::election::{Notification, PeerState};
-use zk_jute::{ServerId, Zxid};
+use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
 use crate::config::QuorumVerifier;
@@ -59,6 +59,13 @@ struct Answer {
     reliable: bool,
     /// Messages so far.
     count: u32,
+}
+
+/// The candidate of a voter. The voter has acknowledged no commit beyond that history.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Support {
+    pub leader: ServerId,
+    pub history: Promised,
 }
 
 impl Inquiry {
@@ -155,6 +162,24 @@ impl Inquiry {
                     && covers((answer.epoch, answer.zxid), (epoch, zxid))
             }
             PeerState::Observing => false,
+        })
+    }
+
+    /// True if the candidates that have answered and their supporters have each commit, and need this member's vote. This
+    /// member knows that all up to `committed` is committed.
+    pub(super) fn finds_commits(&self, committed: Zxid, quorum: &QuorumVerifier) -> bool {
+        let stands = |sid: ServerId| self.votes().any(|(from, vote)| from == sid && vote.leader == sid);
+        let backed = || self.votes().filter(|(_, vote)| stands(vote.leader));
+        let members: Vec<ServerId> = backed().map(|(sid, _)| sid).collect();
+        quorum.needs_only_votes(members) && backed().any(|(_, vote)| vote.history.1 >= committed)
+    }
+
+    /// The present votes of the voters that look for a leader.
+    pub(super) fn votes(&self) -> impl Iterator<Item = (ServerId, Support)> {
+        self.answers.iter().filter_map(|(sid, answer)| {
+            let is_vote = answer.count >= HEARD_AT && answer.state == PeerState::Looking && answer.reliable;
+            let epoch = Epoch::try_from(answer.epoch).ok().filter(|_| is_vote)?;
+            Some((*sid, Support { leader: answer.leader, history: (epoch, answer.zxid) }))
         })
     }
 

@@ -38,9 +38,9 @@ use read_only::ReadOnlyService;
 use refill::Refilling;
 use waiting::WaitingLinks;
 use watch_guard::WatchGuard;
-use zk_jute::ServerId;
 use zk_jute::damage::{Claim, Promised};
 use zk_jute::election::Notification;
+use zk_jute::{ServerId, Zxid};
 
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
@@ -97,6 +97,8 @@ impl RoleState {
 struct Unusable {
     why: Arc<str>,
     claim: Claim,
+    /// See [`zk_jute::damage::Damage::committed`].
+    committed: Zxid,
     diverged: bool,
     /// When the member next asks the others whether it may resync. `None` if it waits for an operator.
     heals_at: Option<Instant>,
@@ -111,7 +113,7 @@ impl Unusable {
 
     /// What the member still owes after a resync. `None` if it cannot know.
     fn promised(&self) -> Option<Promised> {
-        self.claim.exact().or_else(|| self.refilling.as_ref()?.raised_claim())
+        self.claim.exact().or_else(|| self.refilling.as_ref()?.learned_claim())
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use zk_jute::damage::{Claim, Gap, Promised, Refill};
 use zk_jute::{Epoch, ServerId};
 
+use super::inquiry::Support;
 use crate::effect::{Effect, Observation, PersistOp, Port};
 use crate::input::{LinkEvent, LinkId};
 use crate::mutants::mutant;
@@ -42,7 +43,7 @@ enum Bound {
     /// At least this.
     Open(Promised),
     /// What its files show.
-    Own,
+    Own(Promised),
     Raised(Promised),
 }
 
@@ -63,6 +64,8 @@ pub(super) struct Refilling {
     /// Bound: one for each member.
     asked: BTreeMap<LinkId, Asked>,
     claims: BTreeMap<ServerId, Promised>,
+    /// The vote of each voter since it was last asked.
+    votes: BTreeMap<ServerId, Support>,
     round: Pause,
     /// Set after a failure of the store.
     retry: Option<Pause>,
@@ -71,9 +74,9 @@ pub(super) struct Refilling {
 impl Refilling {
     /// The first round waits for a tick, in which a resync can begin.
     pub(super) fn new(ctx: &Ctx<'_>, claim: Claim, short_copy: Option<Epoch>) -> Self {
-        let (asked, claims) = (BTreeMap::new(), BTreeMap::new());
-        let bound = if let Claim::AtLeast(own) = claim { Bound::Open(own) } else { Bound::Own };
-        Self { bound, short_copy, gap: None, asked, claims, round: Pause::first(ctx), retry: None }
+        let (asked, claims, votes) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let bound = claim.exact().map_or(Bound::Open(claim.known().unwrap_or_default()), Bound::Own);
+        Self { bound, short_copy, gap: None, asked, claims, votes, round: Pause::first(ctx), retry: None }
     }
 
     pub(super) const fn deadline(&self) -> Instant {
@@ -91,7 +94,7 @@ impl Refilling {
         let now = ctx.now.mono;
         self.close(ctx, |asked| asked.until <= now);
         // Offers would gather behind a disk that hangs.
-        if ctx.base.io.is_drained() && self.raised_claim().is_none() {
+        if ctx.base.io.is_drained() && !matches!(self.bound, Bound::Raised(_)) {
             self.ask(ctx, |_| true);
         }
     }
@@ -138,9 +141,32 @@ impl Refilling {
         if !matches!(event, LinkEvent::Closed { .. }) {
             ctx.out.emit(Effect::Close { link, reason: "answered".into() });
         }
-        if let Some(answer) = answer {
+        let by_vote = self.votes.remove(&member).and_then(|vote| self.answer_of_vote(ctx, member, vote));
+        if let Some(answer) = answer.or(by_vote) {
             self.answered(ctx, member, answer);
         }
+    }
+
+    pub(super) fn note_votes(&mut self, votes: impl Iterator<Item = (ServerId, Support)>) {
+        self.votes.extend(votes);
+    }
+
+    /// A Java server or an earlier release gives no answer, but its vote bounds its claim. A vote for another member counts
+    /// only if that one still has as much. Otherwise this member would owe a history without a copy.
+    fn answer_of_vote(
+        &self,
+        ctx: &Ctx<'_>,
+        member: ServerId,
+        Support { leader, history }: Support,
+    ) -> Option<Answer> {
+        let has = match self.bound {
+            _ if leader == member => history,
+            Bound::Open(own) | Bound::Own(own) if leader == ctx.base.my_id() => own,
+            _ => *self.claims.get(&leader)?,
+        };
+        let claim = Some(if mutant!("silent_voter_claims_nothing") { Promised::default() } else { history });
+        let counts = self.gap.is_none() && history <= has && !mutant!("votes_bound_no_claim");
+        counts.then_some(Answer { claim, offer: None })
     }
 
     fn answered(&mut self, ctx: &mut Ctx<'_>, member: ServerId, Answer { claim, offer }: Answer) {
@@ -149,7 +175,7 @@ impl Refilling {
         self.bound_claim(ctx);
         if self.gap.is_none() {
             let is_due = self.retry.is_none_or(|retry| retry.until <= ctx.now.mono);
-            if is_due && ctx.base.io.is_drained() && self.bound == Bound::Own {
+            if is_due && ctx.base.io.is_drained() && matches!(self.bound, Bound::Own(_)) {
                 ctx.base.io.submit(PersistOp::Refill(None), ctx.out);
             }
         } else if offer.as_ref().map(|offer| offer.gap) != self.gap {
@@ -169,10 +195,10 @@ impl Refilling {
             self.short_copy.is_some() && ctx.base.quorum().is_quorum(empty.chain([ctx.base.my_id()]));
         let mut others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
         self.bound = match others.try_fold(own, |most, voter| Some(most.max(*self.claims.get(&voter)?))) {
-            _ if mutant!("refills_below_its_claim") => Bound::Own,
-            None if is_alone && self.claims.values().all(|claim| *claim <= own) => Bound::Own,
+            _ if mutant!("refills_below_its_claim") => Bound::Own(own),
+            None if is_alone && self.claims.values().all(|claim| *claim <= own) => Bound::Own(own),
             None => return,
-            Some(most) if most == own => Bound::Own,
+            Some(most) if most == own => Bound::Own(own),
             Some(_) if mutant!("claim_not_raised") => Bound::Raised(own),
             Some((_, zxid)) if mutant!("short_copy_owes_its_own_epoch") => {
                 Bound::Raised((own.0, own.1.max(zxid)))
@@ -184,11 +210,12 @@ impl Refilling {
         };
     }
 
-    /// The claim that the member has learned from the others, if that is more than its own files show.
-    pub(super) const fn raised_claim(&self) -> Option<Promised> {
+    /// The claim that the member has learned from the others. `None` while it may go on with its own files.
+    pub(super) const fn learned_claim(&self) -> Option<Promised> {
         match self.bound {
             Bound::Raised(promised) => Some(promised),
-            Bound::Open(_) | Bound::Own => None,
+            Bound::Own(promised) if self.gap.is_some() || self.retry.is_some() => Some(promised),
+            Bound::Open(_) | Bound::Own(_) => None,
         }
     }
 

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use zk_jute::Zxid;
 use zk_jute::damage::{Claim, Damage, Refill};
 
 use super::pending_act::{PendingAct, Step};
@@ -43,12 +44,21 @@ impl Peer {
         }
         let diverged = damage.as_ref().is_some_and(|damage| damage.diverged);
         let short_copy = damage.as_ref().and_then(|damage| damage.short_copy);
-        let claim = damage.map_or(Claim::Unknown, |damage| damage.claim);
+        let (claim, committed) =
+            damage.map_or((Claim::Unknown, Zxid::ZERO), |damage| (damage.claim, damage.committed));
+        let committed = if mutant!("damaged_member_forgets_its_commits") { Zxid::ZERO } else { committed };
         let may_refill = claim != Claim::Unknown && !diverged && !mutant!("logs_not_refilled");
         let refilling =
             may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim, short_copy)));
         let heals_at = may_heal.then_some(parts.now.mono);
-        self.role = RoleState::Unusable(Unusable { why: why.into(), claim, diverged, heals_at, refilling });
+        self.role = RoleState::Unusable(Unusable {
+            why: why.into(),
+            claim,
+            committed,
+            diverged,
+            heals_at,
+            refilling,
+        });
         self.role_changed(parts.out, Role::Unusable, self.base.epochs().current);
         self.answer_fence(parts);
         self.adopt_members_if_damaged(parts);

@@ -6,7 +6,6 @@ use zk_jute::{ServerId, Zxid};
 use super::inquiry::{UNRELIABLE, is_question};
 use super::pending_act::PendingAct;
 use super::{CtxParts, Peer, RoleState, Unusable};
-use crate::doubt::Doubt;
 use crate::effect::{Effect, Observation};
 use crate::election::{ElectionAction, Round, Vote};
 use crate::mutants::mutant;
@@ -176,7 +175,7 @@ impl Peer {
 
     fn send_vote(&self, parts: &mut CtxParts<'_>, to: ServerId, vote: Vote, state: PeerState) {
         // A member that set its files aside for this candidate could lose the only right copy.
-        let in_doubt = matches!(self.base.doubt(), Some(Doubt::ContradictsLog(_))) && !self.base.is_trusted();
+        let in_doubt = self.base.contradicts_log() && !self.base.is_trusted();
         let warns = in_doubt && vote.leader == self.base.my_id() && !mutant!("candidate_in_doubt_covers");
         parts.out.emit(Effect::SendVote { to, notification: warn_if(warns, self.notification(vote, state)) });
     }

@@ -37,6 +37,8 @@ pub(super) const PROVEN: Flag = Flag("tree-proven");
 pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
 /// FOLLOWERINFO: the learner holds connections, which a snapshot would close.
 pub(super) const HOLDS: Flag = Flag("holds");
+/// ACKEPOCH with the zxid -1: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.
+pub(super) const OWES_MORE: Flag = Flag("owes-more");
 /// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
 pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");
 /// UPTODATE, and the first PING of a heartbeat link: the leader's number for the learner's link for data.
@@ -262,6 +264,7 @@ mod tests {
                 HEARTBEATS.add(PROPOSED.add(KNOWS_PIECES.add_if(HOLDS.add_if(PING, true), true), Zxid(5)), 6),
                 "holds=1 pieces=1 proposed=5 heartbeats=6",
             ),
+            (OWES_MORE.add_if(PING, true), "owes-more=1"),
             (
                 EXPIRED.add(LEASE_AFTER.add(BESIDE.add_if(PING, true), Zxid(7)), 8),
                 "beside=1 lease-after=7 expired=8",

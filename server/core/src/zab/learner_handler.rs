@@ -45,6 +45,17 @@ pub(crate) enum HandlerState {
     Serving,
 }
 
+/// What the ACKEPOCH of a learner says to a leader that is not established.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Agreement {
+    /// The learner has no history, or had accepted the epoch before.
+    Nothing,
+    /// The learner grants this epoch to no other leader.
+    Epoch,
+    /// The leader also has all that the learner has acknowledged.
+    EpochAndHistory,
+}
+
 /// State of one learner.
 #[derive(Debug)]
 pub(crate) struct LearnerHandler {
@@ -55,8 +66,7 @@ pub(crate) struct LearnerHandler {
     pub follower: bool,
     pub state: HandlerState,
     pub accepted_epoch: Epoch,
-    /// Its ACKEPOCH named a current epoch, so that it counts towards the agreement.
-    pub counts_for_epoch: bool,
+    pub agreement: Agreement,
     /// From ACKEPOCH: where its log ends.
     pub last_logged: Zxid,
     /// Last transaction put into its queue.
@@ -107,7 +117,7 @@ impl LearnerHandler {
             follower: false,
             state: HandlerState::Connected,
             accepted_epoch: Epoch::ZERO,
-            counts_for_epoch: false,
+            agreement: Agreement::Nothing,
             last_logged: Zxid::NONE,
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,

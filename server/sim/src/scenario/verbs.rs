@@ -1,7 +1,7 @@
 //! The verbs of a script, one a line; `#` begins a comment, a final `&` does not wait for the outcome.
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
-//!   `restart N..`, `pause N.. for MS`, `wipe N`, `shed N` (it sends its clients away), `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
+//!   `restart N..`, `pause N.. for MS`, `wipe N [autocreate]`, `shed N` (it sends its clients away), `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
 //!   `accept-loss` (from now on, trees may differ from the history),
 //!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
@@ -32,7 +32,7 @@ use super::sessions::create;
 use super::start::number;
 use crate::clock::MS;
 use crate::node::server_line;
-use crate::storage::DATA_DIR;
+use crate::storage::{DATA_DIR, INITIALIZE};
 use crate::world::reconfig;
 use crate::wrong_tree::{with_other_acl, without_node};
 
@@ -86,6 +86,11 @@ impl Player {
                 self.world.wipe(id(member)?);
                 Ok(())
             }
+            ("wipe", [member, "autocreate"]) => id(member).map(|id| {
+                self.world.wipe(id);
+                self.world.node(id).disk.place(INITIALIZE, b"");
+                self.world.node_mut(id).vouched_for = true;
+            }),
             ("shed", [member]) => id(member).map(|id| self.world.shed(id)),
             ("plain", [member]) => id(member).map(|id| self.world.options.plain_member = Some(id)),
             ("lose", [member, path]) => self.falsify(id(member)?, |tree| without_node(tree, path)),

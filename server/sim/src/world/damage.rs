@@ -84,7 +84,9 @@ impl World {
         if self.oracles.ledgers.values().any(|ledger| ledger.doubt.is_some()) {
             return;
         }
-        for id in self.options.machines() {
+        // See `may_move`.
+        let java = self.options.java_like;
+        for id in java.into_iter().chain(self.options.machines().filter(|id| Some(*id) != java)) {
             let strikes = id != intact && self.is_at_rest(id) && self.damage_prng.chance(900);
             self.kill(id, 0);
             if strikes {
@@ -161,12 +163,12 @@ impl World {
     }
 
     /// A copy need not keep a write that was never committed, so only the files of a stopped member without one move. A
-    /// member with a short copy must ask all voters, and a Java server does not answer.
+    /// short copy needs the claims of all voters, and a damaged Java server has none.
     fn may_move(&self, id: i64) -> bool {
         let committed = self.oracles.committed.last();
         let is_committed =
             |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
-        self.options.java_like.is_none()
+        self.options.java_like.is_none_or(|java| java != id && !self.node(java).damage.struck)
             && !self.node(id).is_up()
             && self.oracles.ledgers.get(&id).is_some_and(is_committed)
     }

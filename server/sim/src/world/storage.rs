@@ -207,10 +207,10 @@ impl World {
             return;
         }
         let copy = self.node(id).disk.durable_copy();
+        // The mark of a resync can become durable together with an append. The files that it sets aside must have that append.
+        copy.wipe(RESYNC);
         let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
         let found = match storage.carry_out(&PersistOp::Load { hold: None, readers: false }) {
-            // The mark of a resync can become durable together with an append. The member then votes with no history.
-            Ok(Persisted::Loaded(found)) if found.resync.is_some() && found.no_history => return,
             Ok(Persisted::Loaded(found)) => found.last_logged,
             Ok(Persisted::Done | Persisted::Refill(_)) => return,
             Err(error) => {

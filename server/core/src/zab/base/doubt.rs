@@ -17,6 +17,11 @@ impl Base {
         self.doubt
     }
 
+    /// True if the tree lacks the last digest in the own log.
+    pub(crate) const fn contradicts_log(&self) -> bool {
+        matches!(self.doubt, Some(Doubt::ContradictsLog(_)))
+    }
+
     /// A person says that this member's tree counts. False if it is in no doubt.
     pub(crate) const fn trust(&mut self) -> bool {
         self.trusted |= self.doubt.is_some();

@@ -95,7 +95,8 @@ impl Ctx<'_> {
         let base = &mut *self.base;
         base.epochs.accepted = recovery.accepted;
         base.epochs.current = recovery.current;
-        (base.no_history, base.owed) = (recovery.no_history, recovery.owed);
+        (base.no_history, base.owed, base.owed_commit) =
+            (recovery.no_history, recovery.owed, recovery.owed_commit);
         base.is_copy = recovery.is_copy;
         base.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
         base.resync = Resync::found(recovery.resync.take(), recovery.no_history, base.resync.take());

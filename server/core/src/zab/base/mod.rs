@@ -135,6 +135,7 @@ pub(crate) struct Base {
     no_history: bool,
     /// Counts only with `no_history`.
     owed: Option<Promised>,
+    owed_commit: Zxid,
     fence: Option<Arc<str>>,
     /// Room on the disk.
     pub room: Room,
@@ -200,6 +201,7 @@ impl Base {
             compared: None,
             no_history: false,
             owed: None,
+            owed_commit: Zxid::ZERO,
             fence: None,
             room: Room::Enough,
             space_for_data: u64::MAX,
@@ -252,6 +254,11 @@ impl Base {
     pub(crate) fn owed(&self) -> Option<Promised> {
         let owed = self.owed.filter(|_| self.no_history && !mutant!("damaged_members_do_not_vote"))?;
         Some(if mutant!("damaged_members_vote_for_any") { Promised::default() } else { owed })
+    }
+
+    /// How much of [`Self::owed`] this member knew to be committed.
+    pub(crate) fn owed_commit(&self) -> Zxid {
+        if mutant!("debtor_forgets_its_commits") { Zxid::ZERO } else { self.owed_commit }
     }
 
     /// The reason of an operator's fence, as durable on disk.

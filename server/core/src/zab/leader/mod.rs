@@ -34,7 +34,7 @@ use self::rounds::{Answer, Barrier, Rounds};
 use super::additions::{LOGS_RESUMPTIONS, PROPOSED, PROVEN, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult, expired_by};
 use super::io_stream::IoKind;
-use super::learner_handler::{HandlerState, LearnerHandler};
+use super::learner_handler::{Agreement, HandlerState, LearnerHandler};
 use super::packets::{bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
@@ -235,18 +235,17 @@ impl Leader {
         }
     }
 
-    /// When a quorum has sent ACKEPOCH, enters the epoch. A member without history does not count.
+    /// When a quorum has sent ACKEPOCH, enters the epoch. Each commit must be in a history that this member has.
     pub(crate) fn agree(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         if self.phase != Phase::Agreeing {
             return Ok(());
         }
-        let agreed = self.handlers.values().filter(|handler| {
-            handler.state == HandlerState::Agreed
-                && handler.counts_for_epoch
-                && handler.last_logged != Zxid::NONE
-        });
-        let members = agreed.map(|handler| handler.sid).chain([ctx.base.my_id()]);
-        if ctx.base.quorum().is_quorum(members) {
+        let agreed = |least: Agreement| {
+            let handlers = self.handlers.values().filter(move |handler| handler.agreement >= least);
+            handlers.map(|handler| handler.sid).chain([ctx.base.my_id()])
+        };
+        let has_commits = ctx.base.quorum().meets_every_quorum(agreed(Agreement::EpochAndHistory));
+        if has_commits && ctx.base.quorum().is_quorum(agreed(Agreement::Epoch)) {
             self.phase = Phase::EnteringEpoch;
             self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
             self.give_first_version(ctx);

@@ -13,10 +13,12 @@ use crate::mutants::mutant;
 use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
-use crate::zab::additions::{COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, TreeReport, WANTS_TO_LEAD};
+use crate::zab::additions::{
+    COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, OWES_MORE, TreeReport, WANTS_TO_LEAD,
+};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::handler_links::take_heartbeat;
-use crate::zab::learner_handler::{HandlerState, LearnerHandler};
+use crate::zab::learner_handler::{Agreement, HandlerState, LearnerHandler};
 use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
 
 /// Learners at once: members of one ensemble, with room for reconnects that overlap. 256 handlers of about 100 bytes.
@@ -175,11 +177,16 @@ impl Leader {
         let Some(handler) = self.handlers.get_mut(&link) else { return Ok(Ok(())) };
         handler.last_logged = last_logged;
         handler.state = HandlerState::Agreed;
-        // -1: the learner had accepted this epoch before, so it does not count again. It is synchronized all the same.
-        let counts = epoch != -1;
+        let agreement = match (epoch, last_logged) {
+            // The learner had accepted this epoch before, so it does not count again. It is synchronized all the same.
+            (-1, _) => Agreement::Nothing,
+            (_, Zxid::NONE) if OWES_MORE.is_set(packet) => Agreement::Epoch,
+            (_, Zxid::NONE) => Agreement::Nothing,
+            _ => Agreement::EpochAndHistory,
+        };
         match self.phase {
             Phase::Discovery | Phase::AcceptingEpoch | Phase::Agreeing | Phase::EnteringEpoch => {
-                handler.counts_for_epoch = counts;
+                handler.agreement = agreement;
                 self.agree(ctx)?;
             }
             Phase::Synchronization | Phase::Activating | Phase::Broadcast => self.synchronize(ctx, link),

@@ -13,6 +13,7 @@ use crate::election::{Round, Vote};
 use crate::input::{ClientCommand, ConnId, LinkEvent, LinkId};
 use crate::intake::IntakeLimits;
 use crate::time::{Instant, Now};
+use crate::zab::additions::OWES_MORE;
 use crate::zab::base::{Base, Ctx, RoleResult};
 use crate::zab::io_stream::{Completed, IoKind};
 use crate::zab::learner_handler::HandlerState;
@@ -72,6 +73,19 @@ impl Harness {
 
     /// The epoch is entered, and server 1 is being brought up to date.
     fn synchronizing(voters: i64) -> Self {
+        let mut harness = Self::elected(voters);
+        if voters > 1 {
+            harness.introduce(1);
+        }
+        harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
+        if voters > 1 {
+            harness.agree(1);
+        }
+        harness.durable(&IoKind::CurrentEpoch(E1)).expect("leads on");
+        harness
+    }
+
+    fn elected(voters: i64) -> Self {
         let mut base = Base::new(config(voters), Shared::new(), Instant(0));
         let mut out = Vec::new();
         let vote = Vote {
@@ -84,16 +98,7 @@ impl Harness {
         };
         let mut ctx = Ctx { base: &mut base, now: now(), out: &mut out };
         let leader = Leader::start(&mut ctx, vote).expect("an epoch");
-        let mut harness = Self { base, out, leader };
-        if voters > 1 {
-            harness.introduce(1);
-        }
-        harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
-        if voters > 1 {
-            harness.agree(1);
-        }
-        harness.durable(&IoKind::CurrentEpoch(E1)).expect("leads on");
-        harness
+        Self { base, out, leader }
     }
 
     fn at_ms(&mut self, ms: u64, act: impl FnOnce(&mut Leader, &mut Ctx<'_>) -> RoleResult) -> RoleResult {
@@ -317,4 +322,19 @@ fn who_is_an_observer_now_is_not_counted_on_to_acknowledge_the_next_change() {
     let mut ctx = Ctx { base: &mut harness.base, now: now(), out: &mut harness.out };
     let refusal = harness.leader.reconfigure(&mut ctx, &change).expect("leads on").expect_err("refused");
     assert_eq!(refusal.code, ErrorCode::NewConfigNoQuorum);
+}
+
+/// Risk: two debtors settle for a candidate because of old votes, and the only voter with their write has left.
+#[test]
+fn debtors_that_owe_more_count_for_the_epoch_only_beside_half_of_the_voters() {
+    let mut harness = Harness::elected(4);
+    (1..=3).for_each(|sid| harness.introduce(sid));
+    harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
+    for sid in [1, 2] {
+        let ack = with_data(PacketType::AckEpoch, Zxid::NONE, Bytes::from_static(&[0; 4]));
+        harness.says(sid, OWES_MORE.add_if(ack, true)).expect("leads on");
+    }
+    assert_eq!(harness.leader.phase, Phase::Agreeing);
+    harness.agree(3);
+    assert_eq!(harness.leader.phase, Phase::EnteringEpoch);
 }

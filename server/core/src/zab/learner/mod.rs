@@ -24,7 +24,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
 use self::comparison::Comparison;
-use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, TreeReport};
+use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_MORE, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
@@ -333,9 +333,16 @@ impl Learner {
     }
 
     fn acknowledge_epoch(&mut self, ctx: &mut Ctx<'_>, current: i32) {
-        let data = Bytes::copy_from_slice(&current.to_be_bytes());
         let last = self.claimed_zxid(ctx);
-        self.send(ctx, with_data(PacketType::AckEpoch, last, data));
+        let is_debtor = ctx.base.owed().is_some() && !self.observer;
+        let owes_more = is_debtor && last == Zxid::NONE && self.vote.zxid >= ctx.base.owed_commit();
+        // A leader that a debtor supports may be in an earlier epoch, and must not refuse it for that.
+        let leaders = i32::try_from(self.vote.peer_epoch)
+            .ok()
+            .filter(|_| owes_more || is_debtor && last == IMAGE_WANTED);
+        let current = leaders.map_or(current, |leaders| leaders.max(0).min(current));
+        let data = Bytes::copy_from_slice(&current.to_be_bytes());
+        self.send(ctx, OWES_MORE.add_if(with_data(PacketType::AckEpoch, last, data), owes_more));
         self.stage = Stage::AwaitingSync;
     }
 
@@ -358,11 +365,7 @@ impl Learner {
     pub(crate) fn completed(&mut self, ctx: &mut Ctx<'_>, kind: &IoKind) -> RoleResult {
         match kind {
             IoKind::AcceptedEpoch(_) if self.stage == Stage::AcceptingEpoch => {
-                let current = ctx.base.epochs().current.get().cast_signed();
-                // A leader that has all that this member owes may be in an earlier epoch, and must not refuse it for that.
-                let is_covered = ctx.base.owed().is_some() && self.claimed_zxid(ctx) == IMAGE_WANTED;
-                let leaders = i32::try_from(self.vote.peer_epoch).ok().filter(|_| is_covered);
-                self.acknowledge_epoch(ctx, leaders.map_or(current, |leaders| leaders.clamp(0, current)));
+                self.acknowledge_epoch(ctx, ctx.base.epochs().current.get().cast_signed());
             }
             IoKind::CurrentEpoch(current) | IoKind::Install { current, .. }
                 if self.stage == Stage::EnteringEpoch && *current == self.epoch =>

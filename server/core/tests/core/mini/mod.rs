@@ -528,6 +528,7 @@ impl Disk {
             current: self.current,
             no_history: false,
             owed: None,
+            owed_commit: Zxid::ZERO,
             is_refilled: false,
             is_copy: false,
             fence: None,
