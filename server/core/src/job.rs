@@ -7,6 +7,7 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 use zk_jute::txn::LoggedTxn;
 
+use crate::effect::Effect;
 use crate::pipeline::{Prep, ProposedRequest};
 use crate::session::SessionTracker;
 use crate::time::Now;
@@ -22,8 +23,7 @@ pub struct Job(pub(crate) Box<Task>);
 pub(crate) enum Task {
     Prepare(JobId, Box<Preparation>),
     Apply(JobId, DataTree, Arc<LoggedTxn>),
-    /// Frees the pages that only this tree has.
-    Free(DataTree),
+    Free(Box<dyn Send>),
 }
 
 /// The arguments of [`Prep::prepare`].
@@ -59,6 +59,11 @@ pub(crate) struct AppliedCopy {
 }
 
 impl Job {
+    /// Has the adapter drop a `value` of many allocations.
+    pub(crate) fn freeing(value: impl Send + 'static) -> Effect {
+        Effect::Work(Self(Box::new(Task::Free(Box::new(value)))))
+    }
+
     /// Does the work, and calls `working` for each node. `None` if the core needs no result.
     pub fn run(self, working: &mut dyn FnMut()) -> Option<JobResult> {
         match *self.0 {
@@ -72,8 +77,8 @@ impl Job {
                 let applied = tree.apply_with(&txn, &mut changes, working);
                 Some(JobResult(id, Product::Applied(Box::new(AppliedCopy { tree, applied, changes }))))
             }
-            Task::Free(tree) => {
-                drop(tree);
+            Task::Free(value) => {
+                drop(value);
                 None
             }
         }
@@ -85,7 +90,7 @@ impl std::fmt::Debug for Job {
         match &*self.0 {
             Task::Prepare(id, preparation) => write!(f, "{id:?} prepares {}", preparation.zxid),
             Task::Apply(id, _, txn) => write!(f, "{id:?} applies {}", txn.zxid()),
-            Task::Free(tree) => write!(f, "frees the tree at {}", tree.last_processed()),
+            Task::Free(_) => write!(f, "frees memory"),
         }
     }
 }

@@ -9,6 +9,9 @@ use super::events::EventKind;
 use crate::mutants::mutant;
 use crate::znode::SharedAcl;
 
+/// So many changes show what the rings will need at the limit.
+const SAMPLE: usize = 2048;
+
 /// One node was created, deleted or set. The ACLs are those of that moment.
 #[derive(Debug)]
 pub(crate) struct Change {
@@ -47,6 +50,12 @@ impl RecentChanges {
     }
 
     pub(super) fn push(&mut self, change: Change, path: &str) {
+        if self.changes.len() == self.changes.capacity() && self.changes.len() == SAMPLE {
+            // Rings that double would copy megabytes in one step of the core.
+            let times = self.limit / self.bytes;
+            self.changes.reserve_exact(times * SAMPLE);
+            self.paths.reserve_exact(times * self.paths.len());
+        }
         self.bytes += change.bytes(path.len());
         self.paths.extend(path.as_bytes());
         self.changes.push_back((change, path.len()));

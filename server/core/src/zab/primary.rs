@@ -14,7 +14,7 @@ use super::open_closes::OpenCloses;
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Observation, PersistOp};
 use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
-use crate::job::{JobId, Preparation, Prepared, Task};
+use crate::job::{Job, JobId, Preparation, Prepared, Task};
 use crate::mutants::mutant;
 use crate::pipeline::containers::{ContainerManager, delete_request};
 use crate::pipeline::{NextLeaders, Prep, ProposedRequest, WriteRoom};
@@ -328,7 +328,7 @@ impl Primary {
     /// Transactions were applied: their changes are in the tree now.
     pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_>, txns: &[Arc<LoggedTxn>]) -> Result<(), RoleEnd> {
         let Some(last) = txns.last() else { return Ok(()) };
-        self.prep.committed(last.header.zxid);
+        self.prep.shed(last.header.zxid).into_iter().for_each(|records| ctx.out.emit(Job::freeing(records)));
         self.closes.applied(last.header.zxid);
         for txn in txns {
             if txn.header.op == OpCode::CloseSession as i32 {

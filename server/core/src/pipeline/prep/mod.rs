@@ -161,6 +161,13 @@ impl Prep {
         self.overlay.committed(zxid);
     }
 
+    /// As [`Self::committed`]. After a long transaction, returns the records that take long to free.
+    pub(crate) fn shed(&mut self, zxid: Zxid) -> Option<impl Send + use<>> {
+        let old = self.overlay.shed(zxid, self.rules.atomic_nodes());
+        self.committed(zxid);
+        old
+    }
+
     /// Changes of nodes that are outstanding.
     pub fn outstanding_changes(&self) -> usize {
         self.overlay.len()

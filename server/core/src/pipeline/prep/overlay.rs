@@ -185,6 +185,29 @@ impl Overlay {
         }
     }
 
+    /// As [`Self::committed`], if more than `most` changes go and fewer stay. Those move to a new overlay, and the caller frees the old one.
+    pub(super) fn shed(&mut self, zxid: Zxid, most: usize) -> Option<Self> {
+        let gone = self.log.partition_point(|change| change.zxid <= zxid);
+        if gone <= most.max(self.log.len() - gone) {
+            return None;
+        }
+        let (nodes, owned, log, undo, pending) = Default::default();
+        let mut old = std::mem::replace(self, Self { nodes, owned, log, undo, pending, ..*self });
+        for change in old.log.drain(gone..) {
+            self.nodes.extend(old.nodes.remove_entry(&change.path));
+            if let Some(session) = change.session
+                && let Some(entry) =
+                    old.owned.get_mut(&session).and_then(|owned| owned.remove_entry(&change.path))
+            {
+                self.owned.entry(session).or_default().extend([entry]);
+            }
+            // `begin` counts the quotas again.
+            self.pending.count(&change.path, change.growth, 1);
+            self.log.push_back(change);
+        }
+        Some(old)
+    }
+
     fn drop_owned(&mut self, session: SessionId, change: &Change) {
         let Some(owned) = self.owned.get_mut(&session) else { return };
         if owned.get(&change.path).is_some_and(|(zxid, _)| *zxid == change.zxid) {

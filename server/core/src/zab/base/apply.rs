@@ -114,7 +114,7 @@ impl Ctx<'_> {
         }
         let applied = if let Some(copy) = self.base.long_txn.take(txn.zxid()) {
             let AppliedCopy { tree: new, applied, changes } = *copy;
-            self.out.emit(Effect::Work(Job(Box::new(Task::Free(std::mem::replace(tree, new))))));
+            self.out.emit(Job::freeing(std::mem::replace(tree, new)));
             Applied { events: changes.report_to(watches, &mut || self.out.working()), ..applied }
         } else {
             tree.apply_with(&expiry_or_mutant(txn, self.base.config.my_id), watches, &mut || {
