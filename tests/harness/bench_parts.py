@@ -11,12 +11,12 @@ from functools import partial
 from pathlib import Path
 
 from bench_figures import RATE, Figures
-from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, memory_mib, other
+from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, other
 from zkharness import java
 from zkharness.chdb import Chdb
 from zkharness.load import Load, Report, Target, faultless
 from zkharness.proxy import Proxy
-from zkharness.servers import JAVA, OURS, Ensemble, Member
+from zkharness.servers import JAVA, OURS, Ensemble, Member, memory_mib
 
 # The default collector and all compilers.
 JVM = "-Xmx4g -Dzookeeper.admin.enableServer=false"

@@ -34,10 +34,10 @@ from typing import Any
 from urllib.request import ProxyHandler, Request, build_opener
 
 from bench_figures import CORES, Figures, shown
-from bench_servers import LOAD, Builds, memory_mib, scratch, some_of
+from bench_servers import LOAD, Builds, scratch, some_of
 from zkharness.load import Report, faultless
 from zkharness.ports import free_port
-from zkharness.servers import OURS, Member, wait_until
+from zkharness.servers import OURS, Member, memory_mib, wait_until
 
 ON_SINGLE, ON_MULTIS, COSTS = ("single", "replay"), ("multis", "paced", "snapshot", "start", "snap"), ("sessions", "znodes", "watches", "directory")
 PARTS = ON_SINGLE + ON_MULTIS + COSTS

@@ -64,11 +64,6 @@ def scratch() -> Iterator[Path]:
             end_all()
 
 
-def memory_mib(pid: int, field: str = "VmRSS:") -> float:
-    with open(f"/proc/{pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
-
-
 class Other:
     """A process that is no ZooKeeper member."""
 

@@ -29,7 +29,7 @@ from urllib.parse import quote
 
 from zkharness.places import REPO
 from zkharness.ports import free_port
-from zkharness.servers import server_binary
+from zkharness.servers import memory_mib, server_binary
 
 CLUSTER = REPO / "tests/cluster/cluster.py"
 VOTERS = 3
@@ -263,8 +263,7 @@ def waiting(api):
 def usage(pid):
     """Processor seconds, and the most memory in MiB."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    peak = re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), int(peak) / 1024
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), memory_mib(pid, "VmHWM:")
 
 
 def changes(api, kubelet, ensembles, count, pace_s):

@@ -88,8 +88,8 @@ pub enum Effect {
         until: Zxid,
         most: usize,
     },
-    /// Read about `most` bytes of `gap` from the logs, for the damaged member at `link`. [`crate::input::LinkEvent::Offer`] brings
-    /// them.
+    /// Read about `most` bytes of `gap` from the logs, for the damaged member at `link` or for this one. [`crate::input::LinkEvent::Offer`]
+    /// brings them.
     ReadOffer {
         link: LinkId,
         gap: Gap,

@@ -69,6 +69,8 @@ impl Lane {
             {
                 Self::Requests
             }
+            // It comes from the own disk, and a learner reads no link until it has it.
+            LinkEvent::Offer(_) => Self::First,
             _ => Self::Links,
         }
     }

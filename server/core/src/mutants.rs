@@ -217,6 +217,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("damaged_member_forgets_its_commits", "a damaged member sets the last copy of a commit aside"),
     ("votes_bound_no_claim", "a member that does not know its claim waits for the answer of a Java server"),
     ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
+    ("evicted_outlive_their_role", "a member leads with transactions that it has evicted from memory"),
+    ("joins_before_it_reads_back", "a learner serves before it has applied the history that it has evicted"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -186,12 +186,18 @@ impl QuorumPort {
         });
     }
 
-    /// Reads a part of `gap` from the logs for the damaged member at `link`. If that fails, the member asks again later.
+    /// Reads a part of `gap` from the logs, for the damaged member at `link` or for the own core. A failure gives an empty offer.
     pub fn read_offer(self: &Arc<Self>, link: LinkId, gap: Gap, most: usize) {
         let this = self.clone();
         self.runtime.spawn_blocking(move || {
             let store = store_config(&this.config.storage);
-            let mut place = this.offered.lock().iter().copied().find(|place| place.zxid == gap.after);
+            let mut place = this
+                .offered
+                .lock()
+                .iter()
+                .copied()
+                .filter(|place| place.zxid <= gap.after)
+                .max_by_key(|place| place.zxid);
             let read = this
                 .offers
                 .try_acquire()
@@ -200,7 +206,7 @@ impl QuorumPort {
             *offered = place.into_iter().chain(offered.iter().copied()).take(OFFERS_MAX).collect();
             drop(offered);
             if let Ok(Err(error)) = &read {
-                warn!(%error, "the logs cannot be read for a damaged member");
+                warn!(%error, "the logs cannot be read");
             }
             let offer = Box::new(read.ok().and_then(Result::ok).unwrap_or(Offer::empty(gap)));
             this.driver.send(Message::Link { id: link, event: LinkEvent::Offer(offer), cost: 0 });

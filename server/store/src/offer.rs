@@ -61,7 +61,7 @@ fn read_run<D: Disk>(
     // before an epoch if both have synchronized with its leader.
     let epoch = gap.until.epoch();
     let mut is_shared = epoch == gap.after.epoch() || epoch == promises.current;
-    salvage.start = place.take().filter(|place| place.zxid == gap.after);
+    salvage.start = place.take().filter(|place| place.zxid <= gap.after);
     let (mut offer, mut last, mut bytes, mut is_complete) = (Offer::empty(gap), gap.after, 0, false);
     while !(is_complete && is_shared)
         && let Some(found) = salvage.next()?

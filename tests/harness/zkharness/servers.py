@@ -90,6 +90,12 @@ def member_facts(host, admin_port):
         return json.load(answer)
 
 
+def memory_mib(pid: int, field: str = "VmRSS:") -> float:
+    """The resident memory of a process. "VmHWM:" gives its peak."""
+    with open(f"/proc/{pid}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
+
+
 def listens(port, host="127.0.0.1"):
     """True if a process accepts connections there."""
     try:
@@ -163,7 +169,7 @@ class Member:
 
     def peak_mib(self):
         """The most resident memory that the process has had."""
-        return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1]) >> 10
+        return int(memory_mib(self.pid, "VmHWM:"))
 
     def launch(self):
         """Starts the process, without waiting for it to serve."""

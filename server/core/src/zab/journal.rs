@@ -3,11 +3,12 @@
 //! Invariants, which the methods assert: zxids are contiguous; `applied <= durable <= appended`; `applied <= committed`
 //! unless the tree is tentative (invariant 20). The shared tree never holds what is not both committed and logged here (invariant 6).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use zk_jute::Zxid;
-use zk_jute::txn::LoggedTxn;
+use zk_jute::damage::Gap;
+use zk_jute::txn::{LoggedTxn, Txn};
 
 use crate::input::Recovery;
 use crate::time::Instant;
@@ -67,6 +68,8 @@ pub(crate) struct Journal {
     /// Transactions after `applied`, up to `appended`.
     entries: VecDeque<Arc<LoggedTxn>>,
     entries_size: Size,
+    /// The entries that have only their header. See [`Self::evict`].
+    evicted: BTreeSet<Zxid>,
     /// Appends that the disk has not reported yet.
     unlogged: VecDeque<Unlogged>,
     unlogged_size: Size,
@@ -92,6 +95,7 @@ impl Journal {
             appended: Zxid::ZERO,
             entries: VecDeque::new(),
             entries_size: Size::default(),
+            evicted: BTreeSet::new(),
             unlogged: VecDeque::new(),
             unlogged_size: Size::default(),
             window: VecDeque::new(),
@@ -136,8 +140,8 @@ impl Journal {
     }
 
     /// True while memory may not equal disk: it must be read again before the next role.
-    pub(crate) const fn is_dirty(&self) -> bool {
-        self.dirty
+    pub(crate) fn is_dirty(&self) -> bool {
+        self.dirty || self.has_evicted() && !crate::mutants::mutant!("evicted_outlive_their_role")
     }
 
     /// Memory may differ from disk from now on.
@@ -309,13 +313,61 @@ impl Journal {
         self.entries.get(at).filter(|txn| txn.header.zxid == zxid)
     }
 
+    /// Keeps only the header of the durable transaction `zxid` in memory. It is not applicable until [`Self::restore`].
+    pub(crate) fn evict(&mut self, zxid: Zxid) {
+        assert!(zxid <= self.durable, "{zxid} must be in the log to leave memory");
+        let Some(header) = self.get(zxid).map(|txn| txn.header) else { return };
+        self.replace(LoggedTxn {
+            header,
+            txn: Txn::Error { err: 0 },
+            digest: None,
+            bytes: Default::default(),
+        });
+        self.evicted.insert(zxid);
+    }
+
+    /// Takes `txn` back from the log, if it was evicted.
+    pub(crate) fn restore(&mut self, txn: LoggedTxn) {
+        if self.get(txn.zxid()).is_some_and(|kept| kept.header == txn.header)
+            && self.evicted.remove(&txn.zxid())
+        {
+            self.replace(txn);
+        }
+    }
+
+    fn replace(&mut self, txn: LoggedTxn) {
+        let at = self.entries.partition_point(|entry| entry.zxid() < txn.zxid());
+        self.entries_size.add(Size::of(&txn));
+        self.entries_size.remove(Size::of(&self.entries[at]));
+        self.entries[at] = Arc::new(txn);
+    }
+
+    pub(crate) fn has_evicted(&self) -> bool {
+        !self.evicted.is_empty()
+    }
+
+    /// If the next transaction to apply was evicted: it and the committed evicted ones of its epoch.
+    pub(crate) fn lacks(&self) -> Option<Gap> {
+        let first = self.next_due().map(|txn| txn.zxid()).filter(|zxid| self.evicted.contains(zxid))?;
+        let until = *self.evicted.range(..=self.committed).rfind(|zxid| zxid.epoch() == first.epoch())?;
+        Some(Gap { after: Zxid(first.0 - 1), until })
+    }
+
     /// True if a transaction is both committed and durable here, and not applied.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.next_due().is_some()
+    }
+
+    /// True if the oldest of those transactions is in memory.
     pub(crate) fn has_applicable(&self) -> bool {
         self.next_applicable().is_some()
     }
 
-    /// The oldest of those transactions.
     pub(crate) fn next_applicable(&self) -> Option<&Arc<LoggedTxn>> {
+        self.next_due().filter(|txn| !self.evicted.contains(&txn.zxid()))
+    }
+
+    fn next_due(&self) -> Option<&Arc<LoggedTxn>> {
         let unlogged =
             crate::mutants::mutant!("commit_unlogged") || crate::mutants::mutant!("no_drain_before_election");
         let limit = if unlogged { self.committed } else { self.committed.min(self.durable) };

@@ -1,7 +1,7 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
+//! [max-buffer BYTES] [replay-bytes BYTES] [unapplied-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
 //! [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
@@ -47,6 +47,7 @@ impl Player {
                 "close-piece" => options.rules.step_nodes = number(words.next())? as usize,
                 "init-limit" => options.init_limit = number(words.next())?,
                 "java-like" => options.java_like = Some(number(words.next())? as i64),
+                "unapplied-bytes" => options.intake.unapplied_bytes = number(words.next())? as usize,
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,

@@ -112,6 +112,8 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("damaged_member_forgets_its_commits", None),
     ("votes_bound_no_claim", None),
     ("silent_voter_claims_nothing", None),
+    ("evicted_outlive_their_role", None),
+    ("joins_before_it_reads_back", None),
     ("first_record_goes_back", None),
     ("echo_counts_as_exact", None),
     ("silent_until_up_to_date", None),

@@ -128,6 +128,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("damaged_member_forgets_its_commits", "half_of_the_voters_cannot_deny_a_commit", "4 is looking"),
     ("votes_bound_no_claim", "vote_of_a_java_member_bounds_a_claim", "it did not happen"),
     ("silent_voter_claims_nothing", "vote_of_a_java_member_bounds_a_claim", "Durability"),
+    ("evicted_outlive_their_role", "follower_of_java_reads_its_backlog_back", "waited in vain"),
+    ("joins_before_it_reads_back", "follower_of_java_reads_its_backlog_back", "1 lacks /b"),
     ("first_record_goes_back", "logs_go_back_with_their_record", "Durability"),
     ("echo_counts_as_exact", "log_and_record_are_damaged_together", "Durability"),
     ("silent_until_up_to_date", "open_proposals_on_a_narrow_link", "silent for too long"),

@@ -54,10 +54,7 @@ impl Base {
             AcceptedInputs { requests: requests && logs && changes && proposes, links: logs }
         } else {
             let forwards = self.clients.outstanding_bytes() <= memory.forwarded_max();
-            AcceptedInputs {
-                requests: requests && forwards,
-                links: logs && changes && !journal.has_applicable(),
-            }
+            AcceptedInputs { requests: requests && forwards, links: logs && changes && !journal.is_behind() }
         }
     }
 }

@@ -37,9 +37,12 @@ impl Base {
         self.config.rules.digest_enabled && self.config.membership.is_some()
     }
 
-    /// A copy of the tree with the log up to `zxid` applied. `None` if the tree is beyond it, or trees are not compared.
+    /// A copy of the tree with the log up to `zxid` applied. `None` if the tree is beyond it, memory lacks that log, or trees are not compared.
     pub(crate) fn tree_at(&self, zxid: Zxid) -> Option<DataTree> {
-        if !self.compares_trees() || self.journal.applied() > zxid {
+        if !self.compares_trees()
+            || self.journal.applied() > zxid
+            || self.journal.has_evicted() && self.journal.applied() < zxid
+        {
             return None;
         }
         let (mut tree, mut watches) = (self.applied_tree(), WatchManager::default());

@@ -81,6 +81,10 @@ impl Comparison {
         Self { leader_compares, trial, outcome: Outcome::Abstains }
     }
 
+    pub(super) const fn leader_compares(&self) -> bool {
+        self.leader_compares
+    }
+
     /// A leader of release 0.2.0 may find its own mismatch only after the synchronization.
     pub(super) fn heard(&mut self, packet: &QuorumPacket) {
         if !self.leader_compares && DIVERGED.is_set(packet) {

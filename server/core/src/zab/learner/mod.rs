@@ -5,6 +5,7 @@
 //!
 //! The files of this folder hold parts of [`Learner`]. Only [`crate::peer`] imports it.
 
+mod apply;
 mod beside;
 mod comparison;
 mod contact;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_jute::damage::covers;
 use zk_jute::quorum::{LEARNER_PROTOCOL_VERSION, LearnerInfo, PacketType, QuorumPacket};
-use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
@@ -143,6 +143,8 @@ pub(crate) struct Learner {
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
     comparison: Comparison,
+    /// Evicted transactions are on their way from the log.
+    is_reading_back: bool,
     /// Mutant `observer_master_skips` only.
     skip_until: Zxid,
 }
@@ -181,6 +183,7 @@ impl Learner {
             replaced: None,
             lacks_after: None,
             comparison: Comparison::default(),
+            is_reading_back: false,
             skip_until: Zxid::ZERO,
         };
         let (to, port) = learner.target;
@@ -241,8 +244,8 @@ impl Learner {
             LinkEvent::Accepted
             | LinkEvent::AcceptedObserver
             | LinkEvent::Progress
-            | LinkEvent::History(_)
-            | LinkEvent::Offer(_) => Ok(()),
+            | LinkEvent::History(_) => Ok(()),
+            LinkEvent::Offer(offer) => self.take_back(ctx, *offer),
         }
     }
 
@@ -393,6 +396,9 @@ impl Learner {
             | IoKind::Mark(_)
             | IoKind::CleanMarker(_) => {}
         }
+        if let IoKind::Append(zxid) = kind {
+            self.evict_if_full(ctx, *zxid);
+        }
         Ok(())
     }
 
@@ -453,35 +459,6 @@ impl Learner {
         self.comparison.require_fit(ctx);
         if ctx.base.doubt().is_none() {
             self.serve_if_proven(ctx);
-        }
-    }
-
-    /// Applies the transactions that are committed and logged, sends them to the observers, and answers the syncs that
-    /// waited for them.
-    pub(crate) fn apply(&mut self, ctx: &mut Ctx<'_>) {
-        let applied = ctx.apply_committed();
-        for txn in &applied {
-            if txn.header.op == zk_jute::OpCode::CloseSession as i32 {
-                self.sessions.remove(SessionId(txn.header.client_id));
-            }
-        }
-        self.forward(ctx, &applied);
-        self.conclude_resync(ctx);
-        let journal = &ctx.base.journal;
-        if self.joins_at.take_if(|at| *at <= journal.applied() && !journal.has_applicable()).is_some() {
-            self.join(ctx);
-        }
-    }
-
-    fn forward(&mut self, ctx: &mut Ctx<'_>, applied: &[Arc<LoggedTxn>]) {
-        let skip_until = self.skip_until;
-        if let Some(master) = &mut self.master {
-            for txn in applied.iter().filter(|txn| txn.header.zxid > skip_until) {
-                let leads = self.designated.get(&txn.header.zxid).copied();
-                master.inform(txn, leads, ctx.out);
-                self.settled_syncs =
-                    answer_observers(std::mem::take(&mut self.settled_syncs), txn.header.zxid, ctx);
-            }
         }
     }
 

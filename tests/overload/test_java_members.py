@@ -1,7 +1,8 @@
-"""Followers that do not know the memory of their leader."""
+"""Java members, which do not know the memory of ours."""
 
 import functools
 import shutil
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -65,3 +66,27 @@ def test_a_java_follower_does_not_fall_behind_through_its_own_writes(make_ensemb
     with ThreadPoolExecutor(len(writers)) as pool:
         assert {error for errors in pool.map(write, writers) for error in errors} == {0}
     assert "link failed" not in leader.log.read_text()
+
+
+def test_a_follower_stays_within_its_memory_while_a_java_leader_proposes_more(make_ensemble, monkeypatch):
+    """Fault: it held each proposal until the commit, which came behind all of them."""
+    monkeypatch.setenv("ZKE_JVM_OPTS", f"{JVM_OPTIONS} -Xmx2500m")
+    limit_mib, each = 192, 8
+    ensemble = make_ensemble([OURS, OURS, JAVA], {"memory.limitBytes": limit_mib << 20, "tickTime": 2000, "syncLimit": 15})
+    ensemble.start(first=ensemble[3])
+    assert ensemble.leader() is ensemble[3]
+    connect = functools.partial(wire.Connection, timeout_ms=40_000, reply_timeout_s=120, pings=True)
+    bystander, writers = connect(ensemble[1].port), [connect(ensemble[3].port) for _ in range(32)]
+    largest.done(bystander, "create", wire.create("/a", b""))
+    ensemble[2].kill()
+    ensemble[1].signal(signal.SIGSTOP)
+    for number, writer in enumerate(writers * each):
+        writer.send("setData", wire.set_data("/a", bytes([number]) * 1_000_000))
+    ensemble[1].signal(signal.SIGCONT)
+    assert {writer.receive().error for writer in writers * each} == {0}
+    largest.done(bystander, "sync", wire.string("/"))
+    data, stat = bystander.call("getData", wire.path_watch("/a")).decode("getData")
+    with client(ensemble[3].address) as zk:
+        assert (data, stat.version) == (zk.get("/a")[0], len(writers) * each)
+    assert ensemble[1].peak_mib() < limit_mib
+    assert ensemble[1].metrics()["zk_digest_mismatches_count"] == "0"

@@ -1,0 +1,86 @@
+//! Applies what the leader has committed, and keeps what waits for that within the memory of this member.
+//!
+//! A Java leader or an earlier release does not know that memory. A learner must read on, because the commits are behind the
+//! proposals. So it evicts logged transactions from memory, and reads them back from its log when they are committed.
+
+use std::sync::Arc;
+
+use zk_jute::damage::Offer;
+use zk_jute::txn::LoggedTxn;
+use zk_jute::{OpCode, SessionId, Zxid};
+
+use super::{Learner, answer_observers};
+use crate::effect::Effect;
+use crate::mutants::mutant;
+use crate::role::EndCause;
+use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+
+impl Learner {
+    /// Applies the transactions that are committed and logged, sends them to the observers, and answers the syncs that
+    /// waited for them.
+    pub(crate) fn apply(&mut self, ctx: &mut Ctx<'_>) {
+        let applied = ctx.apply_committed();
+        for txn in &applied {
+            if txn.header.op == OpCode::CloseSession as i32 {
+                self.sessions.remove(SessionId(txn.header.client_id));
+            }
+        }
+        self.forward(ctx, &applied);
+        self.conclude_resync(ctx);
+        self.read_back(ctx);
+        let journal = &ctx.base.journal;
+        let is_behind = if mutant!("joins_before_it_reads_back") {
+            journal.has_applicable()
+        } else {
+            journal.is_behind()
+        };
+        if self.joins_at.take_if(|at| *at <= journal.applied() && !is_behind).is_some() {
+            self.join(ctx);
+        }
+    }
+
+    fn forward(&mut self, ctx: &mut Ctx<'_>, applied: &[Arc<LoggedTxn>]) {
+        let skip_until = self.skip_until;
+        if let Some(master) = &mut self.master {
+            for txn in applied.iter().filter(|txn| txn.header.zxid > skip_until) {
+                let leads = self.designated.get(&txn.header.zxid).copied();
+                master.inform(txn, leads, ctx.out);
+                self.settled_syncs =
+                    answer_observers(std::mem::take(&mut self.settled_syncs), txn.header.zxid, ctx);
+            }
+        }
+    }
+
+    /// The transaction `zxid` is durable. A reconfiguration stays in memory, because its commit needs the text.
+    pub(super) fn evict_if_full(&self, ctx: &mut Ctx<'_>, zxid: Zxid) {
+        let journal = &ctx.base.journal;
+        let is_full = journal.unapplied_weight() > 2 * ctx.base.memory.unlogged_max()
+            || journal.unapplied_bytes() > ctx.base.config.intake.unapplied_bytes;
+        if !is_full || self.comparison.leader_compares() {
+            return;
+        }
+        let is_next = journal.next_applicable().is_some_and(|next| next.zxid() == zxid);
+        if !is_next && journal.get(zxid).is_some_and(|txn| txn.header.op != OpCode::Reconfig as i32) {
+            ctx.base.journal.evict(zxid);
+        }
+    }
+
+    fn read_back(&mut self, ctx: &mut Ctx<'_>) {
+        if let Some(gap) = ctx.base.journal.lacks().filter(|_| !self.is_reading_back) {
+            self.is_reading_back = true;
+            ctx.out.emit(Effect::ReadOffer { link: self.link, gap, most: ctx.base.config.memory.received });
+        }
+    }
+
+    /// If the log lacks the transaction, the role ends. The next load then finds the damage.
+    pub(super) fn take_back(&mut self, ctx: &mut Ctx<'_>, Offer { gap, txns, .. }: Offer) -> RoleResult {
+        self.is_reading_back = false;
+        txns.into_iter().for_each(|txn| ctx.base.journal.restore(txn));
+        if ctx.base.journal.lacks().is_some() {
+            let why = format!("cannot read the transaction after {} back from the log", gap.after);
+            return Err(RoleEnd::of(EndCause::DiskFault, why));
+        }
+        self.apply(ctx);
+        Ok(())
+    }
+}
