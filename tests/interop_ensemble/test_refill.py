@@ -3,11 +3,12 @@
 import itertools
 import random
 import shutil
+import signal
 import subprocess
 import time
 
 import pytest
-from zkharness import servers
+from zkharness import servers, wire
 from zkharness.clients import assert_equal_trees, client
 from zkharness.records import flip, rewrite
 from zkharness.servers import JAVA, OURS, wait_until
@@ -138,3 +139,34 @@ def test_a_copy_of_a_running_server_is_restored_without_a_further_step(make_ense
     started = [ensemble[sid].launch() for sid in {*restored, 2}]
     for member in started:
         assert_serves(member, {"/a": b"<value a>"})
+
+
+def test_a_java_member_that_has_waited_heals_a_damaged_one_while_the_third_is_down(make_ensemble):
+    """Fault: the Java server sent its vote only once, and the member had not set its data aside by then."""
+    ensemble = make_ensemble([OURS, JAVA, OURS], SMALL_LOGS).start()
+    values = {"/a": b"<value a>", "/b": b"<value b>"}
+    write_and_kill(ensemble, values)
+    cut_before(ensemble[3], values["/b"])
+    ensemble[2].launch()
+    wait_until(lambda: "Notification time out: 3200" in ensemble[2].log_tail(), 60, "it repeats its vote only rarely")
+    ensemble[3].launch()
+    wait_until(ensemble[3].mode, 15, "it serves")
+    assert_serves(ensemble[3], values)
+
+
+def test_one_of_two_voters_gives_up_a_write_that_its_java_leader_never_had(make_ensemble):
+    """Fault: it waited for ever for an intact copy of a write that was never committed."""
+    ensemble = make_ensemble([JAVA, OURS], SMALL_LOGS | {"syncLimit": 50})
+    ensemble.start(first=ensemble[2])
+    assert ensemble.leader() is ensemble[2]
+    connection = wire.Connection(ensemble[2].port, 10_000)
+    assert connection.call("create", wire.create("/a", b"<value a>")).error == 0
+    ensemble[1].signal(signal.SIGSTOP)
+    connection.send("create", wire.create("/b", b"<value b>"))
+    wait_until(lambda: any(b"<value b>" in log.read_bytes() for log in ensemble[2].data.glob("version-2/log.*")), 5, "it logs /b")
+    time.sleep(0.2)
+    for member in ensemble.members:
+        member.kill()
+    cut_before(ensemble[2], b"<value b>")
+    ensemble.start()
+    assert_serves(ensemble[2], {"/a": b"<value a>"})

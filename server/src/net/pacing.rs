@@ -7,14 +7,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use zk_jute::Zxid;
 use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{OpCode, Zxid};
 
 /// The budget for the requests of such a learner, in bytes.
 pub(super) const WINDOW: usize = 8 << 20;
 /// 1,000 smaller requests fit into the window anyway.
 const LARGE: u32 = 8 << 10;
-/// A request may end without a transaction, as a `sync` does.
+/// Each request but a `sync` should get a transaction. If none comes, its cost is free after this time.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The session and the xid. A request and its transaction both begin with them.
@@ -38,7 +38,9 @@ pub(super) struct Pacing {
 impl Pacing {
     /// The core takes `request` next.
     pub(super) fn taken(&mut self, request: &QuorumPacket, cost: u32, now: Instant) -> u32 {
-        match key(request).filter(|_| cost >= LARGE) {
+        let op = request.data.as_ref().and_then(|data| data.get(size_of::<Key>()..));
+        let is_sync = op.is_some_and(|op| op.starts_with(&(OpCode::Sync as i32).to_be_bytes()));
+        match key(request).filter(|_| cost >= LARGE && !is_sync) {
             Some(key) => self.taken.insert(key, (cost, now)).map_or(0, |(earlier, _)| earlier),
             None => cost,
         }
@@ -89,6 +91,11 @@ mod tests {
     fn each_cost_is_free_once_when_the_learner_has_the_transaction_or_none_comes() {
         let (mut pacing, now) = (Pacing::default(), Instant::now());
         assert_eq!(pacing.taken(&packet(PacketType::Request, 9), LARGE - 1, now), LARGE - 1);
+        let sync = Some([[0; 4], [0; 4], [0; 4], (OpCode::Sync as i32).to_be_bytes()].concat().into());
+        assert_eq!(
+            pacing.taken(&QuorumPacket { data: sync, ..packet(PacketType::Request, 0) }, LARGE, now),
+            LARGE
+        );
         for xid in 1..=3 {
             assert_eq!(pacing.taken(&packet(PacketType::Request, xid), LARGE + u32::from(xid), now), 0);
         }

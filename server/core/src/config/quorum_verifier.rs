@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
-use zk_jute::ServerId;
+use zk_jute::{ServerId, Zxid};
 
 use crate::config::{Configurations, Membership};
 use crate::mutants::mutant;
@@ -13,6 +13,8 @@ use crate::mutants::mutant;
 pub struct QuorumVerifier {
     /// One, or the committed and the proposed one.
     views: Vec<View>,
+    /// The transaction that has proposed the second one.
+    proposed_at: Zxid,
 }
 
 /// The voters of one configuration.
@@ -26,14 +28,15 @@ struct View {
 impl QuorumVerifier {
     /// The verifier of one configuration.
     pub fn new(membership: &Membership) -> Self {
-        Self { views: vec![View::new(membership)] }
+        Self { views: vec![View::new(membership)], proposed_at: Zxid::ZERO }
     }
 
     /// The verifier of what a member knows.
     pub fn of(configurations: &Configurations) -> Self {
         let committed = View::new(&configurations.committed);
         let seen = configurations.seen.as_ref().filter(|_| !mutant!("reconfig_by_old_quorum"));
-        Self { views: [committed].into_iter().chain(seen.map(|seen| View::new(seen))).collect() }
+        let proposed_at = Zxid(seen.map_or(0, |seen| seen.version));
+        Self { views: [committed].into_iter().chain(seen.map(|seen| View::new(seen))).collect(), proposed_at }
     }
 
     /// True if `sid` takes part in quorums.
@@ -73,16 +76,23 @@ impl QuorumVerifier {
 
     /// True if each quorum has one of `members`, so that each commit has reached one of them. Half of the voters are enough.
     pub fn meets_every_quorum(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
-        let mut others = self.voters();
-        members.into_iter().for_each(|member| _ = others.remove(&member));
-        !self.is_quorum_of_any(others)
+        let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
+        self.views.iter().all(|view| view.meets_every_quorum(&members))
     }
 
-    /// True if `members` have each commit, and need another member for a quorum.
-    pub fn needs_only_votes(&self, members: impl IntoIterator<Item = ServerId> + Clone) -> bool {
-        self.meets_every_quorum(members.clone())
-            && !self.is_quorum(members)
+    /// True if `members`, whose histories end at or before `last`, have each commit and need another member for a quorum. If they
+    /// lack the proposed configuration, that was never in force.
+    pub fn needs_only_votes(&self, members: impl IntoIterator<Item = ServerId>, last: Zxid) -> bool {
+        let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
+        let views = &self.views[..if last < self.proposed_at { 1 } else { self.views.len() }];
+        views.iter().all(|view| !view.hierarchical && view.meets_every_quorum(&members))
+            && !views.iter().all(|view| view.is_quorum(&members))
             && !mutant!("half_of_the_voters_wait")
+    }
+
+    /// True if a quorum of the committed configuration meets every quorum also without one of its members.
+    pub fn is_even(&self) -> bool {
+        self.views.first().is_some_and(|view| !view.hierarchical && view.voters.len().is_multiple_of(2))
     }
 }
 
@@ -95,6 +105,11 @@ impl View {
             (member.id, (weight, member.group.unwrap_or(0)))
         });
         Self { voters: voters.collect(), hierarchical }
+    }
+
+    fn meets_every_quorum(&self, members: &[ServerId]) -> bool {
+        let others: Vec<ServerId> = self.voters.keys().copied().filter(|id| !members.contains(id)).collect();
+        !self.is_quorum(&others)
     }
 
     /// True if `members` holds more than half of the voters, or with groups: more than half of the weight in more than
@@ -147,9 +162,18 @@ mod tests {
             let servers: String = (1..=voters).map(|id| format!("server.{id}=h{id}:1:2\n")).collect();
             let quorum = QuorumVerifier::new(&membership(&servers));
             for some in 0..=voters {
-                assert_eq!(quorum.needs_only_votes((1..=some).map(ServerId)), 2 * some == voters);
+                assert_eq!(quorum.needs_only_votes((1..=some).map(ServerId), Zxid::ZERO), 2 * some == voters);
             }
         }
+    }
+
+    /// Fault: only the damaged leader had logged the removal of a voter, and the ensemble waited for a quorum of the new ones.
+    #[test]
+    fn a_proposal_that_half_of_the_voters_lack_does_not_count() {
+        let committed = membership("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2").into();
+        let seen = Some(membership("server.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nversion=7").into());
+        let quorum = QuorumVerifier::of(&Configurations { committed, seen });
+        assert_eq!([6, 7].map(|last| quorum.needs_only_votes(ids(&[1, 2]), Zxid(last))), [true, false]);
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub enum ElectionAction {
     Answer(ServerId),
     /// Send this member's own vote to a damaged one, which asks whether a candidate has what it owes.
     AnswerDamaged(ServerId, Vote),
+    /// Ask one voter for its vote, with a notification of round 0.
+    Ask(ServerId),
     /// The election is over.
     Decided(Outcome),
 }
@@ -120,6 +122,8 @@ pub struct Election {
     ///
     /// Debtors of a later epoch support only a log that ends at their zxid. If they are needed for a quorum, the longer log never wins.
     insists_at: Option<Instant>,
+    /// True if a debtor has sent questions in place of its last broadcast.
+    has_asked: bool,
 }
 
 impl Election {
@@ -154,6 +158,7 @@ impl Election {
             finalize_at: None,
             debtors: BTreeMap::new(),
             insists_at: None,
+            has_asked: false,
         }
     }
 
@@ -210,8 +215,7 @@ impl Election {
             return self.own;
         }
         // An inquiry would take the zxid that is owed for a history.
-        let has_none = self.candidacy.is_debtor() && self.proposal.leader == NO_CANDIDATE;
-        Vote { zxid: if has_none { Zxid::NONE } else { self.proposal.zxid }, ..self.proposal }
+        Vote { zxid: if self.lacks_candidate() { Zxid::NONE } else { self.proposal.zxid }, ..self.proposal }
     }
 
     /// True if this member is a candidate, and supports another one that has no quorum.
@@ -269,7 +273,16 @@ impl Election {
         }
         self.interval_ms = (self.interval_ms * 2).min(self.intervals.max_ms);
         self.next_broadcast = now.plus_ms(self.interval_ms);
-        vec![ElectionAction::Broadcast]
+        // A Java server ignores a vote without a candidate, and does not repeat its own while any message comes.
+        let unheard =
+            quorum.voters().into_iter().filter(|sid| *sid != self.my_id && !self.received.contains_key(sid));
+        let questions: Vec<_> = unheard.map(ElectionAction::Ask).collect();
+        self.has_asked = self.lacks_candidate() && !self.has_asked && !questions.is_empty();
+        if self.has_asked { questions } else { vec![ElectionAction::Broadcast] }
+    }
+
+    fn lacks_candidate(&self) -> bool {
+        self.candidacy.is_debtor() && self.proposal.leader == NO_CANDIDATE
     }
 
     /// A notification from another member.
@@ -393,6 +406,11 @@ impl Election {
             }
             actions.push(ElectionAction::Broadcast);
         } else if vote.round < self.round {
+            // A Java server joins the round of a debtor only if that names a candidate.
+            if self.lacks_candidate() && vote.leader == from && self.prefers(vote, weight) {
+                self.proposal = self.adopted(vote);
+                return vec![ElectionAction::Broadcast];
+            }
             return self.answer_if_behind(from, vote, quorum);
         } else if self.prefers(vote, weight) {
             self.proposal = self.adopted(vote);
@@ -416,7 +434,9 @@ impl Election {
     fn settles_for(&self, vote: Vote, weight: u32, quorum: &QuorumVerifier) -> bool {
         let Candidacy::Debtor(committed) = self.candidacy else { return false };
         let supporters = self.received.iter().filter(|(_, other)| vote.supports(other)).map(|(sid, _)| *sid);
-        self.is_better(vote, weight) && vote.zxid >= committed && quorum.needs_only_votes(supporters)
+        self.is_better(vote, weight)
+            && vote.zxid >= committed
+            && quorum.needs_only_votes(supporters, vote.zxid)
     }
 
     /// The order of a debtor, whose first proposal is no candidate.

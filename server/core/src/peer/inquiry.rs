@@ -170,8 +170,8 @@ impl Inquiry {
     pub(super) fn finds_commits(&self, committed: Zxid, quorum: &QuorumVerifier) -> bool {
         let stands = |sid: ServerId| self.votes().any(|(from, vote)| from == sid && vote.leader == sid);
         let backed = || self.votes().filter(|(_, vote)| stands(vote.leader));
-        let members: Vec<ServerId> = backed().map(|(sid, _)| sid).collect();
-        quorum.needs_only_votes(members) && backed().any(|(_, vote)| vote.history.1 >= committed)
+        let last = backed().map(|(_, vote)| vote.history.1).max().filter(|last| *last >= committed);
+        last.is_some_and(|last| quorum.needs_only_votes(backed().map(|(sid, _)| sid), last))
     }
 
     /// The present votes of the voters that look for a leader.

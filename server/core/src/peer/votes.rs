@@ -140,6 +140,7 @@ impl Peer {
                     }
                 }
                 ElectionAction::AnswerDamaged(to, own) => self.send_vote(parts, to, own, PeerState::Looking),
+                ElectionAction::Ask(to) => self.ask(parts, to),
                 ElectionAction::Decided(outcome) => self.decided(parts, outcome),
             }
         }

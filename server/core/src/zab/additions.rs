@@ -37,7 +37,7 @@ pub(super) const PROVEN: Flag = Flag("tree-proven");
 pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
 /// FOLLOWERINFO: the learner holds connections, which a snapshot would close.
 pub(super) const HOLDS: Flag = Flag("holds");
-/// ACKEPOCH with the zxid -1: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.
+/// ACKEPOCH: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.
 pub(super) const OWES_MORE: Flag = Flag("owes-more");
 /// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
 pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");

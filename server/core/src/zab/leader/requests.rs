@@ -180,7 +180,7 @@ impl Leader {
         let agreement = match (epoch, last_logged) {
             // The learner had accepted this epoch before, so it does not count again. It is synchronized all the same.
             (-1, _) => Agreement::Nothing,
-            (_, Zxid::NONE) if OWES_MORE.is_set(packet) => Agreement::Epoch,
+            _ if OWES_MORE.is_set(packet) => Agreement::Epoch,
             (_, Zxid::NONE) => Agreement::Nothing,
             _ => Agreement::EpochAndHistory,
         };

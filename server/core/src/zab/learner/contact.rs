@@ -27,13 +27,18 @@ impl Learner {
         self.comparison.pinged(ctx, ping);
         self.contact.heartbeat = Heartbeat::read(ping);
         let now = ctx.base.clock.real_now();
-        let confirmed = match self.contact.heartbeat {
-            Some(heartbeat) => heartbeat.confirmed.map(|confirmed| confirmed.min(now)),
-            // A Java leader grants no leases. Its PING counts as a confirmation until the next one is due.
-            None => Some(now.plus_ms(ctx.base.config.tick_ms / 2)),
-        };
-        confirmed.into_iter().for_each(|until| ctx.base.shared.confirm(until));
+        match self.contact.heartbeat {
+            Some(heartbeat) => {
+                heartbeat.confirmed.into_iter().for_each(|at| ctx.base.shared.confirm(at.min(now)))
+            }
+            None => Self::confirm_without_leases(ctx),
+        }
         self.report(ctx);
+    }
+
+    /// A Java leader grants no leases. Its UPTODATE and each PING count as a confirmation until the next PING is due.
+    pub(super) fn confirm_without_leases(ctx: &Ctx<'_>) {
+        ctx.base.shared.confirm(ctx.base.clock.real_now().plus_ms(ctx.base.config.tick_ms / 2));
     }
 
     pub(super) fn heartbeat_event(&mut self, ctx: &mut Ctx<'_>, event: LinkEvent) {

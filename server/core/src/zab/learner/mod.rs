@@ -337,7 +337,7 @@ impl Learner {
 
     fn acknowledge_epoch(&mut self, ctx: &mut Ctx<'_>, current: i32) {
         let last = self.claimed_zxid(ctx);
-        let is_debtor = ctx.base.owed().is_some() && !self.observer;
+        let is_debtor = ctx.base.owed().is_some();
         let owes_more = is_debtor && last == Zxid::NONE && self.vote.zxid >= ctx.base.owed_commit();
         // A leader that a debtor supports may be in an earlier epoch, and must not refuse it for that.
         let leaders = i32::try_from(self.vote.peer_epoch)
@@ -345,6 +345,9 @@ impl Learner {
             .filter(|_| owes_more || is_debtor && last == IMAGE_WANTED);
         let current = leaders.map_or(current, |leaders| leaders.max(0).min(current));
         let data = Bytes::copy_from_slice(&current.to_be_bytes());
+        // A Java leader or an earlier release does not know the flag. With an even number, the rest of its quorum has each commit.
+        let last =
+            if owes_more && !self.observer && ctx.base.quorum().is_even() { IMAGE_WANTED } else { last };
         self.send(ctx, OWES_MORE.add_if(with_data(PacketType::AckEpoch, last, data), owes_more));
         self.stage = Stage::AwaitingSync;
     }
@@ -439,6 +442,9 @@ impl Learner {
         self.send(ctx, bare(PacketType::Ack, Zxid::new(self.epoch, 0)));
         ctx.base.synchronized();
         ctx.base.forget_cut_expiry();
+        if !self.comparison.leader_compares() && !self.leader_logs_resumptions && self.proposed.is_none() {
+            Self::confirm_without_leases(ctx);
+        }
         self.comparison.end(ctx);
         ctx.base.journal.commit_to(self.sync_committed);
         if ctx.base.config.observer_master && !self.observer {
