@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from zkharness import largest, wire
-from zkharness.clients import client
+from zkharness.clients import assert_equal_trees, client
 from zkharness.servers import JAVA, JVM_OPTIONS, OURS
 
 SYSTEM_ERROR = -1
@@ -85,8 +85,9 @@ def test_a_follower_stays_within_its_memory_while_a_java_leader_proposes_more(ma
     ensemble[1].signal(signal.SIGCONT)
     assert {writer.receive().error for writer in writers * each} == {0}
     largest.done(bystander, "sync", wire.string("/"))
-    data, stat = bystander.call("getData", wire.path_watch("/a")).decode("getData")
-    with client(ensemble[3].address) as zk:
-        assert (data, stat.version) == (zk.get("/a")[0], len(writers) * each)
-    assert ensemble[1].peak_mib() < limit_mib
-    assert ensemble[1].metrics()["zk_digest_mismatches_count"] == "0"
+    assert bystander.call("getData", wire.path_watch("/a")).decode("getData")[1].version == len(writers) * each
+    ensemble[2].launch()
+    ensemble[2].wait_ready()
+    assert_equal_trees(ensemble.members)
+    # Member 2 has got all those writes in one DIFF.
+    assert max(ensemble[sid].peak_mib() for sid in (1, 2)) < limit_mib * 3 // 4

@@ -54,7 +54,7 @@ use crate::session::LocalSessions;
 use crate::time::{Instant, Now};
 use crate::zab::base::{Base, Ctx, RoleResult};
 use crate::zab::leader::Leader;
-use crate::zab::learner::{Learner, Stage};
+use crate::zab::learner::Learner;
 use crate::zab::refill_packets::Question;
 use crate::zab::standalone::Standalone;
 use crate::zab::trail::Trail;
@@ -260,12 +260,9 @@ impl Peer {
     /// Which kinds of input the member accepts now. The others have to wait at the adapter, each kind in its order.
     pub fn accepted_inputs(&self) -> AcceptedInputs {
         if self.serves() != Some(true) {
-            // A snapshot that is being written holds the old tree. The leader's has to wait for that memory.
-            let awaits_image = matches!(&self.role, RoleState::Learning(learner) if matches!(learner.stage, Stage::AwaitingImage(_)));
-            return AcceptedInputs {
-                requests: true,
-                links: !(awaits_image && self.base.is_writing_snapshot()),
-            };
+            let waits =
+                matches!(&self.role, RoleState::Learning(learner) if learner.awaits_memory(&self.base));
+            return AcceptedInputs { requests: true, links: !waits };
         }
         let accepted = self.base.accepted_inputs(self.primary().is_some());
         let resigns = matches!(&self.role, RoleState::Leading(leader) if leader.is_resigning());

@@ -40,13 +40,16 @@ impl Base {
         !(self.snapshots.is_in_flight() && self.memory.is_image_full())
     }
 
+    pub(crate) fn has_room_for_appends(&self) -> bool {
+        self.journal.unlogged_count() < self.config.intake.unlogged
+            && self.journal.unlogged_bytes() < self.config.intake.unlogged_bytes
+            && self.journal.unlogged_weight() < self.memory.unlogged_max()
+    }
+
     /// The inputs that a member accepts while it serves. `orders`: it leads, or is standalone.
     pub(crate) fn accepted_inputs(&self, orders: bool) -> AcceptedInputs {
         let (limits, journal, memory) = (&self.config.intake, &self.journal, &self.memory);
-        let logs = journal.unlogged_count() < limits.unlogged
-            && journal.unlogged_bytes() < limits.unlogged_bytes
-            && journal.unlogged_weight() < memory.unlogged_max();
-        let changes = self.has_room_for_changes();
+        let (logs, changes) = (self.has_room_for_appends(), self.has_room_for_changes());
         let requests = self.clients.outstanding() < limits.requests && self.has_room_for_requests();
         if orders {
             let proposes = journal.unapplied_bytes() < limits.unapplied_bytes

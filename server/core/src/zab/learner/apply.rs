@@ -9,11 +9,11 @@ use zk_jute::damage::Offer;
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{OpCode, SessionId, Zxid};
 
-use super::{Learner, answer_observers};
+use super::{Learner, Stage, answer_observers};
 use crate::effect::Effect;
 use crate::mutants::mutant;
 use crate::role::EndCause;
-use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::base::{Base, Ctx, RoleEnd, RoleResult};
 
 impl Learner {
     /// Applies the transactions that are committed and logged, sends them to the observers, and answers the syncs that
@@ -49,6 +49,16 @@ impl Learner {
                     answer_observers(std::mem::take(&mut self.settled_syncs), txn.header.zxid, ctx);
             }
         }
+    }
+
+    /// True while the synchronization must pause.
+    pub(crate) fn awaits_memory(&self, base: &Base) -> bool {
+        // A snapshot that is being written holds the old tree.
+        if matches!(self.stage, Stage::AwaitingImage(_)) {
+            return base.is_writing_snapshot();
+        }
+        // Appends that wait for space go on only after more packets.
+        !self.comparison.leader_compares() && !base.has_room_for_appends() && base.io.held_bytes() == 0
     }
 
     /// The transaction `zxid` is durable. A reconfiguration stays in memory, because its commit needs the text.
