@@ -6,6 +6,7 @@ block between the choice and the server's own bind. `server/tests/server/common/
 
 import os
 import socket
+import threading
 from collections import deque
 
 # Below the range from which the system takes ports for outgoing connections.
@@ -18,6 +19,7 @@ OWN_BLOCKS_MAX = 4
 _held: deque[socket.socket] = deque()
 _held_for_local_mode: list[socket.socket] = []
 _free: list[int] = []
+_turn = threading.Lock()
 
 
 def _bound(port: int) -> socket.socket | None:
@@ -55,9 +57,10 @@ def base_port() -> int:
 def free_port() -> int:
     """A port that nothing listens on and that this process has not handed out lately."""
     while True:
-        if not _free:
-            _take_block()
-        port = _free.pop()
+        with _turn:
+            if not _free:
+                _take_block()
+            port = _free.pop()
         if holder := _bound(port):
             holder.close()
             return port
