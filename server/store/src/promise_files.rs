@@ -45,6 +45,13 @@ fn read_echo<D: Disk>(disk: &D, second: &Found) -> Option<Promises> {
     (echo.generation == second.promises.generation).then_some(echo)
 }
 
+/// Generations begin again on an emptied disk, so a record from before that can have a higher one.
+fn is_from_before_a_wipe(first: &Promises, second: &Promises) -> bool {
+    let has_less = first.current == second.current && !first.cut && first.durable < second.durable;
+    first.accepted < second.accepted
+        || first.accepted == second.accepted && first.generation > second.generation && has_less
+}
+
 /// A copy that cannot be read counts as absent.
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
     let [first_path, second_path] = paths(layout);
@@ -63,6 +70,7 @@ pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
     let Some(first) = first else { return Some(Found { lost: Some(first_path), ..second }) };
     Some(match first.promises.generation.cmp(&second.promises.generation) {
         cmp::Ordering::Less => second,
+        _ if is_from_before_a_wipe(&first.promises, &second.promises) => Found { is_copied: true, ..second },
         // Snapshots of two volumes look like that too, if they are from different moments.
         cmp::Ordering::Equal if first.promises.durable < second.promises.durable => {
             Found { promises: second.promises, is_copied: true, ..first }
