@@ -7,7 +7,6 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 use zk_jute::txn::LoggedTxn;
 
-use crate::effect::Effect;
 use crate::pipeline::{Prep, ProposedRequest};
 use crate::session::SessionTracker;
 use crate::time::Now;
@@ -22,7 +21,7 @@ pub struct Job(pub(crate) Box<Task>);
 
 pub(crate) enum Task {
     Prepare(JobId, Box<Preparation>),
-    Apply(JobId, DataTree, Arc<LoggedTxn>),
+    Apply(JobId, Box<DataTree>, Arc<LoggedTxn>),
     Free(Box<dyn Send>),
 }
 
@@ -59,9 +58,9 @@ pub(crate) struct AppliedCopy {
 }
 
 impl Job {
-    /// Has the adapter drop a `value` of many allocations.
-    pub(crate) fn freeing(value: impl Send + 'static) -> Effect {
-        Effect::Work(Self(Box::new(Task::Free(Box::new(value)))))
+    /// Drops a `value` of many allocations.
+    pub(crate) fn freeing(value: impl Send + 'static) -> Self {
+        Self(Box::new(Task::Free(Box::new(value))))
     }
 
     /// Does the work, and calls `working` for each node. `None` if the core needs no result.
@@ -75,7 +74,7 @@ impl Job {
             Task::Apply(id, mut tree, txn) => {
                 let mut changes = Changes::default();
                 let applied = tree.apply_with(&txn, &mut changes, working);
-                Some(JobResult(id, Product::Applied(Box::new(AppliedCopy { tree, applied, changes }))))
+                Some(JobResult(id, Product::Applied(Box::new(AppliedCopy { tree: *tree, applied, changes }))))
             }
             Task::Free(value) => {
                 drop(value);

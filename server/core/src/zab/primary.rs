@@ -12,7 +12,7 @@ use super::base::{Base, Ctx, Epochs, RoleEnd};
 use super::clients::{Clients, PendingSession, RESUMED_CXID};
 use super::open_closes::OpenCloses;
 use crate::config::{EpochSpan, Membership};
-use crate::effect::{ClientMessage, Observation, PersistOp};
+use crate::effect::{ClientMessage, Effect, Observation, PersistOp};
 use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
 use crate::job::{Job, JobId, Preparation, Prepared, Task};
 use crate::mutants::mutant;
@@ -328,7 +328,9 @@ impl Primary {
     /// Transactions were applied: their changes are in the tree now.
     pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_>, txns: &[Arc<LoggedTxn>]) -> Result<(), RoleEnd> {
         let Some(last) = txns.last() else { return Ok(()) };
-        self.prep.shed(last.header.zxid).into_iter().for_each(|records| ctx.out.emit(Job::freeing(records)));
+        if let Some(records) = self.prep.shed(last.header.zxid) {
+            ctx.out.emit(Effect::Work(Job::freeing(records)));
+        }
         self.closes.applied(last.header.zxid);
         for txn in txns {
             if txn.header.op == OpCode::CloseSession as i32 {

@@ -47,7 +47,7 @@ impl Ctx<'_> {
             .next_applicable()
             .filter(|txn| !base.long_txn.is_running() && base.needs_job(txn, txn.work()));
         let Some(txn) = next.cloned() else { return };
-        let tree = base.shared.tree.read().clone();
+        let tree = Box::new(base.shared.tree.read().clone());
         self.base.long_txn = LongTxn::Running(self.start_job(|id| Task::Apply(id, tree, txn)));
     }
 
@@ -114,7 +114,7 @@ impl Ctx<'_> {
         }
         let applied = if let Some(copy) = self.base.long_txn.take(txn.zxid()) {
             let AppliedCopy { tree: new, applied, changes } = *copy;
-            self.out.emit(Job::freeing(std::mem::replace(tree, new)));
+            self.out.emit(Effect::Work(Job::freeing(std::mem::replace(tree, new))));
             Applied { events: changes.report_to(watches, &mut || self.out.working()), ..applied }
         } else {
             tree.apply_with(&expiry_or_mutant(txn, self.base.config.my_id), watches, &mut || {
