@@ -16,6 +16,8 @@ from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 MILLION = 1_000_000
 REMOVED = 20_000
+# Their paths nearly fill one transaction.
+CLOSED_AT_ONCE = 70_000
 Work = Iterator[tuple[str, Callable[[], object]]]
 
 
@@ -45,6 +47,12 @@ def ephemerals(member: Member) -> Work:
     largest.fill(owner, "/e", MILLION, wire.EPHEMERAL)
     yield "a list of a million children", lambda: largest.done(other, "getChildren", wire.path_watch("/e"))
     yield "the close of a session with a million ephemeral nodes", lambda: largest.done(owner, "closeSession")
+
+
+def one_close(member: Member) -> Work:
+    owner = connect(member)
+    largest.fill(owner, "/e", CLOSED_AT_ONCE, wire.EPHEMERAL)
+    yield f"the close of a session with {CLOSED_AT_ONCE:,} of them, while a voter is down", lambda: largest.done(owner, "closeSession")
 
 
 def containers(member: Member) -> Work:
@@ -83,6 +91,8 @@ def measure(scene: Callable[[Member], Work], size: int) -> Iterator[tuple[str, f
     settings["metricsProvider.className"] = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
     with scratch() as root:
         members = Ensemble(root, [OURS] * size, settings).members if size > 1 else [Member(root, OURS, settings=settings)]
+        if scene is one_close:
+            members = members[:2]
         ports = [free_port() for _ in members]
         for member, port in zip(members, ports, strict=True):
             member.config.write_text(f"{member.config.read_text()}metricsProvider.httpPort={port}\n")
@@ -97,14 +107,18 @@ def measure(scene: Callable[[Member], Work], size: int) -> Iterator[tuple[str, f
             yield name, max(longest_step_ms(port) for port in ports)
 
 
+SCENES = {scene.__name__: scene for scene in (requests, ephemerals, one_close, containers, watches)}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--programs", type=Path, help="a directory with zk-server and zk-load, in place of a build")
     parser.add_argument("--passes", type=int, default=3)
+    parser.add_argument("--only", choices=SCENES, help="one kind of work")
     options = parser.parse_args()
     Builds(None, options.programs).use(OURS)
     print("| work | one member | three members |\n|---|---|---|")
-    for scene in (requests, ephemerals, containers, watches):
+    for scene in [SCENES[options.only]] if options.only else SCENES.values():
         columns = [[dict(measure(scene, size)) for _ in range(options.passes)] for size in (1, 3)]
         for name in columns[0][0]:
             cells = " | ".join(f"{statistics.median(one[name] for one in passes):.0f} ms" for passes in columns)

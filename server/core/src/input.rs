@@ -131,6 +131,11 @@ pub enum LinkEvent {
     /// The link the core asked for is up.
     Connected,
     Packet(QuorumPacket),
+    /// A large PROPOSAL or INFORM; see [`Self::from_leader`].
+    Proposal {
+        txn: Arc<LoggedTxn>,
+        is_committed: bool,
+    },
     /// A COMMIT packet for each zxid from `first` to `last`; see [`Self::absorb`].
     Commits {
         first: Zxid,
@@ -200,7 +205,27 @@ pub struct EarlierRead {
     pub body: Bytes,
 }
 
+/// Bytes of a transaction from which the adapter decodes it. The largest `multi` takes longer than a step of the core may.
+const DECODED_AHEAD: usize = 32 << 10;
+
 impl LinkEvent {
+    /// The event for a packet of the leader. The core reports a transaction that cannot be decoded.
+    pub fn from_leader(packet: QuorumPacket) -> Self {
+        let is_committed = packet.kind == PacketType::Inform;
+        let is_plain = packet.auth_info.as_ref().is_none_or(Vec::is_empty);
+        let has_txn = is_plain && (is_committed || packet.kind == PacketType::Proposal);
+        let large = packet.data.as_ref().filter(|data| has_txn && data.len() >= DECODED_AHEAD);
+        match large.and_then(|data| LoggedTxn::decode(data.clone()).ok()) {
+            Some(txn) => Self::Proposal { txn: Arc::new(txn), is_committed },
+            None => Self::Packet(packet),
+        }
+    }
+
+    /// Bytes of memory that the event takes beyond those of its packet.
+    pub fn decoded_bytes(&self) -> usize {
+        if let Self::Proposal { txn, .. } = self { txn.weight() - 2 * txn.bytes.len() } else { 0 }
+    }
+
     /// Makes this event stand for the `next` packet of its link too, if that is possible. So a learner applies a run of
     /// commits at once, and a leader looks for a quorum once for a run of acknowledgements.
     pub fn absorb(&mut self, next: &QuorumPacket) -> bool {

@@ -114,6 +114,12 @@ impl Space {
         self.purge_marks().iter().any(|(volume, mark)| volume.free < *mark)
     }
 
+    /// True if a new history with snapshots of `snapshot` bytes fits: the retained ones, and the next one before a purge.
+    pub fn has_room_for_history(&self, snapshot: u64) -> bool {
+        let newest_snapshot_bytes = self.retain.saturating_add(1).saturating_mul(snapshot);
+        !Self { newest_snapshot_bytes, ..*self }.wants_purge()
+    }
+
     /// True if a purge that began at `before` has freed enough: half of each volume that was short. The other old files
     /// stay for backups and for users who turned the periodic purge off.
     pub fn relieves(&self, before: &Self) -> bool {

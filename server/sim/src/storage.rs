@@ -256,8 +256,15 @@ impl Storage {
             PersistOp::WriteCurrentEpoch(epoch) => self.store.write_current_epoch(*epoch),
             PersistOp::Truncate { zxid } => self.store.truncate(*zxid),
             PersistOp::InstallSnapshot { image, current, tail } => {
-                self.store.install_snapshot(&**image, image.last_processed(), tail, *current)
+                let end = tail.last().map_or(image.last_processed(), |(last, _)| *last);
+                // Half of the installations act as if the space were short.
+                let spare = self.store.spare_files(end).ok().flatten().filter(|_| end.counter() % 2 == 0);
+                let freed = spare.map(|spare| self.store.remove_spare_files(&spare, 0, &|| false));
+                freed.transpose().and_then(|_| {
+                    self.store.install_snapshot(&**image, image.last_processed(), tail, *current)
+                })
             }
+            PersistOp::StageLog(txns) => self.store.stage_log(txns),
             PersistOp::RollLog => self.store.roll(),
             PersistOp::WriteMembers(members) => self.members.write_committed(
                 members.version,

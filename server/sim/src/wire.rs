@@ -75,8 +75,18 @@ pub fn decode_image(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
 
 /// The packet without the additions for comparisons, refills, pieces, holds and heartbeat links.
 pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
-    let ours =
-        ["compares", "outvoted", "fits", "diverged", "refill", "pieces", "holds", "proposed", "heartbeats"];
+    let ours = [
+        "compares",
+        "outvoted",
+        "fits",
+        "diverged",
+        "refill",
+        "pieces",
+        "holds",
+        "proposed",
+        "heartbeats",
+        "owes-more",
+    ];
     without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
 }
 
@@ -86,8 +96,8 @@ pub fn without(packet: &QuorumPacket, is_left_out: impl Fn(&str) -> bool) -> Quo
     packet
 }
 
-/// The configuration in a vote, without the proposed one, which a Java server skips.
-pub fn without_proposal(text: &[u8]) -> Bytes {
+/// The configuration in a vote, without the lines that begin with `comment`.
+pub fn without_comment(text: &[u8], comment: &[u8]) -> Bytes {
     let lines = text.split_inclusive(|byte| *byte == b'\n');
-    lines.filter(|line| !line.starts_with(b"#proposed ")).flatten().copied().collect()
+    lines.filter(|line| !line.starts_with(comment)).flatten().copied().collect()
 }

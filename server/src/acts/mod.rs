@@ -25,6 +25,7 @@ use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_
 
 use crate::config::{Config, Following};
 use crate::disk::handle::StorageHandle;
+use crate::disk::status::StorageStatus;
 use crate::disk::store_config::store_config;
 use crate::handle::{Handle, Message};
 use crate::lifecycle::{ExitGuard, Lifecycle};
@@ -112,6 +113,7 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
 pub struct Acts {
     driver: Handle,
     storage: StorageHandle,
+    disk: Arc<StorageStatus>,
     shared: Arc<Shared>,
     store: StoreConfig,
     following: Option<Following>,
@@ -122,14 +124,14 @@ pub struct Acts {
 impl Acts {
     pub fn new(
         driver: Handle,
-        storage: StorageHandle,
+        (storage, disk): (StorageHandle, Arc<StorageStatus>),
         shared: Arc<Shared>,
         config: &Config,
         lifecycle: Lifecycle,
     ) -> Self {
         *shared.zone.write() = config.client.zone.as_str().into();
         let (store, following) = (store_config(&config.storage), config.following.clone());
-        Self { driver, storage, shared, store, following, lifecycle, turn: Semaphore::new(1) }
+        Self { driver, storage, disk, shared, store, following, lifecycle, turn: Semaphore::new(1) }
     }
 
     /// Delays the exit of the process, so that the answer being written can be sent.
@@ -214,8 +216,11 @@ impl Acts {
         Ok(self.tell_core(act).await?)
     }
 
-    /// Checks the free space for a resync, which keeps the old data beside the new.
+    /// Checks the free space for a resync, which keeps the old data beside the new. Damaged data gives way if it must.
     async fn require_room(&self) -> Result<(), Failure> {
+        if self.disk.is_damaged() {
+            return Ok(());
+        }
         let store = self.store.clone();
         let looked = spawn_blocking(move || {
             let needed = room_for_resync(&FileDisk, &store)?;

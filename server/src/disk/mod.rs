@@ -10,6 +10,7 @@
 
 mod background;
 pub mod handle;
+mod install;
 mod kept;
 mod loader;
 mod marks;
@@ -240,6 +241,8 @@ impl Storage {
                     self.start_purge_timer();
                     self.remind_of_kept();
                 }
+                let is_damaged = self.store.damage().is_some_and(|damage| !damage.diverged);
+                self.status.is_damaged.store(is_damaged, Ordering::Relaxed);
                 self.make_room();
                 loaded
             }
@@ -248,16 +251,14 @@ impl Storage {
                 self.store.write_accepted_epoch(epoch).map(|()| Persisted::Done)
             }
             PersistOp::WriteCurrentEpoch(epoch) => {
+                self.status.snapshot_lacks_room.store(false, Ordering::Relaxed);
                 self.store.write_current_epoch(epoch).map(|()| Persisted::Done)
             }
             PersistOp::Keep(keep) => self.keep(&keep).map(|()| Persisted::Done),
             PersistOp::Truncate { zxid } => self.store.truncate(zxid).map(|_| Persisted::Done),
+            PersistOp::StageLog(txns) => self.store.stage_log(&txns).map(|()| Persisted::Done),
             PersistOp::InstallSnapshot { image, current, tail } => {
-                let zxid = image.last_processed();
-                self.store.install_snapshot(&*image, zxid, &tail, current).map(|()| {
-                    *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
-                    Persisted::Done
-                })
+                self.install(&image, &tail, current).map(|()| Persisted::Done)
             }
             PersistOp::Refill(offer) => self.store.refill(offer.as_deref()).map(Persisted::Refill),
             PersistOp::RollLog => self.store.roll().map(|()| Persisted::Done),

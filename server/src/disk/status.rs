@@ -18,6 +18,10 @@ const FULL_BELOW: u64 = 1 << 20;
 pub struct StorageStatus {
     /// The last write failed for lack of space.
     pub(super) full: AtomicBool,
+    /// The snapshot of a leader did not fit, and the member has not synchronized since.
+    pub(super) snapshot_lacks_room: AtomicBool,
+    /// The last load has found damage.
+    pub(super) is_damaged: AtomicBool,
     pub(super) last_snapshot: Mutex<Option<(Zxid, i64)>>,
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
@@ -51,7 +55,13 @@ impl StorageStatus {
 
     /// True if writes fail, or soon will.
     pub fn is_full(&self, usage: &Usage) -> bool {
-        self.full.load(Ordering::Relaxed) || usage.total > 0 && usage.free < FULL_BELOW
+        [&self.full, &self.snapshot_lacks_room].iter().any(|flag| flag.load(Ordering::Relaxed))
+            || usage.total > 0 && usage.free < FULL_BELOW
+    }
+
+    /// True if the files are damaged, so that a resync may remove them to make room.
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
     }
 
     /// The room on the disk, judged by the limits of the configuration.

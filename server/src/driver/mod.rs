@@ -252,6 +252,7 @@ impl Driver {
     fn packet(&mut self, link: LinkId, event: LinkEvent) {
         let kind = match &event {
             LinkEvent::Packet(packet) => Some(packet.kind),
+            LinkEvent::Proposal { is_committed: false, .. } => Some(PacketType::Proposal),
             LinkEvent::Commits { .. } => Some(PacketType::Commit),
             _ => None,
         };

@@ -73,7 +73,11 @@ impl LinkReader {
             }
             let (kind, zxid) = (packet.kind, packet.zxid);
             if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
-                events.push((LinkEvent::Packet(packet), len + PARSED_PACKET));
+                let event_of =
+                    if self.may_receive_snapshot { LinkEvent::from_leader } else { LinkEvent::Packet };
+                let event = event_of(packet);
+                let bytes = len + PARSED_PACKET + event.decoded_bytes();
+                events.push((event, bytes));
             }
             if kind == PacketType::Snap || events.len() == EVENTS_AT_ONCE {
                 self.report_all(&mut events).await;

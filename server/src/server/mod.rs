@@ -330,8 +330,8 @@ impl Server {
         let election = distributed.then(|| {
             ElectionPort::new(members.clone(), &config.net, transport(), driver.clone(), runtime.clone())
         });
-        let acts =
-            Acts::new(driver.clone(), storage_handle.clone(), shared.clone(), &config, lifecycle.clone());
+        let disk = (storage_handle.clone(), storage_status.clone());
+        let acts = Acts::new(driver.clone(), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);

@@ -27,8 +27,7 @@ use crate::compression::Compression;
 use crate::disk::Disk;
 use crate::error::{REPLACE, StoreError};
 use crate::files;
-use crate::log_draft::LogDraft;
-use crate::log_reader::zxid_of;
+use crate::log_draft::{LogDraft, StagedLog};
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
 use crate::promises::Stage;
 use crate::repair::Repair;
@@ -37,7 +36,23 @@ use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
-    /// Replaces everything by the state of `source`, which is that at `zxid`, and by the transactions of `tail`, which
+    /// Writes `txns` behind the transactions that are staged for the next installation. A recovery drops them all.
+    ///
+    /// # Errors
+    /// After any error the store must be recovered.
+    ///
+    /// # Panics
+    /// If `txns` has a gap, or does not follow what is staged.
+    pub fn stage_log(&mut self, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
+        self.ready()?;
+        let path = self.layout.install_log_tmp();
+        let staged = StagedLog::extended(self.staged.take(), &self.disk, &path, txns);
+        // Best effort: recovery removes it as well.
+        self.staged = self.fail_on_error(staged).inspect_err(|_| drop(self.disk.remove(&path)))?;
+        Ok(())
+    }
+
+    /// Replaces everything by the state of `source`, which is that at `zxid`, and by the staged transactions and those of `tail`, which
     /// follow it without a gap, and makes `current` the current epoch. All or nothing, across any crash. Afterwards the log
     /// starts anew.
     ///
@@ -55,16 +70,13 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StoreError> {
         self.ready()?;
         self.require_current(current);
-        let mut end = zxid;
-        for (next, body) in tail {
-            assert!(next.follows(end), "installation with a gap: {next} after {end}");
-            assert!(
-                zxid_of(body) == Some(*next),
-                "installation of {next} with a body of {:?}",
-                zxid_of(body)
-            );
-            end = *next;
-        }
+        self.stage_log(tail)?;
+        let log = self.staged.take();
+        assert!(
+            log.as_ref().is_none_or(|log| log.first.follows(zxid)),
+            "installation with a gap after {zxid}"
+        );
+        let end = log.as_ref().map_or(zxid, |log| log.last);
         assert!(
             end.epoch() <= self.accepted,
             "installation up to {end} with accepted epoch {}",
@@ -73,7 +85,7 @@ impl<D: Disk> Store<D> {
         self.generation += 1;
         (self.tail, self.appended_tail) = (None, None);
         self.last_durable = self.last_durable.min(end);
-        let installed = self.install_ready(source, zxid, tail, current);
+        let installed = self.install_ready(source, zxid, log, current);
         self.fail_on_error(installed)?;
         self.current = current;
         self.last_appended = end;
@@ -85,17 +97,16 @@ impl<D: Disk> Store<D> {
         &mut self,
         source: &dyn SnapshotSource,
         zxid: Zxid,
-        tail: &[(Zxid, Bytes)],
+        log: Option<StagedLog<D::File>>,
         current: Epoch,
     ) -> Result<(), StoreError> {
         self.log.roll()?;
         self.drop_clean_marker()?;
-        let end = tail.last().map_or(zxid, |(last, _)| *last);
-        if !tail.is_empty() {
-            let path = self.layout.install_log_tmp();
-            if let Err(error) = write_log(&self.disk, &path, tail) {
+        let (first, end) = log.as_ref().map_or((None, zxid), |log| (Some(log.first), log.last));
+        if let Some(log) = log {
+            if let Err(error) = log.draft.finish() {
                 // Best effort: recovery removes it as well.
-                let _ = self.disk.remove(&path);
+                let _ = self.disk.remove(&self.layout.install_log_tmp());
                 return Err(error);
             }
             files::sync_dir(&self.disk, &self.layout.log_dir)?;
@@ -108,8 +119,7 @@ impl<D: Disk> Store<D> {
             return Err(error);
         }
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
-        let log = tail.first().map(|(first, _)| *first);
-        let marker = Announcement { zxid, log, current: Some(current) };
+        let marker = Announcement { zxid, log: first, current: Some(current) };
         // The leader lacks what comes after `end`, so that was not committed.
         self.promise(|promises| promises.lower_to(end))?;
         self.write_reserved(&self.layout.in_snap_dir(INSTALLING), &marker.to_string())?;
@@ -294,8 +304,7 @@ impl Announcement {
     }
 }
 
-/// Writes and fsyncs a whole log. Bound: what a leader sends between its snapshot and NEWLEADER, which it holds in memory
-/// itself.
+/// Writes and fsyncs a whole log.
 pub(crate) fn write_log<D: Disk>(disk: &D, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
     let mut draft = LogDraft::create(disk, path)?;
     txns.iter().try_for_each(|(_, body)| draft.add(body))?;

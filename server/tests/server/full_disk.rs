@@ -8,7 +8,7 @@ use zk_jute::OpCode;
 
 use crate::common::client::{Client, set_request};
 use crate::common::ensemble::{Ensemble, is_synced};
-use crate::common::process::{IGNORE_SPACE, LIMIT, Member, eventually};
+use crate::common::process::{IGNORE_SPACE, LIMIT, Member, eventually, server};
 
 /// A file system of a few megabytes, unmounted when dropped.
 struct SmallDisk {
@@ -113,6 +113,40 @@ fn ensemble_on_small_disks(dir: &Path) -> (Ensemble, Vec<SmallDisk>) {
     let member_dir = |id: usize| dir.join(id.to_string());
     let disks = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 12)).collect();
     (Ensemble::new(3, member_dir, ""), disks)
+}
+
+/// Fault: the quarantine left no room for the leader's snapshot, so the two members that were up never served.
+#[test]
+fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
+    for setting in ["", "data.unusable=wait\n"] {
+        let dir = tempfile::tempdir().expect("directory");
+        let member_dir = |id: usize| dir.path().join(id.to_string());
+        let data = member_dir(1).join("data");
+        let _disk = SmallDisk::mount(&data, 32);
+        let mut ensemble = Ensemble::new(3, member_dir, setting);
+        ensemble.start();
+        let mut client = ensemble.members[0].client();
+        for index in 0..130 {
+            client.create(&format!("/n{index}"), &vec![b'z'; 100_000]).expect("create");
+        }
+        ensemble.members.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
+        let files = std::fs::read_dir(data.join("version-2")).expect("list").map(|file| file.expect("entry"));
+        for file in files.filter(|file| file.metadata().expect("size").len() > 50_000) {
+            let mut bytes = std::fs::read(file.path()).expect("read");
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+            std::fs::write(file.path(), bytes).expect("write");
+        }
+        ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
+        if !setting.is_empty() {
+            eventually("the member accepts a resync", || {
+                let asked = server(&["resync", "--config"]).arg(&ensemble.members[0].config).output();
+                asked.is_ok_and(|output| output.status.success())
+            });
+        }
+        ensemble.members[..2].iter().for_each(|member| eventually("it serves", || is_synced(member)));
+        assert_all(&mut ensemble.members[0].client(), "n", 130);
+    }
 }
 
 /// Restarts the member if it exited, as an operator would when there is space.

@@ -9,6 +9,7 @@ use zk_jute::damage::covers;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
+use super::remark::Remark;
 use super::turns::CandidacyTurns;
 use super::vote::{Round, Vote};
 use crate::config::QuorumVerifier;
@@ -118,6 +119,8 @@ pub struct Election {
     finalize_at: Option<Instant>,
     /// The voters that owe a history and have said so, each with the epoch that it owes. Bound: the voters.
     debtors: BTreeMap<ServerId, i64>,
+    /// The voters whose last notification had [`Remark::Empty`]. Bound: the voters.
+    empty: BTreeSet<ServerId>,
     /// Set while a quorum supports this member, and none supports its proposal: when it leads although it knows a longer log.
     ///
     /// Debtors of a later epoch support only a log that ends at their zxid. If they are needed for a quorum, the longer log never wins.
@@ -157,6 +160,7 @@ impl Election {
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
             debtors: BTreeMap::new(),
+            empty: BTreeSet::new(),
             insists_at: None,
             has_asked: false,
         }
@@ -274,10 +278,11 @@ impl Election {
         self.interval_ms = (self.interval_ms * 2).min(self.intervals.max_ms);
         self.next_broadcast = now.plus_ms(self.interval_ms);
         // A Java server ignores a vote without a candidate, and does not repeat its own while any message comes.
-        let unheard =
-            quorum.voters().into_iter().filter(|sid| *sid != self.my_id && !self.received.contains_key(sid));
+        let asked =
+            if self.lacks_candidate() && !self.has_asked { quorum.voters() } else { Default::default() };
+        let unheard = asked.into_iter().filter(|sid| *sid != self.my_id && !self.received.contains_key(sid));
         let questions: Vec<_> = unheard.map(ElectionAction::Ask).collect();
-        self.has_asked = self.lacks_candidate() && !self.has_asked && !questions.is_empty();
+        self.has_asked = !questions.is_empty();
         if self.has_asked { questions } else { vec![ElectionAction::Broadcast] }
     }
 
@@ -313,6 +318,11 @@ impl Election {
             // answers every member that still looks for one.
             let heard = quorum.is_voter(self.my_id) && notification.state == PeerState::Looking;
             return if heard { vec![ElectionAction::Answer(from)] } else { Vec::new() };
+        }
+        if Remark::Empty.is_in(notification) {
+            self.empty.insert(from);
+        } else {
+            self.empty.remove(&from);
         }
         if !self.is_candidate(notification.leader, quorum) {
             return self.receive_from_elector(from, notification, quorum, now);
@@ -434,6 +444,7 @@ impl Election {
     fn settles_for(&self, vote: Vote, weight: u32, quorum: &QuorumVerifier) -> bool {
         let Candidacy::Debtor(committed) = self.candidacy else { return false };
         let supporters = self.received.iter().filter(|(_, other)| vote.supports(other)).map(|(sid, _)| *sid);
+        let supporters = supporters.filter(|sid| !self.empty.contains(sid));
         self.is_better(vote, weight)
             && vote.zxid >= committed
             && quorum.needs_only_votes(supporters, vote.zxid)

@@ -2,9 +2,11 @@
 //! starts it.
 
 mod fast_leader_election;
+mod remark;
 mod turns;
 mod vote;
 
 pub use fast_leader_election::{Candidacy, Election, ElectionAction, Intervals, Outcome};
+pub(crate) use remark::Remark;
 pub use turns::CandidacyTurns;
 pub use vote::{Round, Vote};

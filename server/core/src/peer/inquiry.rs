@@ -21,15 +21,13 @@ use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
 use crate::config::QuorumVerifier;
+use crate::election::Remark;
 use crate::input::Promised;
 use crate::mutants::mutant;
 use crate::time::Instant;
 
 /// Messages of a voter after which its answer counts. One may be old, or two if the connection broke in between.
 const HEARD_AT: u32 = 3;
-
-/// The first line of the configuration in an answer that does not allow a resync. Java members skip comments.
-pub(super) const UNRELIABLE: &str = "#unreliable\n";
 
 /// True if `notification` is such a question and no vote.
 pub(super) fn is_question(notification: &Notification) -> bool {
@@ -57,6 +55,8 @@ struct Answer {
     zxid: Zxid,
     /// It has the leader's data, will keep it, and knows of no reconfiguration.
     reliable: bool,
+    /// See [`Remark::Empty`].
+    is_empty: bool,
     /// Messages so far.
     count: u32,
 }
@@ -77,9 +77,10 @@ impl Inquiry {
     pub(super) fn hear(&mut self, from: ServerId, notification: &Notification) -> bool {
         let Notification { state, leader, zxid, peer_epoch: epoch, .. } = *notification;
         let count = self.answers.get(&from).map_or(1, |earlier| earlier.count + 1);
-        let warns = notification.config.as_ref().is_some_and(|text| text.starts_with(UNRELIABLE.as_bytes()));
+        let warns = Remark::Unreliable.is_in(notification);
         let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
-        self.answers.insert(from, Answer { state, leader, epoch, zxid, reliable, count });
+        let is_empty = Remark::Empty.is_in(notification);
+        self.answers.insert(from, Answer { state, leader, epoch, zxid, reliable, is_empty, count });
         count < HEARD_AT
     }
 
@@ -169,7 +170,7 @@ impl Inquiry {
     /// member knows that all up to `committed` is committed.
     pub(super) fn finds_commits(&self, committed: Zxid, quorum: &QuorumVerifier) -> bool {
         let stands = |sid: ServerId| self.votes().any(|(from, vote)| from == sid && vote.leader == sid);
-        let backed = || self.votes().filter(|(_, vote)| stands(vote.leader));
+        let backed = || self.votes().filter(|(sid, vote)| stands(vote.leader) && !self.answers[sid].is_empty);
         let last = backed().map(|(_, vote)| vote.history.1).max().filter(|last| *last >= committed);
         last.is_some_and(|last| quorum.needs_only_votes(backed().map(|(sid, _)| sid), last))
     }
@@ -249,6 +250,7 @@ mod tests {
                 epoch: 0,
                 zxid: Zxid(zxid),
                 reliable: false,
+                is_empty: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(sid, answer);
@@ -291,6 +293,7 @@ mod tests {
                 epoch: 0,
                 zxid: Zxid(7),
                 reliable,
+                is_empty: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(SURVIVOR, says(PeerState::Leading, true));

@@ -3,11 +3,11 @@
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
-use super::inquiry::{UNRELIABLE, is_question};
+use super::inquiry::is_question;
 use super::pending_act::PendingAct;
 use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::effect::{Effect, Observation};
-use crate::election::{ElectionAction, Round, Vote};
+use crate::election::{ElectionAction, Remark, Round, Vote};
 use crate::mutants::mutant;
 use crate::plausible;
 
@@ -97,7 +97,7 @@ impl Peer {
             // This member took its vote from such an answer.
             vote.zxid = self.base.journal.applied();
         }
-        warn_if(unreliable, self.notification(vote, state))
+        Remark::Unreliable.add_if(unreliable, self.notification(vote, state))
     }
 
     /// Keeps the newest vote of a voter that looks for a leader. Votes of members with a leader may be wrong by the
@@ -178,11 +178,12 @@ impl Peer {
         // A member that set its files aside for this candidate could lose the only right copy.
         let in_doubt = self.base.contradicts_log() && !self.base.is_trusted();
         let warns = in_doubt && vote.leader == self.base.my_id() && !mutant!("candidate_in_doubt_covers");
-        parts.out.emit(Effect::SendVote { to, notification: warn_if(warns, self.notification(vote, state)) });
+        let notification = Remark::Unreliable.add_if(warns, self.notification(vote, state));
+        parts.out.emit(Effect::SendVote { to, notification });
     }
 
     fn notification(&self, vote: Vote, state: PeerState) -> Notification {
-        Notification {
+        let notification = Notification {
             state,
             leader: vote.leader,
             zxid: vote.zxid,
@@ -190,13 +191,8 @@ impl Peer {
             peer_epoch: vote.peer_epoch,
             version: 2,
             config: Some(self.members_for_vote(vote.leader)),
-        }
+        };
+        // A vote for an empty history shows that by itself.
+        Remark::Empty.add_if(self.base.has_empty_history() && vote.zxid > Zxid::ZERO, notification)
     }
-}
-
-fn warn_if(is_unreliable: bool, mut notification: Notification) -> Notification {
-    if is_unreliable {
-        notification.config = notification.config.map(|text| [UNRELIABLE.as_bytes(), &text].concat().into());
-    }
-    notification
 }

@@ -313,9 +313,10 @@ impl Journal {
         self.entries.get(at).filter(|txn| txn.header.zxid == zxid)
     }
 
-    /// Keeps only the header of the durable transaction `zxid` in memory. It is not applicable until [`Self::restore`].
+    /// Keeps only the header of the transaction `zxid` in memory, which is durable or staged. It is not applicable until
+    /// [`Self::restore`].
     pub(crate) fn evict(&mut self, zxid: Zxid) {
-        assert!(zxid <= self.durable, "{zxid} must be in the log to leave memory");
+        assert!(zxid <= self.durable || self.dirty, "{zxid} must be on the disk to leave memory");
         let Some(header) = self.get(zxid).map(|txn| txn.header) else { return };
         self.replace(LoggedTxn {
             header,

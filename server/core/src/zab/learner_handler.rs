@@ -52,6 +52,8 @@ pub(crate) enum Agreement {
     Nothing,
     /// The learner grants this epoch to no other leader.
     Epoch,
+    /// The learner also claims an empty history. It may have lost its disk, so it outweighs no debt.
+    EpochAndEmptyHistory,
     /// The leader also has all that the learner has acknowledged.
     EpochAndHistory,
 }

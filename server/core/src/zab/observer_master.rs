@@ -104,8 +104,8 @@ impl ObserverMaster {
                     None
                 }
             },
-            LinkEvent::Commits { .. } => {
-                self.drop_observer(ctx, link, "unexpected Commit".to_owned());
+            LinkEvent::Commits { .. } | LinkEvent::Proposal { .. } => {
+                self.drop_observer(ctx, link, "unexpected Commit or Proposal".to_owned());
                 None
             }
             LinkEvent::Closed { .. } => {

@@ -49,8 +49,12 @@ impl World {
             }
             Effect::CloseAllClients => self.close_clients(id),
             Effect::SendVote { to, mut notification } => {
-                if self.options.java_like == Some(to.0) {
-                    notification.config = notification.config.map(|text| wire::without_proposal(&text));
+                // A Java server skips the first comment, and does not send the second.
+                for (java, comment) in [(to.0, &b"#proposed "[..]), (id, b"#empty")] {
+                    if self.options.java_like == Some(java) {
+                        notification.config =
+                            notification.config.map(|text| wire::without_comment(&text, comment));
+                    }
                 }
                 let vouched_for = self.node(id).vouched_for;
                 self.oracles.voted(id, &notification, vouched_for);
@@ -262,6 +266,7 @@ impl World {
             self.net.peer_of(id, self.node(id).boot, link).map_or("?".to_owned(), |peer| peer.to_string());
         let line = match event {
             LinkEvent::Packet(packet) if packet.kind == PacketType::Ping => return,
+            LinkEvent::Proposal { txn, .. } => format!("{from}->{id} Proposal {}", txn.zxid()),
             LinkEvent::Packet(packet) => format!("{from}->{id} {:?} {}", packet.kind, packet.zxid),
             LinkEvent::Commits { first, last } => format!("{from}->{id} Commit {first} to {last}"),
             LinkEvent::History(_) | LinkEvent::Offer(_) => return,

@@ -110,6 +110,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("half_of_the_voters_wait", None),
     ("debtor_forgets_its_commits", None),
     ("damaged_member_forgets_its_commits", None),
+    ("empty_member_denies_a_commit", None),
     ("votes_bound_no_claim", None),
     ("silent_voter_claims_nothing", None),
     ("evicted_outlive_their_role", None),

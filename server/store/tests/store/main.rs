@@ -14,6 +14,7 @@ mod log_piece;
 mod member_files;
 mod operations;
 mod promises;
+mod quarantine_room;
 mod recovery;
 mod refill;
 mod resync;

@@ -51,6 +51,7 @@ impl Ctx<'_> {
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate
+            | IoKind::StageLog
             | IoKind::RollLog
             | IoKind::SeenMembers
             | IoKind::Mark(Mark::Initialize | Mark::Diverged | Mark::Copy(_) | Mark::Committed(_))

@@ -330,6 +330,11 @@ impl Base {
         if self.no_history && !lax { Zxid::NONE } else { self.journal.durable() }
     }
 
+    /// True if this member votes, and has neither logged anything nor synchronized with a leader.
+    pub(crate) fn has_empty_history(&self) -> bool {
+        (self.epochs.current, self.votable_zxid()) == (Epoch::ZERO, Zxid::ZERO)
+    }
+
     /// Makes `tree` the database.
     pub(crate) fn adopt_tree(&mut self, tree: DataTree, now: Now) {
         self.shared.watches.lock().recent.begin(tree.last_processed(), self.config.memory.recent_changes);

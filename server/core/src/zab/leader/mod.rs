@@ -34,7 +34,8 @@ use self::rounds::{Answer, Barrier, Rounds};
 use super::additions::{LOGS_RESUMPTIONS, PROPOSED, PROVEN, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult, expired_by};
 use super::io_stream::IoKind;
-use super::learner_handler::{Agreement, HandlerState, LearnerHandler};
+use super::learner_handler::Agreement::{self, EpochAndEmptyHistory, EpochAndHistory};
+use super::learner_handler::{HandlerState, LearnerHandler};
 use super::packets::{bare, with_data};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation, PersistOp};
@@ -206,6 +207,7 @@ impl Leader {
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate
+            | IoKind::StageLog
             | IoKind::Install { .. }
             | IoKind::RollLog
             | IoKind::SeenMembers
@@ -240,12 +242,15 @@ impl Leader {
         if self.phase != Phase::Agreeing {
             return Ok(());
         }
+        let own = if ctx.base.has_empty_history() { EpochAndEmptyHistory } else { EpochAndHistory };
+        let all = || self.handlers.values().map(|handler| (handler.sid, handler.agreement));
         let agreed = |least: Agreement| {
-            let handlers = self.handlers.values().filter(move |handler| handler.agreement >= least);
-            handlers.map(|handler| handler.sid).chain([ctx.base.my_id()])
+            all().chain([(ctx.base.my_id(), own)]).filter_map(move |(sid, its)| (its >= least).then_some(sid))
         };
-        let has_commits = ctx.base.quorum().meets_every_quorum(agreed(Agreement::EpochAndHistory));
-        if has_commits && ctx.base.quorum().is_quorum(agreed(Agreement::Epoch)) {
+        let quorum = ctx.base.quorum();
+        let has_commits = quorum.is_quorum(agreed(EpochAndEmptyHistory))
+            || quorum.meets_every_quorum(agreed(EpochAndHistory));
+        if has_commits && quorum.is_quorum(agreed(Agreement::Epoch)) {
             self.phase = Phase::EnteringEpoch;
             self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
             self.give_first_version(ctx);

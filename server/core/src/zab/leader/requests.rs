@@ -49,6 +49,7 @@ impl Leader {
             LinkEvent::History(logged) => self.synchronize_with(ctx, link, logged.unwrap_or_default()),
             LinkEvent::AcceptedObserver
             | LinkEvent::Connected
+            | LinkEvent::Proposal { .. }
             | LinkEvent::Snapshot(_)
             | LinkEvent::Offer(_) => {
                 ctx.out.emit(Effect::Close { link, reason: "not for a leader".into() });
@@ -182,6 +183,7 @@ impl Leader {
             (-1, _) => Agreement::Nothing,
             _ if OWES_MORE.is_set(packet) => Agreement::Epoch,
             (_, Zxid::NONE) => Agreement::Nothing,
+            (0, Zxid::ZERO) => Agreement::EpochAndEmptyHistory,
             _ => Agreement::EpochAndHistory,
         };
         match self.phase {

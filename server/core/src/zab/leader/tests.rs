@@ -326,7 +326,7 @@ fn who_is_an_observer_now_is_not_counted_on_to_acknowledge_the_next_change() {
 
 /// Risk: two debtors settle for a candidate because of old votes, and the only voter with their write has left.
 #[test]
-fn debtors_that_owe_more_count_for_the_epoch_only_beside_half_of_the_voters() {
+fn debtors_that_owe_more_count_for_the_epoch_only_beside_half_of_the_voters_with_a_history() {
     let mut harness = Harness::elected(4);
     (1..=3).for_each(|sid| harness.introduce(sid));
     harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
@@ -335,6 +335,8 @@ fn debtors_that_owe_more_count_for_the_epoch_only_beside_half_of_the_voters() {
         harness.says(sid, OWES_MORE.add_if(ack, true)).expect("leads on");
     }
     assert_eq!(harness.leader.phase, Phase::Agreeing);
-    harness.agree(3);
-    assert_eq!(harness.leader.phase, Phase::EnteringEpoch);
+    harness
+        .says(3, with_data(PacketType::AckEpoch, Zxid::ZERO, Bytes::from_static(&[0; 4])))
+        .expect("leads on");
+    assert_eq!(harness.leader.phase, Phase::Agreeing, "empty members may have lost their disks");
 }

@@ -9,6 +9,7 @@ mod apply;
 mod beside;
 mod comparison;
 mod contact;
+mod image;
 mod reconfig;
 mod requests;
 mod resync;
@@ -24,6 +25,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
 use self::comparison::Comparison;
+use self::image::IncomingImage;
 use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_MORE, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
@@ -41,7 +43,6 @@ use crate::plausible;
 use crate::role::EndCause;
 use crate::session::LearnerSessions;
 use crate::time::Instant;
-use crate::tree::DataTree;
 
 const NEWER_HISTORY: &str = "stop this member now: it wins the next election, and its data then replaces the data of the ensemble. \
     It cannot join, because its data is of a newer epoch than the leader's. See \"Data that the leader never had\" in docs/server.md";
@@ -72,6 +73,13 @@ pub(crate) enum Stage {
     /// UPTODATE came, and with it a configuration that is being written.
     Activating,
     Broadcast,
+}
+
+impl Stage {
+    /// True from the first transaction of a synchronization until the broadcast.
+    const fn follows_history(self) -> bool {
+        matches!(self, Self::Syncing | Self::EnteringEpoch | Self::AwaitingUpToDate | Self::Activating)
+    }
 }
 
 /// Which client or observer waits for a sync.
@@ -136,8 +144,7 @@ pub(crate) struct Learner {
     /// The next leader for each committed reconfiguration that is not applied or not in force here. With a slow disk
     /// there may be several.
     designated: BTreeMap<Zxid, ServerId>,
-    /// The image of a SNAP, until NEWLEADER says that what follows it is complete.
-    image: Option<Box<DataTree>>,
+    image: Option<IncomingImage>,
     /// The history that the image replaces, from SNAP on.
     replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
@@ -224,6 +231,9 @@ impl Learner {
                 Ok(())
             }
             LinkEvent::Packet(packet) => self.packet(ctx, packet),
+            LinkEvent::Proposal { txn, is_committed } => {
+                self.proposal(ctx, txn, is_committed).and_then(|()| self.keep_promise(ctx))
+            }
             LinkEvent::Commits { first, last } => (first.0..=last.0).map(Zxid).try_for_each(|zxid| {
                 if self.stage == Stage::Broadcast && zxid < last {
                     self.note_commit(ctx, zxid)
@@ -282,13 +292,9 @@ impl Learner {
         match self.stage {
             Stage::AwaitingLeaderInfo => self.leader_info(ctx, &packet),
             Stage::AwaitingSync => self.begin_sync(ctx, &packet),
-            Stage::Syncing | Stage::EnteringEpoch | Stage::AwaitingUpToDate | Stage::Activating => {
-                self.sync_packet(ctx, packet)
-            }
             Stage::Broadcast => self.broadcast_packet(ctx, packet),
-            Stage::Connecting | Stage::AcceptingEpoch | Stage::AwaitingImage(_) => {
-                Err(RoleEnd::because(format!("{:?} while {:?}", packet.kind, self.stage)))
-            }
+            stage if stage.follows_history() => self.sync_packet(ctx, packet),
+            stage => Err(RoleEnd::because(format!("{:?} while {stage:?}", packet.kind))),
         }?;
         // The packet may have given this member a vote.
         if mutant!("voter_stays_in_older_epoch") { Ok(()) } else { self.keep_promise(ctx) }
@@ -386,6 +392,7 @@ impl Learner {
             }
             IoKind::Append(_) if self.stage == Stage::AwaitingUpToDate => self.acknowledge_early(ctx),
             IoKind::Members(_) => return self.configured(ctx),
+            IoKind::StageLog => self.image.iter_mut().for_each(IncomingImage::staged),
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
             | IoKind::Append(_)

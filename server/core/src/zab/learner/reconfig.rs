@@ -89,7 +89,8 @@ impl Learner {
         };
         let leader = ServerId(i64::from_be_bytes(*leader));
         if packet.kind == PacketType::InformAndActivate {
-            self.take_bytes(ctx, packet.zxid, data.slice(8..))?;
+            let txn = self.decode(ctx, packet.zxid, data.slice(8..))?;
+            self.take_txn(ctx, txn)?;
         }
         Ok(leader)
     }

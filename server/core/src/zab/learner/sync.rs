@@ -16,6 +16,7 @@ use zk_jute::{Reader, Zxid};
 
 use super::beside::Beside;
 use super::comparison::{Comparison, ask_for_image};
+use super::image::{CompleteImage, IncomingImage};
 use super::{Learner, Stage};
 use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
@@ -102,7 +103,7 @@ impl Learner {
         };
         // The snapshot carries no zxid; the adapter took it from the SNAP packet.
         assert_eq!(image.last_processed(), zxid, "the image is the one that SNAP announced");
-        self.image = Some(image);
+        self.image = Some(IncomingImage::new(image));
         ctx.base.journal.replace_history(zxid);
         self.sync_committed = zxid;
         self.stage = Stage::Syncing;
@@ -116,10 +117,8 @@ impl Learner {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
             return Ok(());
         };
-        let after = image.last_processed();
-        let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
-        let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
-        if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
+        let complete = image.complete();
+        if let Some(keep) = own.replaced_by(|| complete.tree_at_end(), self.lacks_after) {
             // A member that has refuted the leader's history keeps its own whatever a load leaves out.
             if matches!(keep, Keep::History { .. }) && ctx.base.refuted.is_none() {
                 let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
@@ -127,6 +126,7 @@ impl Learner {
             }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
+        let CompleteImage { image, tail, .. } = complete;
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
             ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
@@ -142,11 +142,7 @@ impl Learner {
         match packet.kind {
             // The log must stay the evidence for this member's own tree.
             kind if self.comparison.differs() && kind != PacketType::UpToDate => Ok(()),
-            PacketType::Proposal => self.take_txn(ctx, &packet),
-            PacketType::Inform => {
-                self.take_txn(ctx, &packet)?;
-                self.sync_commit(ctx, packet.zxid)
-            }
+            PacketType::Proposal | PacketType::Inform => self.proposal_packet(ctx, packet),
             PacketType::Commit => self.sync_commit(ctx, packet.zxid),
             PacketType::CommitAndActivate | PacketType::InformAndActivate => {
                 self.sync_activation(ctx, &packet)
@@ -163,22 +159,53 @@ impl Learner {
         }
     }
 
-    /// Adds one transaction to journal and log. If there is a gap before it, the role ends (ZOOKEEPER-4925).
-    pub(super) fn take_txn(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> RoleResult {
-        self.take_bytes(ctx, packet.zxid, packet.data.clone().unwrap_or_default())
+    /// PROPOSAL, or INFORM, which also commits its transaction.
+    fn proposal_packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
+        let txn = self.decode(ctx, packet.zxid, packet.data.unwrap_or_default())?;
+        self.proposal(ctx, txn, packet.kind == PacketType::Inform)
     }
 
-    /// [`Self::take_txn`] without the packet.
-    pub(super) fn take_bytes(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid, bytes: Bytes) -> RoleResult {
-        let txn = match LoggedTxn::decode(bytes).map_err(|error| error.to_string()).and_then(readable) {
-            Ok(txn) => Arc::new(txn),
-            Err(error) => return Err(self.stream_fault(ctx, format!("proposal {zxid}: {error}"))),
+    pub(super) fn decode(
+        &self,
+        ctx: &mut Ctx<'_>,
+        zxid: Zxid,
+        bytes: Bytes,
+    ) -> Result<Arc<LoggedTxn>, RoleEnd> {
+        let decoded = LoggedTxn::decode(bytes).map(Arc::new);
+        decoded.map_err(|error| self.stream_fault(ctx, format!("proposal {zxid}: {error}")))
+    }
+
+    /// Takes the decoded transaction of a PROPOSAL or an INFORM.
+    pub(super) fn proposal(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        txn: Arc<LoggedTxn>,
+        is_committed: bool,
+    ) -> RoleResult {
+        let zxid = txn.zxid();
+        let commit = match self.stage {
+            Stage::Broadcast => Self::commit,
+            stage if !stage.follows_history() => {
+                return Err(RoleEnd::because(format!("proposal {zxid} while {stage:?}")));
+            }
+            _ if self.comparison.differs() => return Ok(()),
+            _ => Self::sync_commit,
         };
+        self.take_txn(ctx, txn)?;
+        if is_committed { commit(self, ctx, zxid) } else { Ok(()) }
+    }
+
+    /// Adds one transaction to journal and log. If there is a gap before it, the role ends (ZOOKEEPER-4925).
+    pub(super) fn take_txn(&mut self, ctx: &mut Ctx<'_>, txn: Arc<LoggedTxn>) -> RoleResult {
+        // A reconfiguration whose text cannot be read must not be logged, because it could not be committed.
+        if let Err(error) = Membership::proposed_by(&txn) {
+            return Err(self.stream_fault(ctx, format!("proposal {}: {error}", txn.zxid())));
+        }
         let zxid = txn.header.zxid;
         self.require_epoch(ctx, zxid)?;
         // A Java leader chooses the zxid of the snapshot after it has begun to send new transactions, so some in the
         // snapshot may come again.
-        if self.image.as_ref().is_some_and(|image| zxid <= image.last_processed()) {
+        if self.image.as_ref().is_some_and(|image| zxid <= image.zxid()) {
             return Ok(());
         }
         let after = ctx.base.journal.appended();
@@ -186,16 +213,16 @@ impl Learner {
             return Err(self.stream_fault(ctx, format!("gap: proposal {zxid} after {after}")));
         }
         self.comparison.check(ctx, &txn)?;
-        match self.stage {
-            Stage::Broadcast => {
+        match (self.stage, &mut self.image) {
+            (Stage::Broadcast, _) => {
                 if let Some((master, session)) = self.master.as_ref().zip(expired_by(&txn)) {
                     master.announce_expiry(session, zxid, ctx.out);
                 }
                 ctx.append_received(txn);
             }
             // The snapshot is not on disk yet. The transactions after it are written together with it.
-            _ if self.image.is_some() => ctx.base.journal.push(txn),
-            _ => ctx.append(txn),
+            (_, Some(image)) => image.push(ctx, txn, !self.comparison.leader_compares()),
+            (_, None) => ctx.append(txn),
         }
         if mutant!("ack_before_sync") && self.stage == Stage::Broadcast {
             self.acknowledge(ctx, zxid);
@@ -257,11 +284,7 @@ impl Learner {
     /// Packets of the broadcast phase.
     pub(super) fn broadcast_packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
         match packet.kind {
-            PacketType::Proposal => self.take_txn(ctx, &packet),
-            PacketType::Inform => {
-                self.take_txn(ctx, &packet)?;
-                self.commit(ctx, packet.zxid)
-            }
+            PacketType::Proposal | PacketType::Inform => self.proposal_packet(ctx, packet),
             PacketType::Commit => self.commit(ctx, packet.zxid),
             PacketType::CommitAndActivate | PacketType::InformAndActivate => self.activation(ctx, &packet),
             PacketType::Ping => {
@@ -319,9 +342,4 @@ fn require_in_memory(ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
         )));
     }
     Ok(())
-}
-
-/// Refuses a reconfiguration whose text cannot be read: it must not be logged, because it could not be committed.
-fn readable(txn: LoggedTxn) -> Result<LoggedTxn, String> {
-    Membership::proposed_by(&txn).map(|_| txn)
 }

@@ -1,0 +1,44 @@
+//! What a member says about itself in a notification. A remark is a comment before the configuration, which Java members skip.
+
+use zk_jute::Zxid;
+use zk_jute::election::Notification;
+
+use crate::mutants::mutant;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Remark {
+    /// No member may set its data aside because of this answer. Earlier releases look for it only in the first line.
+    Unreliable,
+    /// The sender has an empty history. It may have lost its disk, so its vote does not show what was committed.
+    Empty,
+}
+
+impl Remark {
+    const fn line(self) -> &'static [u8] {
+        match self {
+            Self::Unreliable => b"#unreliable\n",
+            Self::Empty => b"#empty\n",
+        }
+    }
+
+    /// Puts the remark into the first line.
+    pub(crate) fn add_if(self, applies: bool, mut notification: Notification) -> Notification {
+        if applies {
+            notification.config = notification.config.map(|text| [self.line(), &text].concat().into());
+        }
+        notification
+    }
+
+    pub(crate) fn is_in(self, notification: &Notification) -> bool {
+        let lines = notification.config.iter().flat_map(|text| text.split_inclusive(|byte| *byte == b'\n'));
+        let is_said = lines.take_while(|line| line.starts_with(b"#")).any(|line| line == self.line());
+        match self {
+            Self::Unreliable => is_said,
+            // A Java member shows it only while it knows no better candidate.
+            Self::Empty => {
+                (is_said || (notification.peer_epoch, notification.zxid) == (0, Zxid::ZERO))
+                    && !mutant!("empty_member_denies_a_commit")
+            }
+        }
+    }
+}
