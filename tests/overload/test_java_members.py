@@ -2,13 +2,14 @@
 
 import functools
 import shutil
+import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from zkharness import largest, wire
 from zkharness.clients import assert_equal_trees, client
-from zkharness.servers import JAVA, JVM_OPTIONS, OURS
+from zkharness.servers import JAVA, JVM_OPTIONS, OURS, wait_until
 
 SYSTEM_ERROR = -1
 
@@ -91,3 +92,33 @@ def test_a_follower_stays_within_its_memory_while_a_java_leader_proposes_more(ma
     assert_equal_trees(ensemble.members)
     # Member 2 has got all those writes in one DIFF.
     assert max(ensemble[sid].peak_mib() for sid in (1, 2)) < limit_mib * 3 // 4
+
+
+def test_a_learner_stays_within_its_memory_while_writes_queue_behind_a_java_snapshot(make_ensemble, monkeypatch):
+    """Fault: it held all transactions between the snapshot and NEWLEADER."""
+    monkeypatch.setenv("ZKE_JVM_OPTS", f"{JVM_OPTIONS} -Xmx2500m")
+    limit_mib = 256
+    ensemble = make_ensemble([OURS, OURS, JAVA], {"memory.limitBytes": limit_mib << 20, "tickTime": 2000, "initLimit": 30})
+    ensemble.start(first=ensemble[3])
+    assert ensemble.leader() is ensemble[3]
+    learner, writer = ensemble[2], wire.Connection(ensemble[3].port, timeout_ms=40_000, reply_timeout_s=120, pings=True)
+    learner.kill()
+    # The buffers of TCP must not hold the whole snapshot.
+    for number in range(40):
+        largest.done(writer, "create", wire.create(f"/{number}", bytes(1_000_000)))
+    shutil.rmtree(learner.data / "version-2")
+    learner.config.write_text(f"{learner.config.read_text()}db.autocreate=false\n")
+    seen = len(ensemble[3].log.read_text())
+    learner.launch()
+    wait_until(lambda: "Sending snapshot" in ensemble[3].log.read_text()[seen:], 30, "the transfer begins", pause_s=0.001)
+    learner.signal(signal.SIGSTOP)
+    for number in range(250):
+        largest.done(writer, "setData", wire.set_data("/0", bytes([number]) * 1_000_000))
+    learner.signal(signal.SIGCONT)
+    learner.wait_ready()
+    assert_equal_trees(ensemble.members)
+    assert learner.peak_mib() < limit_mib * 3 // 4
+    learner.kill()
+    learner.launch()
+    learner.wait_ready()
+    assert_equal_trees(ensemble.members)

@@ -154,6 +154,8 @@ pub enum PersistOp {
         current: Epoch,
         /// Follows the image and the staged transactions without a gap. If any are staged, it is not empty.
         tail: Vec<(Zxid, Bytes)>,
+        /// The last zxids of some earlier epochs in this history.
+        epoch_ends: Vec<Zxid>,
     },
     /// After a load that has found damage: complete the logs up to their next gap, with this offer if it fits.
     Refill(Option<Box<Offer>>),

@@ -114,9 +114,19 @@ impl Space {
         self.purge_marks().iter().any(|(volume, mark)| volume.free < *mark)
     }
 
-    /// True if a new history with snapshots of `snapshot` bytes fits: the retained ones, and the next one before a purge.
+    /// True if an installation that writes so many bytes leaves the critical space, or if no file goes for lack of space.
+    pub fn has_room_to_install(&self, snapshot: u64, log: u64) -> bool {
+        let beside = if self.logs.total == self.snapshots.total { log } else { 0 };
+        [(self.logs, log), (self.snapshots, snapshot.saturating_add(beside))].into_iter().all(
+            |(volume, bytes)| {
+                self.low_of(volume) == 0 || volume.free >= bytes.saturating_add(self.critical_of(volume))
+            },
+        )
+    }
+
+    /// True if a history that has its first snapshot, of `snapshot` bytes, has room for those that follow before a purge.
     pub fn has_room_for_history(&self, snapshot: u64) -> bool {
-        let newest_snapshot_bytes = self.retain.saturating_add(1).saturating_mul(snapshot);
+        let newest_snapshot_bytes = self.retain.saturating_mul(snapshot);
         !Self { newest_snapshot_bytes, ..*self }.wants_purge()
     }
 

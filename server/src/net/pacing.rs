@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
+use zk_core::zab::is_forwarded_sync;
+use zk_jute::Zxid;
 use zk_jute::quorum::{PacketType, QuorumPacket};
-use zk_jute::{OpCode, Zxid};
 
 /// The budget for the requests of such a learner, in bytes.
 pub(super) const WINDOW: usize = 8 << 20;
@@ -38,9 +39,7 @@ pub(super) struct Pacing {
 impl Pacing {
     /// The core takes `request` next.
     pub(super) fn taken(&mut self, request: &QuorumPacket, cost: u32, now: Instant) -> u32 {
-        let op = request.data.as_ref().and_then(|data| data.get(size_of::<Key>()..));
-        let is_sync = op.is_some_and(|op| op.starts_with(&(OpCode::Sync as i32).to_be_bytes()));
-        match key(request).filter(|_| cost >= LARGE && !is_sync) {
+        match key(request).filter(|_| cost >= LARGE && !is_forwarded_sync(request)) {
             Some(key) => self.taken.insert(key, (cost, now)).map_or(0, |(earlier, _)| earlier),
             None => cost,
         }
@@ -81,6 +80,8 @@ impl Pacing {
 
 #[cfg(test)]
 mod tests {
+    use zk_jute::OpCode;
+
     use super::*;
 
     fn packet(kind: PacketType, xid: u8) -> QuorumPacket {

@@ -19,11 +19,11 @@ impl Reach {
         Self { logged: logged.0, committed: committed.0 }
     }
 
-    /// The files that a history up to `end` replaces, oldest first. If it lacks a known commit, it replaces none.
-    pub(crate) fn replaced(self, end: Zxid, logs: &[Named], snapshots: &[Named]) -> Vec<PathBuf> {
-        if end.0 < self.committed {
-            return Vec::new();
-        }
+    /// The files that a history with the zxids `known` replaces, oldest first. If it may lack a known commit, it replaces none.
+    pub(crate) fn replaced(self, known: &[Zxid], logs: &[Named], snapshots: &[Named]) -> Vec<PathBuf> {
+        // A later epoch proves nothing: emptied members may have elected its leader.
+        let shared = known.iter().filter(|zxid| zxid.epoch() == Zxid(self.logged).epoch()).max();
+        let Some(&end) = shared.filter(|end| end.0 >= self.committed) else { return Vec::new() };
         let bounds = logs.iter().skip(1).map(|next| Zxid(next.zxid.0 - 1)).chain([Zxid(self.logged)]);
         let logs = bounds.zip(logs).map(|(last, log)| (last.max(log.zxid), &log.path));
         let snapshots = snapshots.iter().map(|snapshot| (snapshot.zxid, &snapshot.path));

@@ -21,35 +21,35 @@ pub struct SpareFiles {
 }
 
 impl<D: Disk> Store<D> {
-    /// The files that may go before the installation of a leader's history up to `end`. `None` unless this member has set damaged
+    /// The files that may go before the installation of a leader's history that has the zxids `known`. `None` unless this member has set damaged
     /// data aside and has no other yet.
     ///
     /// # Errors
     /// [`StoreError::Io`] if the files cannot be listed.
-    pub fn spare_files(&self, end: Zxid) -> Result<Option<SpareFiles>, StoreError> {
+    pub fn spare_files(&self, known: &[Zxid]) -> Result<Option<SpareFiles>, StoreError> {
         let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout)? };
         let Some((reach, name)) = resync.and_then(|resync| Some((resync.damaged?, resync.quarantine))) else {
             return Ok(None);
         };
         let quarantine = self.layout.in_quarantine(&name);
         let logs = files::list_logs(&self.disk, &quarantine)?;
-        let oldest_first = reach.replaced(end, &logs, &files::list_snapshots(&self.disk, &quarantine)?);
+        let oldest_first = reach.replaced(known, &logs, &files::list_snapshots(&self.disk, &quarantine)?);
         Ok(Some(SpareFiles { quarantine, oldest_first }))
     }
 
-    /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if a snapshot of
-    /// `snapshot_bytes` would not fit even without these files.
+    /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if
+    /// `needed` bytes would not fit even without these files.
     ///
     /// # Errors
     /// As [`Store::sync`].
     pub fn remove_spare_files(
         &mut self,
         spare: &SpareFiles,
-        snapshot_bytes: u64,
+        needed: u64,
         has_room: &dyn Fn() -> bool,
     ) -> Result<Vec<PathBuf>, StoreError> {
         self.ready()?;
-        let removed = spare.remove(&self.disk, snapshot_bytes, has_room);
+        let removed = spare.remove(&self.disk, needed, has_room);
         self.fail_on_error(removed)
     }
 }
@@ -58,7 +58,7 @@ impl SpareFiles {
     fn remove<D: Disk>(
         &self,
         disk: &D,
-        snapshot_bytes: u64,
+        needed: u64,
         has_room: &dyn Fn() -> bool,
     ) -> Result<Vec<PathBuf>, StoreError> {
         let Layout { snap_dir, log_dir, .. } = &self.quarantine;
@@ -69,14 +69,13 @@ impl SpareFiles {
         let beside_snapshots =
             self.oldest_first.iter().filter(|path| is_shared || path.starts_with(snap_dir));
         let gain: u64 = beside_snapshots.map(size).sum();
-        if usage(snap_dir).is_none_or(|usage| usage.free.saturating_add(gain) < snapshot_bytes) {
+        if usage(snap_dir).is_none_or(|usage| usage.free.saturating_add(gain) < needed) {
             return Ok(Vec::new());
         }
         let mut removed = Vec::new();
         for path in self.oldest_first.iter().take_while(|_| !has_room()) {
             // After a power cut, a later file must not be gone before an earlier one: that would hide a gap.
-            files::remove_durably(disk, path)?;
-            removed.push(path.clone());
+            removed.extend(files::remove_durably(disk, path)?.then(|| path.clone()));
         }
         Ok(removed)
     }

@@ -118,7 +118,7 @@ fn ensemble_on_small_disks(dir: &Path) -> (Ensemble, Vec<SmallDisk>) {
 /// Fault: the quarantine left no room for the leader's snapshot, so the two members that were up never served.
 #[test]
 fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
-    for setting in ["", "data.unusable=wait\n"] {
+    for (setting, later_epochs) in [("", 0), ("data.unusable=wait\n", 2)] {
         let dir = tempfile::tempdir().expect("directory");
         let member_dir = |id: usize| dir.path().join(id.to_string());
         let data = member_dir(1).join("data");
@@ -136,6 +136,12 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
             let middle = bytes.len() / 2;
             bytes[middle] ^= 1;
             std::fs::write(file.path(), bytes).expect("write");
+        }
+        for epoch in 0..later_epochs {
+            let others = &mut ensemble.members[1..];
+            others.iter_mut().for_each(|member| member.spawn(&[]));
+            others[0].client().create(&format!("/epoch{epoch}"), b"").expect("create");
+            others.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
         }
         ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
         if !setting.is_empty() {

@@ -141,8 +141,8 @@ impl Refilling {
         if !matches!(event, LinkEvent::Closed { .. }) {
             ctx.out.emit(Effect::Close { link, reason: "answered".into() });
         }
-        let by_vote = self.votes.remove(&member).and_then(|vote| self.answer_of_vote(ctx, member, vote));
-        if let Some(answer) = answer.or(by_vote) {
+        let vote = self.votes.remove(&member);
+        if let Some(answer) = answer.or_else(|| self.answer_of_vote(ctx, member, vote?)) {
             self.answered(ctx, member, answer);
         }
     }

@@ -32,4 +32,4 @@ mod sync_plan;
 pub(crate) mod trail;
 
 pub use heartbeat::{is_beside, opens_heartbeat_link, repeated_ping};
-pub use packets::without_payload;
+pub use packets::{is_forwarded_sync, without_payload};

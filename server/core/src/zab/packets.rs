@@ -56,6 +56,11 @@ impl ForwardedRequest {
     }
 }
 
+/// True if the REQUEST packet `request` gets no transaction.
+pub fn is_forwarded_sync(request: &QuorumPacket) -> bool {
+    ForwardedRequest::decode(request).is_ok_and(|forwarded| forwarded.op == OpCode::Sync as i32)
+}
+
 /// A few bytes that stand for a learner's `request` for which the leader has no room. A write becomes the operation `error`, which
 /// fails with `SystemError` in its turn. The others lose only what the leader does not read.
 pub fn without_payload(request: QuorumPacket) -> QuorumPacket {

@@ -75,7 +75,13 @@ fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<Found
         asked,
         free_memory(admin),
         &mut Progress::new(&mut report),
-    )?;
+    )
+    .map_err(|unanswered| match unanswered {
+        Unanswered::NotHere(why) if asked.kept.is_some() => {
+            Unanswered::NotHere(format!("{directory}: {why}"))
+        }
+        other => other,
+    })?;
     Ok(Found::Answer(json!(Scan { directory: Some(directory), ..scan })))
 }
 

@@ -32,11 +32,14 @@ fn damage(disk: &MemDisk, _: &mut Store<MemDisk>) {
 }
 
 fn removed(store: &mut Store<MemDisk>, end: u32, bytes: u64, has_room: &dyn Fn() -> bool) -> Vec<String> {
-    let Some(spare) = store.spare_files(zxid(1, end)).expect("list") else { return Vec::new() };
+    let Some(spare) = store.spare_files(&[zxid(1, end), zxid(2, 1)]).expect("list") else {
+        return Vec::new();
+    };
     let paths = store.remove_spare_files(&spare, bytes, has_room).expect("remove");
     paths.iter().map(|path| path.file_name().expect("name").to_string_lossy().into_owned()).collect()
 }
 
+/// Fault: a zxid of a later epoch counted as proof, and the last copy of a commit was removed.
 #[test]
 fn a_quarantine_keeps_each_file_with_a_write_that_the_leader_lacks() {
     for (end, gone) in [(4, &ALL[..0]), (5, &ALL[..2]), (6, &ALL[..2]), (7, &ALL[..])] {
