@@ -2,14 +2,17 @@
 
 import contextlib
 import os
+import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
+from zkharness import largest, wire
 from zkharness.clients import assert_no_digest_mismatch, client
 from zkharness.load import Load
-from zkharness.servers import OURS, binary, server_binary
+from zkharness.relay import NarrowLink
+from zkharness.servers import JAVA, OURS, binary, server_binary, wait_until
 
 SECONDS = 600
 CHILDREN = 100_000
@@ -54,3 +57,25 @@ def test_ten_minutes_of_overload_cause_no_election(make_ensemble):
     assert epochs(ensemble) == before
     assert all(rates) and all(listings)
     assert_no_digest_mismatch(ensemble.members)
+
+
+@pytest.mark.parametrize("follower", (OURS, JAVA))
+def test_a_follower_whose_link_carries_a_backlog_beyond_sync_limit_keeps_its_clients(make_ensemble, follower):
+    """Fault: the time for an ACK began when the leader queued the proposal. A Java leader keeps such a follower."""
+    ensemble = make_ensemble([follower, OURS, OURS], {"tickTime": 1000, "syncLimit": 4})
+    leader, behind = ensemble[3], ensemble[1]
+    leader.launch()
+    ensemble[2].start()
+    assert ensemble.leader() is leader
+    text = behind.config.read_text()
+    port = re.search(r"server.3=127.0.0.1:(\d+)", text)[1]
+    link = NarrowLink(int(port))
+    behind.config.write_text(text.replace(f":{port}:", f":{link.port}:"))
+    behind.start()
+    writer, bystander = wire.Connection(leader.port, 20_000), wire.Connection(behind.port, 20_000, pings=True)
+    largest.done(bystander, "create", wire.create("/a", b""))
+    link.mbit, link.round_trip_s, writes = 40, 0.04, 100
+    for _ in range(writes):
+        largest.done(writer, "setData", wire.set_data("/a", bytes(500_000)))
+    wait_until(lambda: bystander.call("getData", wire.path_watch("/a")).decode("getData")[1].version == writes, 40, "the follower has all writes")
+    link.close()

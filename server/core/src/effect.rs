@@ -144,17 +144,15 @@ pub enum PersistOp {
     Truncate {
         zxid: Zxid,
     },
-    /// Write these transactions behind those that are staged for the next installation. A load drops them all.
-    StageLog(Vec<(Zxid, Bytes)>),
     /// Make `image` and the transactions after it the whole history, and `current` the current epoch: all of it durable
     /// at once or nothing, older logs gone, crash-safe at every step. It is one operation because this member may have
     /// helped to commit these transactions: at no moment may it hold less than before, or vote with less.
     InstallSnapshot {
         image: Box<DataTree>,
         current: Epoch,
-        /// Follows the image and the staged transactions without a gap. If any are staged, it is not empty.
+        /// Contiguous from the image's zxid. Bound: the weight of the journal (`zab/learner/image.rs`).
         tail: Vec<(Zxid, Bytes)>,
-        /// The last zxids of some earlier epochs in this history.
+        /// Some earlier zxids of this history: the last ones of its epochs, and that of the SNAP.
         epoch_ends: Vec<Zxid>,
     },
     /// After a load that has found damage: complete the logs up to their next gap, with this offer if it fits.

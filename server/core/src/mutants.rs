@@ -216,6 +216,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("debtor_forgets_its_commits", "a debtor supports a candidate that lacks what it knew to be committed"),
     ("damaged_member_forgets_its_commits", "a damaged member sets the last copy of a commit aside"),
     ("empty_member_denies_a_commit", "an emptied member counts as proof that a write was never committed"),
+    ("fold_drops_transactions", "a learner frees the commits behind a snapshot and does not apply them"),
     ("votes_bound_no_claim", "a member that does not know its claim waits for the answer of a Java server"),
     ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
     ("evicted_outlive_their_role", "a member leads with transactions that it has evicted from memory"),

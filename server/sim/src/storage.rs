@@ -265,7 +265,6 @@ impl Storage {
                     self.store.install_snapshot(&**image, image.last_processed(), tail, *current)
                 })
             }
-            PersistOp::StageLog(txns) => self.store.stage_log(txns),
             PersistOp::RollLog => self.store.roll(),
             PersistOp::WriteMembers(members) => self.members.write_committed(
                 members.version,

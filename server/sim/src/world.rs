@@ -88,8 +88,6 @@ pub struct Counters {
     pub logged_diffs: u64,
     pub truncs: u64,
     pub snaps: u64,
-    /// Times that a learner staged transactions behind a snapshot.
-    pub stagings: u64,
     /// Loads that applied a part of the log, and loads that had to leave more of it out of the tree.
     pub long_logs: u64,
     pub held_loads: u64,
@@ -123,7 +121,6 @@ impl std::ops::AddAssign for Counters {
             held_loads,
             truncs,
             snaps,
-            stagings,
             expired,
             reconfigs,
             acts,
@@ -152,7 +149,6 @@ impl std::ops::AddAssign for Counters {
         self.wrong_trees += wrong_trees;
         self.refusals += refusals;
         self.refills += refills;
-        self.stagings += stagings;
         self.outages += outages;
     }
 }

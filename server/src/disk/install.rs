@@ -16,41 +16,30 @@ use super::Storage;
 use crate::clock::wall_ms;
 
 impl Storage {
-    /// Writes transactions for the next installation.
-    pub(super) fn stage(&mut self, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
-        if let Some(spare) = self.spare_files(Vec::new(), txns) {
-            let bytes = log_bytes(txns);
-            self.free(&spare, bytes, |space| space.has_room_to_install(0, bytes))?;
-        }
-        let staged = self.store.stage_log(txns);
-        self.note_room(staged)
-    }
-
     /// Replaces the history by `image` and the transactions after it. The history also has the zxids `known`.
     pub(super) fn install(
         &mut self,
         image: &DataTree,
         tail: &[(Zxid, Bytes)],
         current: Epoch,
-        known: Vec<Zxid>,
+        mut known: Vec<Zxid>,
     ) -> Result<(), StoreError> {
         let zxid = image.last_processed();
-        let spare = self.spare_files([known, vec![zxid]].concat(), tail);
+        known.extend(tail.iter().map(|(zxid, _)| *zxid).chain([zxid]));
+        // The installation does not need the quarantine, which a user may have deleted.
+        let spare = self.store.spare_files(&known).ok().flatten();
         let mut bytes = 0;
         if let Some(spare) = &spare {
             bytes = stream_snapshot(image, zxid, &mut |_| Ok(()))?;
-            self.free(spare, bytes, |space| space.has_room_to_install(bytes, log_bytes(tail)))?;
+            let log = tail.iter().map(|(_, body)| body.len() as u64).sum();
+            self.free(spare, bytes, |space| space.has_room_to_install(bytes, log))?;
         }
         let installed = self.store.install_snapshot(image, zxid, tail, current);
-        self.note_room(installed)?;
+        let lacks_room = matches!(installed, Err(StoreError::NoSpace { .. }));
+        self.status.snapshot_lacks_room.store(lacks_room, Ordering::Relaxed);
+        installed?;
         *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
         spare.map_or(Ok(()), |spare| self.free(&spare, 0, |space| space.has_room_for_history(bytes)))
-    }
-
-    fn spare_files(&self, mut known: Vec<Zxid>, txns: &[(Zxid, Bytes)]) -> Option<SpareFiles> {
-        known.extend(txns.iter().map(|(zxid, _)| *zxid));
-        // The installation does not need the quarantine, which a user may have deleted.
-        self.store.spare_files(&known).ok()?
     }
 
     fn free(
@@ -68,18 +57,4 @@ impl Storage {
         }
         Ok(())
     }
-
-    fn note_room(&self, result: Result<(), StoreError>) -> Result<(), StoreError> {
-        let lacks_room = matches!(result, Err(StoreError::NoSpace { .. }));
-        self.status.snapshot_lacks_room.store(lacks_room, Ordering::Relaxed);
-        result
-    }
 }
-
-/// A draft of a log keeps up to 1 MiB in memory, which it writes with these transactions.
-fn log_bytes(txns: &[(Zxid, Bytes)]) -> u64 {
-    txns.iter().map(|(_, body)| body.len() as u64 + RECORD_FRAME).sum::<u64>() + (1 << 20)
-}
-
-/// The checksum, the length and the end mark of a record.
-const RECORD_FRAME: u64 = 13;

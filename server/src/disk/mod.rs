@@ -256,7 +256,6 @@ impl Storage {
             }
             PersistOp::Keep(keep) => self.keep(&keep).map(|()| Persisted::Done),
             PersistOp::Truncate { zxid } => self.store.truncate(zxid).map(|_| Persisted::Done),
-            PersistOp::StageLog(txns) => self.stage(&txns).map(|()| Persisted::Done),
             PersistOp::InstallSnapshot { image, current, tail, epoch_ends } => {
                 self.install(&image, &tail, current, epoch_ends).map(|()| Persisted::Done)
             }

@@ -27,7 +27,8 @@ use crate::compression::Compression;
 use crate::disk::Disk;
 use crate::error::{REPLACE, StoreError};
 use crate::files;
-use crate::log_draft::{LogDraft, StagedLog};
+use crate::log_draft::LogDraft;
+use crate::log_reader::zxid_of;
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
 use crate::promises::Stage;
 use crate::repair::Repair;
@@ -36,23 +37,7 @@ use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
-    /// Writes `txns` behind the transactions that are staged for the next installation. A recovery drops them all.
-    ///
-    /// # Errors
-    /// After any error the store must be recovered.
-    ///
-    /// # Panics
-    /// If `txns` has a gap, or does not follow what is staged.
-    pub fn stage_log(&mut self, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
-        self.ready()?;
-        let path = self.layout.install_log_tmp();
-        let staged = StagedLog::extended(self.staged.take(), &self.disk, &path, txns);
-        // Best effort: recovery removes it as well.
-        self.staged = self.fail_on_error(staged).inspect_err(|_| drop(self.disk.remove(&path)))?;
-        Ok(())
-    }
-
-    /// Replaces everything by the state of `source`, which is that at `zxid`, and by the staged transactions and those of `tail`, which
+    /// Replaces everything by the state of `source`, which is that at `zxid`, and by the transactions of `tail`, which
     /// follow it without a gap, and makes `current` the current epoch. All or nothing, across any crash. Afterwards the log
     /// starts anew.
     ///
@@ -70,13 +55,16 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StoreError> {
         self.ready()?;
         self.require_current(current);
-        self.stage_log(tail)?;
-        let log = self.staged.take();
-        assert!(
-            log.as_ref().is_none_or(|log| log.first.follows(zxid)),
-            "installation with a gap after {zxid}"
-        );
-        let end = log.as_ref().map_or(zxid, |log| log.last);
+        let mut end = zxid;
+        for (next, body) in tail {
+            assert!(next.follows(end), "installation with a gap: {next} after {end}");
+            assert!(
+                zxid_of(body) == Some(*next),
+                "installation of {next} with a body of {:?}",
+                zxid_of(body)
+            );
+            end = *next;
+        }
         assert!(
             end.epoch() <= self.accepted,
             "installation up to {end} with accepted epoch {}",
@@ -85,7 +73,7 @@ impl<D: Disk> Store<D> {
         self.generation += 1;
         (self.tail, self.appended_tail) = (None, None);
         self.last_durable = self.last_durable.min(end);
-        let installed = self.install_ready(source, zxid, log, current);
+        let installed = self.install_ready(source, zxid, tail, current);
         self.fail_on_error(installed)?;
         self.current = current;
         self.last_appended = end;
@@ -97,16 +85,17 @@ impl<D: Disk> Store<D> {
         &mut self,
         source: &dyn SnapshotSource,
         zxid: Zxid,
-        log: Option<StagedLog<D::File>>,
+        tail: &[(Zxid, Bytes)],
         current: Epoch,
     ) -> Result<(), StoreError> {
         self.log.roll()?;
         self.drop_clean_marker()?;
-        let (first, end) = log.as_ref().map_or((None, zxid), |log| (Some(log.first), log.last));
-        if let Some(log) = log {
-            if let Err(error) = log.draft.finish() {
+        let end = tail.last().map_or(zxid, |(last, _)| *last);
+        if !tail.is_empty() {
+            let path = self.layout.install_log_tmp();
+            if let Err(error) = write_log(&self.disk, &path, tail) {
                 // Best effort: recovery removes it as well.
-                let _ = self.disk.remove(&self.layout.install_log_tmp());
+                let _ = self.disk.remove(&path);
                 return Err(error);
             }
             files::sync_dir(&self.disk, &self.layout.log_dir)?;
@@ -119,7 +108,8 @@ impl<D: Disk> Store<D> {
             return Err(error);
         }
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
-        let marker = Announcement { zxid, log: first, current: Some(current) };
+        let log = tail.first().map(|(first, _)| *first);
+        let marker = Announcement { zxid, log, current: Some(current) };
         // The leader lacks what comes after `end`, so that was not committed.
         self.promise(|promises| promises.lower_to(end))?;
         self.write_reserved(&self.layout.in_snap_dir(INSTALLING), &marker.to_string())?;
@@ -304,7 +294,8 @@ impl Announcement {
     }
 }
 
-/// Writes and fsyncs a whole log.
+/// Writes and fsyncs a whole log. Bound: what a leader sends between its snapshot and NEWLEADER, which it holds in memory
+/// itself.
 pub(crate) fn write_log<D: Disk>(disk: &D, path: &Path, txns: &[(Zxid, Bytes)]) -> Result<(), StoreError> {
     let mut draft = LogDraft::create(disk, path)?;
     txns.iter().try_for_each(|(_, body)| draft.add(body))?;

@@ -2,12 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
-use zk_jute::Zxid;
-
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::log_reader::{HEADER, encode_record, zxid_of};
+use crate::log_reader::{HEADER, encode_record};
 
 /// Bytes that gather before they are written.
 const CHUNK: usize = 1 << 20;
@@ -41,40 +38,5 @@ impl<F: DiskFile> LogDraft<F> {
         self.offset += self.chunk.len() as u64;
         self.chunk.clear();
         Ok(())
-    }
-}
-
-/// The log that an installation will put behind its snapshot.
-pub(crate) struct StagedLog<F> {
-    pub(crate) draft: LogDraft<F>,
-    pub(crate) first: Zxid,
-    pub(crate) last: Zxid,
-}
-
-impl<F: DiskFile> StagedLog<F> {
-    /// `staged` with `txns` at its end. The first transaction creates the file `path`.
-    pub(crate) fn extended<D: Disk<File = F>>(
-        mut staged: Option<Self>,
-        disk: &D,
-        path: &Path,
-        txns: &[(Zxid, Bytes)],
-    ) -> Result<Option<Self>, StoreError> {
-        for (next, body) in txns {
-            assert!(
-                zxid_of(body) == Some(*next),
-                "installation of {next} with a body of {:?}",
-                zxid_of(body)
-            );
-            let (mut draft, first) = match staged {
-                Some(Self { draft, first, last }) => {
-                    assert!(next.follows(last), "installation with a gap: {next} after {last}");
-                    (draft, first)
-                }
-                None => (LogDraft::create(disk, path)?, *next),
-            };
-            draft.add(body)?;
-            staged = Some(Self { draft, first, last: *next });
-        }
-        Ok(staged)
     }
 }

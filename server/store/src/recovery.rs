@@ -149,7 +149,7 @@ impl<D: Disk> Store<D> {
         self.verified.clear();
         self.rejected.clear();
         (self.record, self.damage) = (PromiseWriter::of(None), None);
-        (self.refiller, self.staged, self.is_mended) = (None, None, false);
+        (self.refiller, self.is_mended) = (None, false);
         let recovered = self.recover_closed(hold, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {

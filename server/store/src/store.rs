@@ -15,7 +15,6 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::log_draft::StagedLog;
 use crate::log_reader::zxid_of;
 use crate::log_tail::LogTail;
 use crate::log_writer::LogWriter;
@@ -55,7 +54,6 @@ pub struct Store<D: Disk> {
     /// Set by a recovery that has found damage: see [`Store::assess_damage`].
     pub(crate) damage: Option<(Damage, Option<Promises>)>,
     pub(crate) refiller: Option<Refiller<D>>,
-    pub(crate) staged: Option<StagedLog<D::File>>,
     /// A refill has changed a log or the claim since the last recovery, so the next one may succeed.
     pub(crate) is_mended: bool,
     /// This process has called [`Store::mark_diverged`]. With `forceSync=no`, no record says so.
@@ -104,7 +102,6 @@ impl<D: Disk> Store<D> {
             record: PromiseWriter::of(None),
             damage: None,
             refiller: None,
-            staged: None,
             is_mended: false,
             diverged: false,
             read_errors: ReadErrors::default(),

@@ -26,7 +26,6 @@ pub(crate) enum IoKind {
     Keep,
     Refill,
     Truncate,
-    StageLog,
     /// The image that becomes the tree, where the log that came with it ends, and the current epoch.
     Install {
         image: Box<DataTree>,
@@ -117,7 +116,6 @@ impl IoStream {
                 let end = tail.last().map_or(image.last_processed(), |(zxid, _)| *zxid);
                 IoKind::Install { image: image.clone(), end, current: *current }
             }
-            PersistOp::StageLog(_) => IoKind::StageLog,
             PersistOp::RollLog => IoKind::RollLog,
             PersistOp::WriteMembers(members) => IoKind::Members(Arc::clone(members)),
             PersistOp::WriteSeenMembers(_) => IoKind::SeenMembers,

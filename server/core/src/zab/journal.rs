@@ -218,6 +218,18 @@ impl Journal {
         self.dirty = true;
     }
 
+    /// After [`Self::replace_history`]: takes the `most` oldest transactions up to `until`, for the snapshot.
+    pub(crate) fn take_from_image_tail(&mut self, until: Zxid, most: usize) -> Vec<Arc<LoggedTxn>> {
+        let is_due = |txn: &&Arc<LoggedTxn>| txn.zxid() <= until;
+        let count = self.entries.iter().take(most).take_while(is_due).count();
+        let taken: Vec<_> = self.entries.drain(..count).collect();
+        for txn in &taken {
+            self.entries_size.remove(Size::of(txn));
+            self.window_base = txn.zxid();
+        }
+        taken
+    }
+
     /// The snapshot at `zxid` is durable and in memory, and the log that came with it is durable up to `end`.
     pub(crate) fn installed(&mut self, zxid: Zxid, end: Zxid) {
         self.durable = end;
@@ -318,10 +330,9 @@ impl Journal {
         self.entries.get(at).filter(|txn| txn.header.zxid == zxid)
     }
 
-    /// Keeps only the header of the transaction `zxid` in memory, which is durable or staged. It is not applicable until
-    /// [`Self::restore`].
+    /// Keeps only the header of the durable transaction `zxid` in memory. It is not applicable until [`Self::restore`].
     pub(crate) fn evict(&mut self, zxid: Zxid) {
-        assert!(zxid <= self.durable || self.dirty, "{zxid} must be on the disk to leave memory");
+        assert!(zxid <= self.durable, "{zxid} must be in the log to leave memory");
         let Some(header) = self.get(zxid).map(|txn| txn.header) else { return };
         self.replace(LoggedTxn {
             header,

@@ -104,6 +104,8 @@ pub(crate) struct LearnerHandler {
     unacked: Option<Watched>,
     /// The proposal to watch next (upstream `SyncLimitCheck`).
     next_unacked: Option<Watched>,
+    /// It has acknowledged more since the last progress of a transfer.
+    has_advanced: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -140,6 +142,7 @@ impl LearnerHandler {
             transfer: None,
             unacked: None,
             next_unacked: None,
+            has_advanced: false,
         }
     }
 
@@ -380,6 +383,13 @@ impl LearnerHandler {
     pub(crate) fn transfer_progressed(&mut self, now: Instant) {
         self.transfer.get_or_insert(now);
         self.last_heard = now;
+        // It waits for the link and not for its disk. The memory for its queue bounds that lag.
+        if std::mem::take(&mut self.has_advanced) {
+            [&mut self.unacked, &mut self.next_unacked]
+                .into_iter()
+                .flatten()
+                .for_each(|watched| watched.owed = now);
+        }
     }
 
     /// Milliseconds that are added to its time limit: writing a snapshot may take as long as the transfer did.
@@ -387,11 +397,14 @@ impl LearnerHandler {
         self.transfer.map_or(0, |since| self.last_heard.ms_since(since))
     }
 
-    /// True if no packet came from it for `limit_ms`, or if it has not acknowledged a proposal for as long.
-    pub(crate) fn is_overdue(&self, now: Instant, limit_ms: u64) -> bool {
+    /// The reason to drop it, if no packet came from it for `limit_ms`, or if it has not acknowledged a proposal for as long.
+    pub(crate) fn overdue(&self, now: Instant, limit_ms: u64) -> Option<&'static str> {
         let allowed_ms = limit_ms + if self.is_synced() { 0 } else { self.extra_time_ms() };
-        now.ms_since(self.last_heard.max(self.unread_at)) > allowed_ms
-            || self.unacked.is_some_and(|watched| now.ms_since(watched.owed) > limit_ms)
+        if now.ms_since(self.last_heard.max(self.unread_at)) > allowed_ms {
+            return Some("silent for too long");
+        }
+        let owed = self.unacked.filter(|watched| now.ms_since(watched.owed) > limit_ms);
+        owed.map(|_| "it has not acknowledged a proposal in time")
     }
 
     /// This member does not read its links, so their silence says nothing. A learner with a heartbeat link leaves by itself if the
@@ -436,6 +449,7 @@ impl LearnerHandler {
         if zxid > self.last_queued {
             return Err(format!("ACK {zxid}, but {} was the last that it was sent", self.last_queued));
         }
+        self.has_advanced |= zxid > self.acked;
         self.acked = self.acked.max(zxid);
         if self.unacked.is_some_and(|watched| watched.zxid <= self.acked) {
             self.unacked = self.next_unacked.take().filter(|next| next.zxid > self.acked);

@@ -266,7 +266,7 @@ impl ObserverMaster {
         let report = if self.handlers.is_empty() { None } else { ctx.base.confirmed_report() };
         for handler in self.handlers.values_mut() {
             let limit = if handler.state == HandlerState::Serving { serving_ms } else { syncing_ms };
-            if handler.is_overdue(now, limit) {
+            if handler.overdue(now, limit).is_some() {
                 overdue.push(handler.link);
             } else if handler.state == HandlerState::Serving {
                 ping(ctx, handler, report);

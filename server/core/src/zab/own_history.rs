@@ -112,18 +112,19 @@ pub(crate) struct OutlinedHistory {
 }
 
 impl OutlinedHistory {
-    /// What to keep before the leader's history, which ends in the tree `leaders`, replaces this one. `lacks_after`: the leader says
+    /// What to keep before `image` and the transactions `after` it replace this history. `lacks_after`: the leader says
     /// that it has none of this member's transactions after that zxid.
-    pub(crate) fn replaced_by(
+    pub(crate) fn replaced_by<'a>(
         self,
-        leaders: impl FnOnce() -> DataTree,
+        image: &DataTree,
+        after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
         lacks_after: Option<Zxid>,
     ) -> Option<Keep> {
         let Self { committed, whole, committed_zxid, uncommitted, tentative, refuted } = self;
         if !committed.has_data && !whole.has_data {
             return None;
         }
-        let (leaders, state) = (leaders(), (whole.last_processed, whole.digest));
+        let (leaders, state) = (replayed(image.clone(), after), (whole.last_processed, whole.digest));
         let contradiction = committed.contradiction(&leaders);
         // A leader may lack a part of a tentative tree and still have the same history.
         let proof = |differs_at| Option::filter(differs_at, |_| !tentative);
@@ -152,7 +153,7 @@ pub(crate) fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) 
     Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at }
 }
 
-pub(crate) fn replayed<'a>(mut tree: DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {
+fn replayed<'a>(mut tree: DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {
     let mut watches = WatchManager::default();
     for txn in txns {
         if txn.zxid() > tree.last_processed() {

@@ -48,8 +48,6 @@ pub struct Ledger {
     entries: Vec<Entry>,
     /// How many entries an fsync covers.
     durable: usize,
-    /// What the next installation puts before its own transactions.
-    pub staged: Vec<Entry>,
     /// Begun and not known to be done.
     pub doubt: Option<Doubt>,
     /// The value that is durable on disk.

@@ -89,10 +89,6 @@ impl World {
             let text = format!("{id} takes its history for another than the leader's, because of {path}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
-        if let PersistOp::StageLog(txns) = op {
-            self.counters.stagings += 1;
-            self.say(&format!("{id} stages {} transactions", txns.len()));
-        }
         self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { hold: Some(_), .. }));
         if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
             self.oracles.epochs.entering(id, *epoch);
@@ -101,12 +97,9 @@ impl World {
         match op {
             PersistOp::Truncate { zxid } => ledger.doubt = Some(Doubt::Truncate(*zxid)),
             PersistOp::InstallSnapshot { image, tail, .. } => {
-                ledger.staged.extend(entries_of(tail));
-                ledger.doubt = Some(Doubt::Install(image.last_processed(), ledger.staged.clone()));
+                ledger.doubt = Some(Doubt::Install(image.last_processed(), entries_of(tail)));
             }
-            PersistOp::StageLog(txns) => ledger.staged.extend(entries_of(txns)),
-            PersistOp::Load { .. } => ledger.staged.clear(),
-            PersistOp::Refill(_) => {}
+            PersistOp::Load { .. } | PersistOp::Refill(_) => {}
             _ => ledger.doubt = None,
         }
         let Some(process) = &mut self.node_mut(id).proc else { return };
@@ -151,9 +144,8 @@ impl World {
         let ledger = self.oracles.ledgers.entry(id).or_default();
         match (op, done) {
             (PersistOp::Truncate { zxid }, _) => ledger.truncate(*zxid),
-            (PersistOp::InstallSnapshot { image, .. }, _) => {
-                let tail = std::mem::take(&mut ledger.staged);
-                ledger.install(image.last_processed(), tail);
+            (PersistOp::InstallSnapshot { image, tail, .. }, _) => {
+                ledger.install(image.last_processed(), entries_of(tail));
             }
             (_, Persisted::Refill(Refill::Done)) => self.counters.refills += 1,
             (PersistOp::Load { .. }, Persisted::Loaded(found)) => self.recovered(id, found),

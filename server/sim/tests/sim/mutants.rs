@@ -111,6 +111,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("debtor_forgets_its_commits", None),
     ("damaged_member_forgets_its_commits", None),
     ("empty_member_denies_a_commit", None),
+    ("fold_drops_transactions", None),
     ("votes_bound_no_claim", None),
     ("silent_voter_claims_nothing", None),
     ("evicted_outlive_their_role", None),

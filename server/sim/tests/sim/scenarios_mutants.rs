@@ -127,6 +127,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("debtor_forgets_its_commits", "half_of_the_voters_cannot_deny_a_commit", "4 elected 1"),
     ("damaged_member_forgets_its_commits", "half_of_the_voters_cannot_deny_a_commit", "4 is looking"),
     ("empty_member_denies_a_commit", "emptied_member_cannot_deny_a_commit_under_java", "LeaderCompleteness"),
+    ("fold_drops_transactions", "commits_behind_a_snapshot_are_folded", "DurableBeforeAck"),
     ("votes_bound_no_claim", "vote_of_a_java_member_bounds_a_claim", "it did not happen"),
     ("silent_voter_claims_nothing", "vote_of_a_java_member_bounds_a_claim", "Durability"),
     ("evicted_outlive_their_role", "follower_of_java_reads_its_backlog_back", "waited in vain"),

@@ -51,7 +51,6 @@ impl Ctx<'_> {
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate
-            | IoKind::StageLog
             | IoKind::RollLog
             | IoKind::SeenMembers
             | IoKind::Mark(Mark::Initialize | Mark::Diverged | Mark::Copy(_) | Mark::Committed(_))

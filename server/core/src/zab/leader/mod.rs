@@ -207,7 +207,6 @@ impl Leader {
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate
-            | IoKind::StageLog
             | IoKind::Install { .. }
             | IoKind::RollLog
             | IoKind::SeenMembers
@@ -513,17 +512,16 @@ impl Leader {
         if !mutant!("slow_quorum_is_dropped") {
             self.handlers.values_mut().for_each(|handler| handler.excuse_delays(committed, now));
         }
-        let overdue: Vec<LinkId> = self
+        let overdue: Vec<_> = self
             .handlers
             .values()
-            .filter(|handler| {
+            .filter_map(|handler| {
                 let limit = if handler.state == HandlerState::Serving { serving_ms } else { syncing_ms };
-                handler.is_overdue(now, limit)
+                Some((handler.link, handler.overdue(now, limit)?))
             })
-            .map(|handler| handler.link)
             .collect();
-        for link in overdue {
-            self.drop_learner(ctx, link, "silent for too long");
+        for (link, why) in overdue {
+            self.drop_learner(ctx, link, why);
         }
     }
 

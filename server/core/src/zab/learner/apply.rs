@@ -57,9 +57,6 @@ impl Learner {
         if matches!(self.stage, Stage::AwaitingImage(_)) {
             return base.is_writing_snapshot();
         }
-        if let Some(image) = &self.image {
-            return image.awaits_disk(base);
-        }
         // Appends that wait for space go on only after more packets.
         !self.comparison.leader_compares() && !base.has_room_for_appends() && base.io.held_bytes() == 0
     }

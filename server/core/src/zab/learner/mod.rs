@@ -25,7 +25,6 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
 use self::comparison::Comparison;
-use self::image::IncomingImage;
 use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_MORE, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
@@ -43,6 +42,7 @@ use crate::plausible;
 use crate::role::EndCause;
 use crate::session::LearnerSessions;
 use crate::time::Instant;
+use crate::tree::DataTree;
 
 const NEWER_HISTORY: &str = "stop this member now: it wins the next election, and its data then replaces the data of the ensemble. \
     It cannot join, because its data is of a newer epoch than the leader's. See \"Data that the leader never had\" in docs/server.md";
@@ -144,12 +144,13 @@ pub(crate) struct Learner {
     /// The next leader for each committed reconfiguration that is not applied or not in force here. With a slow disk
     /// there may be several.
     designated: BTreeMap<Zxid, ServerId>,
-    image: Option<IncomingImage>,
+    /// The image of a SNAP, until NEWLEADER says that what follows it is complete.
+    image: Option<Box<DataTree>>,
     /// The history that the image replaces, from SNAP on.
     replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
-    /// See [`super::additions::EPOCH_END`]. Bound: one packet.
+    /// The zxids in SNAP, with each [`super::additions::EPOCH_END`]. Bound: one packet.
     epoch_ends: Vec<Zxid>,
     comparison: Comparison,
     /// Evicted transactions are on their way from the log.
@@ -395,7 +396,6 @@ impl Learner {
             }
             IoKind::Append(_) if self.stage == Stage::AwaitingUpToDate => self.acknowledge_early(ctx),
             IoKind::Members(_) => return self.configured(ctx),
-            IoKind::StageLog => self.image.iter_mut().for_each(IncomingImage::staged),
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
             | IoKind::Append(_)

@@ -33,7 +33,12 @@ impl Learner {
             let journal = &ctx.base.journal;
             let history = journal.history(journal.applied(), self.sync_committed);
             let logged = history.filter_map(|txn| Membership::proposed_by(txn).ok().flatten()).last();
-            logged.or_else(|| ctx.base.replayed_members().filter(|_| self.image.is_none()))
+            // The image may have taken a reconfiguration in since its activation.
+            let earlier = || match self.image {
+                Some(_) => self.agreed.as_deref().cloned(),
+                None => ctx.base.replayed_members(),
+            };
+            logged.or_else(earlier)
         } else {
             Some(members)
         };
@@ -45,9 +50,9 @@ impl Learner {
     /// leads then.
     pub(super) fn sync_activation(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> RoleResult {
         let leader = self.take_activation(ctx, packet)?;
+        let proposal = ctx.base.journal.get(packet.zxid).cloned();
         self.sync_commit(ctx, packet.zxid)?;
-        let proposal = ctx.base.journal.get(packet.zxid);
-        let Some(members) = proposal.and_then(|txn| Membership::proposed_by(txn).ok().flatten()) else {
+        let Some(members) = proposal.and_then(|txn| Membership::proposed_by(&txn).ok().flatten()) else {
             // The snapshot holds the transaction already, and NEWLEADER names the configuration.
             return Ok(());
         };

@@ -16,7 +16,6 @@ use zk_jute::{Reader, Zxid};
 
 use super::beside::Beside;
 use super::comparison::{Comparison, ask_for_image};
-use super::image::{CompleteImage, IncomingImage};
 use super::{Learner, Stage};
 use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
@@ -41,7 +40,7 @@ impl Learner {
                 self.require_epoch(ctx, packet.zxid)?;
                 self.lacks_after =
                     packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
-                self.epoch_ends = EPOCH_END.read_all(packet).collect();
+                self.epoch_ends = EPOCH_END.read_all(packet).chain([packet.zxid]).collect();
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 self.comparison = Comparison::begin(ctx, packet, false);
                 // A snapshot brings no watch events and no answers.
@@ -104,7 +103,7 @@ impl Learner {
         };
         // The snapshot carries no zxid; the adapter took it from the SNAP packet.
         assert_eq!(image.last_processed(), zxid, "the image is the one that SNAP announced");
-        self.image = Some(IncomingImage::new(image));
+        self.image = Some(image);
         ctx.base.journal.replace_history(zxid);
         self.sync_committed = zxid;
         self.stage = Stage::Syncing;
@@ -118,8 +117,10 @@ impl Learner {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
             return Ok(());
         };
-        let complete = image.complete();
-        if let Some(keep) = own.replaced_by(|| complete.tree_at_end(), self.lacks_after) {
+        let after = image.last_processed();
+        let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
+        let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
+        if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
             // A member that has refuted the leader's history keeps its own whatever a load leaves out.
             if matches!(keep, Keep::History { .. }) && ctx.base.refuted.is_none() {
                 let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
@@ -127,7 +128,6 @@ impl Learner {
             }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
-        let CompleteImage { image, tail, .. } = complete;
         let epoch_ends = std::mem::take(&mut self.epoch_ends);
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
@@ -207,7 +207,7 @@ impl Learner {
         self.require_epoch(ctx, zxid)?;
         // A Java leader chooses the zxid of the snapshot after it has begun to send new transactions, so some in the
         // snapshot may come again.
-        if self.image.as_ref().is_some_and(|image| zxid <= image.zxid()) {
+        if self.image.as_ref().is_some_and(|image| zxid <= image.last_processed()) {
             return Ok(());
         }
         let after = ctx.base.journal.appended();
@@ -215,16 +215,19 @@ impl Learner {
             return Err(self.stream_fault(ctx, format!("gap: proposal {zxid} after {after}")));
         }
         self.comparison.check(ctx, &txn)?;
-        match (self.stage, &mut self.image) {
-            (Stage::Broadcast, _) => {
+        match self.stage {
+            Stage::Broadcast => {
                 if let Some((master, session)) = self.master.as_ref().zip(expired_by(&txn)) {
                     master.announce_expiry(session, zxid, ctx.out);
                 }
                 ctx.append_received(txn);
             }
             // The snapshot is not on disk yet. The transactions after it are written together with it.
-            (_, Some(image)) => image.push(ctx, txn, !self.comparison.leader_compares()),
-            (_, None) => ctx.append(txn),
+            _ if self.image.is_some() => {
+                ctx.base.journal.push(txn);
+                self.fold_into_image(ctx)?;
+            }
+            _ => ctx.append(txn),
         }
         if mutant!("ack_before_sync") && self.stage == Stage::Broadcast {
             self.acknowledge(ctx, zxid);
@@ -238,7 +241,7 @@ impl Learner {
             return Err(self.stream_fault(ctx, format!("COMMIT {zxid}, which was never proposed here")));
         }
         self.sync_committed = self.sync_committed.max(zxid);
-        Ok(())
+        self.fold_into_image(ctx)
     }
 
     /// NEWLEADER: everything before it is in the disk stream already; `currentEpoch` goes after it.

@@ -502,7 +502,6 @@ impl Disk {
                 self.log =
                     tail.into_iter().map(|(_, txn)| LoggedTxn::decode(txn).expect("a transaction")).collect();
             }
-            PersistOp::StageLog(_) => unreachable!("these leaders know the memory of their learners"),
             PersistOp::Mark(_)
             | PersistOp::Keep(_)
             | PersistOp::RollLog
