@@ -78,4 +78,5 @@ def test_a_follower_whose_link_carries_a_backlog_beyond_sync_limit_keeps_its_cli
     for _ in range(writes):
         largest.done(writer, "setData", wire.set_data("/a", bytes(500_000)))
     wait_until(lambda: bystander.call("getData", wire.path_watch("/a")).decode("getData")[1].version == writes, 40, "the follower has all writes")
+    assert "link failed" not in leader.log.read_text()
     link.close()

@@ -385,10 +385,9 @@ impl LearnerHandler {
         self.last_heard = now;
         // It waits for the link and not for its disk. The memory for its queue bounds that lag.
         if std::mem::take(&mut self.has_advanced) {
-            [&mut self.unacked, &mut self.next_unacked]
-                .into_iter()
-                .flatten()
-                .for_each(|watched| watched.owed = now);
+            for watched in [&mut self.unacked, &mut self.next_unacked].into_iter().flatten() {
+                watched.owed = now;
+            }
         }
     }
 
