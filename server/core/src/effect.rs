@@ -152,8 +152,6 @@ pub enum PersistOp {
         current: Epoch,
         /// Contiguous from the image's zxid. Bound: the weight of the journal (`zab/learner/image.rs`).
         tail: Vec<(Zxid, Bytes)>,
-        /// Some earlier zxids of this history: the last ones of its epochs, and that of the SNAP.
-        epoch_ends: Vec<Zxid>,
     },
     /// After a load that has found damage: complete the logs up to their next gap, with this offer if it fits.
     Refill(Option<Box<Offer>>),

@@ -89,8 +89,6 @@ pub struct Recovery {
     pub owed: Option<Promised>,
     /// With `owed`: how much of that history the member knew to be committed.
     pub owed_commit: Zxid,
-    /// The last zxids of the last epochs, from the record of promises.
-    pub epoch_ends: Vec<Zxid>,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub is_refilled: bool,
     /// See [`crate::acts::Mark::Copy`].

@@ -255,15 +255,13 @@ impl Storage {
             PersistOp::WriteAcceptedEpoch(epoch) => self.store.write_accepted_epoch(*epoch),
             PersistOp::WriteCurrentEpoch(epoch) => self.store.write_current_epoch(*epoch),
             PersistOp::Truncate { zxid } => self.store.truncate(*zxid),
-            PersistOp::InstallSnapshot { image, current, tail, epoch_ends } => {
-                let end = tail.last().map_or(image.last_processed(), |(last, _)| *last);
+            PersistOp::InstallSnapshot { image, current, tail } => {
+                let zxid = image.last_processed();
                 // Half of the installations act as if the space were short.
-                let known = [&epoch_ends[..], &[image.last_processed(), end]].concat();
-                let spare = self.store.spare_files(&known).ok().flatten().filter(|_| end.counter() % 2 == 0);
+                let spare =
+                    (zxid.counter() % 2 == 0).then(|| self.store.spare_files().ok().flatten()).flatten();
                 let freed = spare.map(|spare| self.store.remove_spare_files(&spare, 0, &|| false));
-                freed.transpose().and_then(|_| {
-                    self.store.install_snapshot(&**image, image.last_processed(), tail, *current)
-                })
+                freed.transpose().and_then(|_| self.store.install_snapshot(&**image, zxid, tail, *current))
             }
             PersistOp::RollLog => self.store.roll(),
             PersistOp::WriteMembers(members) => self.members.write_committed(
@@ -316,7 +314,6 @@ impl Storage {
             no_history: found.no_history,
             owed: found.owed,
             owed_commit: found.owed_commit,
-            epoch_ends: found.epoch_ends,
             is_refilled: found.is_refilled,
             is_copy: found.is_copy,
             fence: found.fence.map(Into::into),

@@ -86,7 +86,6 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
         "proposed",
         "heartbeats",
         "owes-more",
-        "epoch-end",
     ];
     without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
 }

@@ -1,6 +1,6 @@
 //! The installation of a leader's snapshot, and the room that it needs.
 //!
-//! Until the new history is durable, the quarantine may have the only other copy of a write. So it gives up only what the
+//! Until the new history is durable, the quarantine may have the only other copy of an old record. So it gives up only what the
 //! installation needs, and makes room for later snapshots afterwards.
 
 use std::sync::atomic::Ordering;
@@ -16,18 +16,16 @@ use super::Storage;
 use crate::clock::wall_ms;
 
 impl Storage {
-    /// Replaces the history by `image` and the transactions after it. The history also has the zxids `known`.
+    /// Replaces the history by `image` and the transactions after it.
     pub(super) fn install(
         &mut self,
         image: &DataTree,
         tail: &[(Zxid, Bytes)],
         current: Epoch,
-        mut known: Vec<Zxid>,
     ) -> Result<(), StoreError> {
         let zxid = image.last_processed();
-        known.extend(tail.iter().map(|(zxid, _)| *zxid).chain([zxid]));
         // The installation does not need the quarantine, which a user may have deleted.
-        let spare = self.store.spare_files(&known).ok().flatten();
+        let spare = self.store.spare_files().ok().flatten();
         let mut bytes = 0;
         if let Some(spare) = &spare {
             bytes = stream_snapshot(image, zxid, &mut |_| Ok(()))?;
@@ -52,7 +50,7 @@ impl Storage {
         if !removed.is_empty() {
             warn!(
                 ?removed,
-                "the space is short: removed files from the quarantine whose writes the leader has"
+                "the space is short: removed older files from the quarantine, which keeps its last state"
             );
         }
         Ok(())

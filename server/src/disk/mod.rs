@@ -256,8 +256,8 @@ impl Storage {
             }
             PersistOp::Keep(keep) => self.keep(&keep).map(|()| Persisted::Done),
             PersistOp::Truncate { zxid } => self.store.truncate(zxid).map(|_| Persisted::Done),
-            PersistOp::InstallSnapshot { image, current, tail, epoch_ends } => {
-                self.install(&image, &tail, current, epoch_ends).map(|()| Persisted::Done)
+            PersistOp::InstallSnapshot { image, current, tail } => {
+                self.install(&image, &tail, current).map(|()| Persisted::Done)
             }
             PersistOp::Refill(offer) => self.store.refill(offer.as_deref()).map(Persisted::Refill),
             PersistOp::RollLog => self.store.roll().map(|()| Persisted::Done),
@@ -438,7 +438,6 @@ impl Storage {
             no_history: recovered.no_history,
             owed: recovered.owed,
             owed_commit: recovered.owed_commit,
-            epoch_ends: recovered.epoch_ends,
             is_refilled: recovered.is_refilled,
             is_copy: recovered.is_copy,
             fence: recovered.fence.map(Into::into),

@@ -44,7 +44,6 @@ mod promise_files;
 mod promises;
 mod purge;
 mod quarantine;
-mod quarantine_reach;
 mod quarantine_room;
 mod read_errors;
 mod recovery;

@@ -28,7 +28,6 @@ use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, Layout, MY_ID, Q
 use crate::padding;
 use crate::promise_files;
 use crate::promises::{Promises, Stage};
-use crate::quarantine_reach::Reach;
 use crate::read_errors::ReadErrors;
 use crate::recovery_epochs::{EpochFile, read_epoch};
 use crate::store::Store;
@@ -47,9 +46,9 @@ pub struct Resync {
     /// Id of the member that requested it, if known. For another member the mark has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<i64>,
-    /// Set if the data is damaged, and not wrong.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) damaged: Option<Reach>,
+    /// The data is damaged, and has not diverged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) damaged: bool,
 }
 
 pub(crate) fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, StoreError> {
@@ -95,9 +94,7 @@ impl<D: Disk> Store<D> {
             }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;
-            let damaged = self.damage.as_ref().filter(|(damage, _)| !damage.diverged);
-            let damaged = damaged.and_then(|(_, record)| record.as_ref());
-            let damaged = damaged.map(|record| Reach::new(record.durable, record.committed));
+            let damaged = self.damage.as_ref().is_some_and(|(damage, _)| !damage.diverged);
             self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, damaged })
         });
         self.fail_unless_full(marked)

@@ -1,19 +1,20 @@
 //! Removes files from the quarantine of a damaged member if the leader's history does not fit beside them.
 //!
-//! An intact member removes all its snapshots and logs for a leader's snapshot. A damaged one keeps them while it has room.
+//! The newest intact snapshot and the logs after it always stay. No zxid proves that the leader has their writes: emptied members
+//! may have elected it, even in an epoch that this member has seen before.
 
 use std::path::PathBuf;
-
-use zk_jute::Zxid;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::names::Layout;
+use crate::log_chain::needed_after;
+use crate::names::{Layout, Named};
 use crate::quarantine::read_resync;
+use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
 
-/// The files of a quarantine that may go for a leader's history.
+/// The files of a quarantine that may go.
 #[derive(Debug)]
 pub struct SpareFiles {
     quarantine: Layout,
@@ -21,19 +22,21 @@ pub struct SpareFiles {
 }
 
 impl<D: Disk> Store<D> {
-    /// The files that may go before the installation of a leader's history that has the zxids `known`. `None` unless this member has set damaged
-    /// data aside and has no other yet.
+    /// The files of the quarantine that add nothing to its last state. `None` unless this member has set damaged data aside and has
+    /// no other yet. It reads the snapshots, from the newest to the first intact one.
     ///
     /// # Errors
     /// [`StoreError::Io`] if the files cannot be listed.
-    pub fn spare_files(&self, known: &[Zxid]) -> Result<Option<SpareFiles>, StoreError> {
+    pub fn spare_files(&self) -> Result<Option<SpareFiles>, StoreError> {
         let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout)? };
-        let Some((reach, name)) = resync.and_then(|resync| Some((resync.damaged?, resync.quarantine))) else {
-            return Ok(None);
-        };
-        let quarantine = self.layout.in_quarantine(&name);
+        let Some(resync) = resync.filter(|resync| resync.damaged) else { return Ok(None) };
+        let quarantine = self.layout.in_quarantine(&resync.quarantine);
         let logs = files::list_logs(&self.disk, &quarantine)?;
-        let oldest_first = reach.replaced(known, &logs, &files::list_snapshots(&self.disk, &quarantine)?);
+        let snapshots = files::list_snapshots(&self.disk, &quarantine)?;
+        let is_intact = |snapshot: &Named| {
+            load_within(&self.disk, &snapshot.path, self.cfg.max_record, &mut NullSink).is_ok()
+        };
+        let oldest_first = superseded(&logs, &snapshots, snapshots.iter().position(is_intact));
         Ok(Some(SpareFiles { quarantine, oldest_first }))
     }
 
@@ -52,6 +55,15 @@ impl<D: Disk> Store<D> {
         let removed = spare.remove(&self.disk, needed, has_room);
         self.fail_on_error(removed)
     }
+}
+
+/// What the snapshot at the index `intact` supersedes, oldest first. Without one, all logs and the newest snapshot stay.
+fn superseded(logs: &[Named], newest_first: &[Named], intact: Option<usize>) -> Vec<PathBuf> {
+    let needed = intact.map_or(logs.len(), |at| needed_after(logs, newest_first[at].zxid).len());
+    let snapshots = newest_first.iter().skip(intact.unwrap_or(0) + 1);
+    let mut files: Vec<&Named> = snapshots.chain(&logs[..logs.len() - needed]).collect();
+    files.sort_by_key(|file| file.zxid);
+    files.into_iter().map(|file| file.path.clone()).collect()
 }
 
 impl SpareFiles {

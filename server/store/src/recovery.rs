@@ -58,8 +58,6 @@ pub struct Recovered<T> {
     pub owed: Option<(Epoch, Zxid)>,
     /// With `owed`: how much of that history the member knew to be committed.
     pub owed_commit: Zxid,
-    /// The last zxids of the last epochs, from the record of promises.
-    pub epoch_ends: Vec<Zxid>,
     /// The logs may have records that [`Store::refill`] took from other members.
     pub is_refilled: bool,
     /// See [`Store::mark_copy`].
@@ -221,12 +219,6 @@ impl<D: Disk> Store<D> {
             current: self.current,
             no_history,
             owed,
-            epoch_ends: self
-                .record
-                .promises
-                .iter()
-                .flat_map(|promises| promises.epoch_ends.clone())
-                .collect(),
             owed_commit: self.record.promises.as_ref().map_or(Zxid::ZERO, |promises| promises.committed),
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
             is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),

@@ -122,12 +122,15 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
         let dir = tempfile::tempdir().expect("directory");
         let member_dir = |id: usize| dir.path().join(id.to_string());
         let data = member_dir(1).join("data");
-        let _disk = SmallDisk::mount(&data, 32);
-        let mut ensemble = Ensemble::new(3, member_dir, setting);
+        let disk = SmallDisk::mount(&data, 48);
+        let mut ensemble = Ensemble::new(3, member_dir, &format!("snapCount=20\n{setting}"));
         ensemble.start();
         let mut client = ensemble.members[0].client();
-        for index in 0..130 {
+        for index in 0..60 {
             client.create(&format!("/n{index}"), &vec![b'z'; 100_000]).expect("create");
+        }
+        for _ in 0..60 {
+            client.set("/n0", &vec![b'y'; 100_000]).expect("set");
         }
         ensemble.members.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
         let files = std::fs::read_dir(data.join("version-2")).expect("list").map(|file| file.expect("entry"));
@@ -137,6 +140,8 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
             bytes[middle] ^= 1;
             std::fs::write(file.path(), bytes).expect("write");
         }
+        let ballast = disk.free_bytes().saturating_sub(1 << 20);
+        std::fs::write(data.join("ballast"), vec![1; ballast as usize]).expect("ballast");
         for epoch in 0..later_epochs {
             let others = &mut ensemble.members[1..];
             others.iter_mut().for_each(|member| member.spawn(&[]));
@@ -151,7 +156,7 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
             });
         }
         ensemble.members[..2].iter().for_each(|member| eventually("it serves", || is_synced(member)));
-        assert_all(&mut ensemble.members[0].client(), "n", 130);
+        assert_all(&mut ensemble.members[0].client(), "n", 60);
     }
 }
 

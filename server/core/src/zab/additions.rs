@@ -39,8 +39,6 @@ pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
 pub(super) const HOLDS: Flag = Flag("holds");
 /// ACKEPOCH: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.
 pub(super) const OWES_MORE: Flag = Flag("owes-more");
-/// SNAP, once for each of the last epochs that the leader knows: the last zxid of that epoch in its history.
-pub(super) const EPOCH_END: Figure<Zxid> = Figure::named("epoch-end");
 /// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
 pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");
 /// UPTODATE, and the first PING of a heartbeat link: the leader's number for the learner's link for data.
@@ -111,12 +109,8 @@ impl<T: Number> Figure<T> {
 
     /// `None` if the packet lacks it, or it is no number.
     pub(super) fn read(&self, packet: &QuorumPacket) -> Option<T> {
-        self.read_all(packet).next()
-    }
-
-    pub(super) fn read_all(&self, packet: &QuorumPacket) -> impl Iterator<Item = T> {
-        let ids = packet.auth_info.iter().flatten().filter(|id| &*id.scheme == self.0);
-        ids.map_while(|id| id.id.parse().ok().map(T::from_wire))
+        let id = packet.auth_info.iter().flatten().find(|id| &*id.scheme == self.0)?;
+        id.id.parse().ok().map(T::from_wire)
     }
 }
 
@@ -271,7 +265,6 @@ mod tests {
                 "holds=1 pieces=1 proposed=5 heartbeats=6",
             ),
             (OWES_MORE.add_if(PING, true), "owes-more=1"),
-            (EPOCH_END.add(EPOCH_END.add(PING, Zxid(3)), Zxid(9)), "epoch-end=3 epoch-end=9"),
             (
                 EXPIRED.add(LEASE_AFTER.add(BESIDE.add_if(PING, true), Zxid(7)), 8),
                 "beside=1 lease-after=7 expired=8",

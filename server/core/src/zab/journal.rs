@@ -79,8 +79,6 @@ pub(crate) struct Journal {
     window_base: Zxid,
     /// The changes of epoch that have left `window`: the zxids before and after each. Bound: [`EPOCH_CHANGES_MAX`].
     epoch_changes: VecDeque<(Zxid, Zxid)>,
-    /// See [`Recovery::epoch_ends`].
-    recorded_ends: Vec<Zxid>,
     window_max: WindowLimit,
     /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`] and to twice its weight.
     keeps_window: bool,
@@ -104,7 +102,6 @@ impl Journal {
             window_weight: 0,
             window_base: Zxid::ZERO,
             epoch_changes: VecDeque::new(),
-            recorded_ends: Vec::new(),
             window_max,
             keeps_window: false,
             dirty: false,
@@ -183,7 +180,6 @@ impl Journal {
         self.applied = applied;
         self.committed = applied;
         self.window_base = applied;
-        self.recorded_ends = recovery.epoch_ends.iter().copied().filter(|end| *end < applied).collect();
         self.appended = applied;
         for txn in std::mem::take(&mut recovery.tail) {
             self.push(Arc::new(txn));
@@ -211,7 +207,6 @@ impl Journal {
         self.window.clear();
         self.window_weight = 0;
         self.epoch_changes.clear();
-        self.recorded_ends.clear();
         self.window_base = zxid;
         self.appended = zxid;
         self.durable = self.durable.min(zxid);
@@ -429,15 +424,6 @@ impl Journal {
             self.last_not_after(zxid)
         };
         (last < zxid && zxid.counter() != 0).then_some(last)
-    }
-
-    /// The last zxids of earlier epochs of this history, as far as they are known, newest first.
-    pub(crate) fn epoch_ends(&self) -> impl Iterator<Item = Zxid> {
-        let in_memory = || self.window.iter().chain(&self.entries).map(|txn| txn.zxid());
-        let steps = [self.window_base].into_iter().chain(in_memory()).zip(in_memory());
-        let changes = steps.filter(|(before, after)| before.epoch() != after.epoch());
-        let ends = self.epoch_changes.iter().copied().chain(changes).map(|(before, _)| before);
-        ends.chain(self.recorded_ends.iter().copied()).collect::<BTreeSet<_>>().into_iter().rev()
     }
 
     /// Sets whether a learner will need the transactions that are in memory now.

@@ -10,7 +10,7 @@ use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, SessionId, Zxid};
 
-use super::additions::{COMPARES, DIVERGED, EPOCH_END, HEARTBEATS, IN_DOUBT, TreeReport};
+use super::additions::{COMPARES, DIVERGED, HEARTBEATS, IN_DOUBT, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::Answers;
 use super::heartbeat_link::HeartbeatLink;
@@ -20,9 +20,6 @@ use crate::effect::{Effect, Observation, Sink, SyncMode};
 use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::time::Instant;
-
-/// Ends of epochs in a SNAP.
-const EPOCH_ENDS_SENT: usize = 8;
 
 /// How far the conversation has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -307,9 +304,7 @@ impl LearnerHandler {
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
                 let lacks_after = journal.last_before_missing(self.last_logged);
                 let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
-                let snap = QuorumPacket { data, ..first(PacketType::Snap, zxid) };
-                let ends = journal.epoch_ends().take(EPOCH_ENDS_SENT);
-                self.send(ends.fold(snap, |snap, end| EPOCH_END.add(snap, end)), ctx.out);
+                self.send(QuorumPacket { data, ..first(PacketType::Snap, zxid) }, ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }

@@ -170,6 +170,11 @@ impl Memory {
         (self.room / 5).max(2 * IN_FLIGHT_LEAST)
     }
 
+    /// The room for data that a tree of `footprint` bytes leaves.
+    pub(crate) const fn room_beside(&self, footprint: usize) -> usize {
+        self.room.saturating_sub(footprint)
+    }
+
     /// Bytes of committed transactions that may wait for a learner.
     pub(crate) fn lag_max(&self) -> usize {
         (self.budget.lag + self.spare()).min(LAG_MAX)

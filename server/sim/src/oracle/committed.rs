@@ -119,8 +119,15 @@ impl Committed {
         let entered = |voter: &&i64| all().any(|(id, other)| id == *voter && other.current >= ledger.current);
         let is_quorum = |voters: Vec<i64>| voters.iter().filter(entered).count() * 2 > voters.len();
         // A leader may have committed a reconfiguration, and ended before it applied it.
-        let later =
-            entries.iter().filter_map(reconfiguration).map(|next| next.voters().map(|id| id.0).collect());
+        // One behind the image counts only if a quorum of the old voters has logged it.
+        let is_logged = |entry: &&Entry| {
+            let has =
+                |voter: &&i64| all().any(|(id, log)| id == *voter && log.holds(entry.zxid, entry.hash, true));
+            self.voters.iter().filter(has).count() * 2 > self.voters.len()
+        };
+        let behind = ledger.range(ledger.base, ledger.last()).iter().filter(is_logged);
+        let later = entries.iter().chain(behind).filter_map(reconfiguration);
+        let later = later.map(|next| next.voters().map(|id| id.0).collect());
         if !later.chain([self.voters.clone()]).any(is_quorum) {
             return Ok(());
         }

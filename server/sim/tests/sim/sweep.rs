@@ -179,3 +179,9 @@ fn members_stay_within_small_volumes() {
         assert!(violation.is_none() && committed > 1_000);
     }
 }
+
+/// Fault of the oracle: a leader committed a write and a reconfiguration, and no member applied them before the new voters took a snapshot.
+#[test]
+fn a_snapshot_may_end_before_the_reconfiguration_that_its_quorum_relies_on() {
+    assert!(run(Options::swarm(31_013_864), false).violation.is_none());
+}

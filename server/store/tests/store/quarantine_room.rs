@@ -1,4 +1,4 @@
-//! A quarantine gives up only files that the leader's history replaces, and only if that makes room.
+//! A quarantine gives up only files that add nothing to its last state, and only if that makes room.
 
 use std::cell::Cell;
 
@@ -7,19 +7,25 @@ use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{MemDisk, Store};
 
-const ALL: [&str; 3] = ["snapshot.0", "log.100000001", "log.100000004"];
+const OLDER: [&str; 4] = ["snapshot.0", "log.100000001", "snapshot.100000003", "log.100000004"];
+const NEWEST: &str = "snapshot.100000007";
+const LAST_LOG: &str = "log.100000007";
 
-/// Has logged 1/7, knows that 1/5 is committed, and has set its files aside because of `harm`.
-fn debtor(harm: fn(&MemDisk, &mut Store<MemDisk>)) -> (MemDisk, Store<MemDisk>) {
+/// Has logged 1/9, and has set its files aside after damage to the files `flipped`.
+fn set_aside(flipped: &[&str], has_diverged: bool) -> (MemDisk, Store<MemDisk>) {
     let disk = MemDisk::new();
     let (mut store, _) = recovered(&disk);
     snapshot(&mut store, Zxid::ZERO);
     accept(&mut store, 1);
-    log(&mut store, 1, 1..=3);
-    store.roll().expect("roll");
-    store.learn_committed(zxid(1, 5));
-    log(&mut store, 1, 4..=7);
-    harm(&disk, &mut store);
+    for first in [1, 4, 7] {
+        store.roll().expect("roll");
+        log(&mut store, 1, first..=first + 2);
+    }
+    [3, 7].into_iter().for_each(|counter| snapshot(&mut store, zxid(1, counter)));
+    if has_diverged {
+        store.mark_diverged().expect("mark");
+    }
+    flipped.iter().for_each(|name| flip(&disk, name, if *name == LAST_LOG { 40 + record_len() } else { 40 }));
     let mut store = Store::open(disk.clone(), config());
     drop(store.recover(Image::default));
     store.begin_resync(0, "", None).expect("begin");
@@ -27,49 +33,40 @@ fn debtor(harm: fn(&MemDisk, &mut Store<MemDisk>)) -> (MemDisk, Store<MemDisk>) 
     (disk, store)
 }
 
-fn damage(disk: &MemDisk, _: &mut Store<MemDisk>) {
-    flip(disk, ALL[2], 40);
-}
-
-fn removed(store: &mut Store<MemDisk>, end: u32, bytes: u64, has_room: &dyn Fn() -> bool) -> Vec<String> {
-    let Some(spare) = store.spare_files(&[zxid(1, end), zxid(2, 1)]).expect("list") else {
-        return Vec::new();
-    };
+fn removed(store: &mut Store<MemDisk>, bytes: u64, has_room: &dyn Fn() -> bool) -> Vec<String> {
+    let Some(spare) = store.spare_files().expect("list") else { return Vec::new() };
     let paths = store.remove_spare_files(&spare, bytes, has_room).expect("remove");
     paths.iter().map(|path| path.file_name().expect("name").to_string_lossy().into_owned()).collect()
 }
 
-/// Fault: a zxid of a later epoch counted as proof, and the last copy of a commit was removed.
+/// Faults: a later zxid of the leader counted as proof that it had a write, and the last copy of that write was removed.
 #[test]
-fn a_quarantine_keeps_each_file_with_a_write_that_the_leader_lacks() {
-    for (end, gone) in [(4, &ALL[..0]), (5, &ALL[..2]), (6, &ALL[..2]), (7, &ALL[..])] {
-        assert_eq!(removed(&mut debtor(damage).1, end, 0, &|| false), gone, "the leader ends at 1/{end}");
-    }
+fn a_quarantine_keeps_its_newest_intact_snapshot_and_all_later_files() {
+    let gone = |flipped| removed(&mut set_aside(flipped, false).1, 0, &|| false);
+    assert_eq!(gone(&[LAST_LOG]), OLDER);
+    assert_eq!(gone(&[LAST_LOG, NEWEST]), OLDER[..1]);
+    assert_eq!(gone(&[NEWEST, OLDER[2], OLDER[0]]), [OLDER[0], OLDER[2]]);
 }
 
 #[test]
 fn a_quarantine_stays_whole_if_its_data_has_diverged_or_a_user_has_set_it_aside() {
-    let diverge = |disk: &MemDisk, store: &mut Store<MemDisk>| {
-        store.mark_diverged().expect("mark");
-        damage(disk, store);
-    };
-    for (_, mut store) in [debtor(diverge), debtor(|_, _| ())] {
-        assert_eq!(removed(&mut store, 7, 0, &|| false), ALL[..0]);
+    for (_, mut store) in [set_aside(&[LAST_LOG], true), set_aside(&[], false)] {
+        assert_eq!(removed(&mut store, 0, &|| false), OLDER[..0]);
     }
 }
 
 #[test]
 fn a_quarantine_gives_up_no_more_than_the_installation_needs() {
-    let (disk, mut store) = debtor(damage);
+    let (disk, mut store) = set_aside(&[LAST_LOG], false);
     disk.set_capacity(Some(disk.used()));
-    assert_eq!(removed(&mut store, 7, disk.used(), &|| false), ALL[..0], "that would not make room");
+    assert_eq!(removed(&mut store, disk.used(), &|| false), OLDER[..0], "that would not make room");
     let is_asked = Cell::new(false);
-    assert_eq!(removed(&mut store, 7, 10, &|| is_asked.replace(true)), ALL[..1]);
+    assert_eq!(removed(&mut store, 10, &|| is_asked.replace(true)), OLDER[..1]);
 
     disk.set_capacity(None);
     disk.power_cut(Survival::Nothing);
     let (mut store, found) = recovered(&disk);
-    assert_eq!(found.owed.map(|(_, zxid)| zxid), Some(zxid(1, 7)), "the debt stays");
-    store.install_snapshot(&image("leader", zxid(1, 7)), zxid(1, 7), &[], Epoch::new(1)).expect("install");
-    assert_eq!(removed(&mut store, 7, 0, &|| false), ALL[..0], "it has a history again");
+    assert_eq!(found.owed.map(|(_, zxid)| zxid), Some(zxid(1, 9)), "the debt stays");
+    store.install_snapshot(&image("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1)).expect("install");
+    assert_eq!(removed(&mut store, 0, &|| false), OLDER[..0], "it has a history again");
 }

@@ -28,7 +28,8 @@ impl Learner {
         }
         // A leader that proposes has a quorum without this member. One that compares trees knows this memory.
         let may_leave = journal.appended().epoch() == self.epoch && !self.comparison.leader_compares();
-        if may_leave && journal.unapplied_weight() > 2 * most {
+        let held = journal.unapplied_weight() - journal.unapplied_bytes();
+        if may_leave && held > 2 * most + ctx.base.memory.room_beside(image.footprint()) {
             return Err(RoleEnd::because(
                 "the leader's open proposals do not fit into memory beside its snapshot",
             ));

@@ -150,8 +150,6 @@ pub(crate) struct Learner {
     replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
-    /// The zxids in SNAP, with each [`super::additions::EPOCH_END`]. Bound: one packet.
-    epoch_ends: Vec<Zxid>,
     comparison: Comparison,
     /// Evicted transactions are on their way from the log.
     is_reading_back: bool,
@@ -192,7 +190,6 @@ impl Learner {
             image: None,
             replaced: None,
             lacks_after: None,
-            epoch_ends: Vec::new(),
             comparison: Comparison::default(),
             is_reading_back: false,
             skip_until: Zxid::ZERO,

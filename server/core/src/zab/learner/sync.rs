@@ -21,7 +21,7 @@ use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::additions::{EPOCH_END, PROPOSED};
+use crate::zab::additions::PROPOSED;
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
@@ -40,7 +40,6 @@ impl Learner {
                 self.require_epoch(ctx, packet.zxid)?;
                 self.lacks_after =
                     packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
-                self.epoch_ends = EPOCH_END.read_all(packet).chain([packet.zxid]).collect();
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 self.comparison = Comparison::begin(ctx, packet, false);
                 // A snapshot brings no watch events and no answers.
@@ -128,14 +127,13 @@ impl Learner {
             }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
-        let epoch_ends = std::mem::take(&mut self.epoch_ends);
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
-            ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail, epoch_ends }, ctx.out);
+            ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
             return Ok(());
         }
-        ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail, epoch_ends }, ctx.out);
+        ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
         Ok(())
     }
 

@@ -494,7 +494,7 @@ impl Disk {
                 self.current = epoch;
             }
             PersistOp::Truncate { zxid } => self.log.retain(|txn| txn.header.zxid <= zxid),
-            PersistOp::InstallSnapshot { image, current, tail, .. } => {
+            PersistOp::InstallSnapshot { image, current, tail } => {
                 assert!(image.last_processed().epoch() <= self.accepted);
                 assert!(current >= self.current && current <= self.accepted);
                 self.current = current;
@@ -529,7 +529,6 @@ impl Disk {
             no_history: false,
             owed: None,
             owed_commit: Zxid::ZERO,
-            epoch_ends: Vec::new(),
             is_refilled: false,
             is_copy: false,
             fence: None,
