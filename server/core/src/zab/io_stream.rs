@@ -70,9 +70,12 @@ pub(crate) struct IoStream {
 }
 
 impl IoStream {
-    /// Emits `op` after all held appends. Only a roll overtakes them, so that they go into the new log.
+    /// Emits `op` after all held appends. A roll overtakes them, so that they go into the new log. So does a configuration, which
+    /// may be ahead of the log: otherwise a reconfiguration behind a long backlog would fill the volume.
     pub(crate) fn submit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
-        while !self.held.is_empty() && !matches!(op, PersistOp::RollLog) {
+        let overtakes =
+            matches!(op, PersistOp::RollLog | PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
+        while !self.held.is_empty() && !overtakes {
             self.release_one(out);
         }
         self.emit(op, out)
@@ -90,6 +93,11 @@ impl IoStream {
         let Some((append, len, _)) = self.held.pop_front() else { return };
         self.held_bytes -= len;
         self.emit(append, out);
+    }
+
+    pub(crate) fn drop_held(&mut self) {
+        self.held.clear();
+        self.held_bytes = 0;
     }
 
     /// Since when the oldest held append waits.
@@ -143,8 +151,7 @@ impl IoStream {
         let failed = self.pending.iter().find(|pending| pending.io == io)?;
         let truncation = matches!(failed.kind, IoKind::Truncate);
         self.pending.clear();
-        self.held.clear();
-        self.held_bytes = 0;
+        self.drop_held();
         Some(truncation)
     }
 

@@ -185,3 +185,10 @@ fn members_stay_within_small_volumes() {
 fn a_snapshot_may_end_before_the_reconfiguration_that_its_quorum_relies_on() {
     assert!(run(Options::swarm(31_013_864), false).violation.is_none());
 }
+
+/// Faults: a reconfiguration behind a slow snapshot released all held appends, which filled the volume. So did the end of the role.
+/// The learner gave no sign of life until it had written that configuration.
+#[test]
+fn a_reconfiguration_behind_a_backlog_does_not_fill_the_volume() {
+    assert!(run(Options::swarm(31_033_129), false).violation.is_none());
+}

@@ -44,6 +44,17 @@ impl Base {
         Some(since.plus_ms(self.ticks_ms(self.config.sync_limit.max(1)) / 2))
     }
 
+    /// After the end of a role: forgets the held appends if they exceed a whole log. This member has acknowledged none of them, and no
+    /// snapshot could make room for them. True if it did; the disk must be read again then.
+    pub(crate) fn drop_long_backlog(&mut self) -> bool {
+        let is_long = self.io.held_bytes() as u64 > self.snapshots.log_max();
+        if is_long {
+            self.io.drop_held();
+            self.journal.mark_dirty();
+        }
+        is_long
+    }
+
     /// True if the log may grow. `coming`: bytes in the journal that are neither held nor handed to the disk.
     fn log_may_grow(&self, coming: usize) -> bool {
         let unapplied = self.journal.unapplied_bytes().saturating_sub(self.io.held_bytes() + coming);

@@ -391,7 +391,9 @@ impl Learner {
                 }
                 self.apply(ctx);
             }
-            IoKind::Append(_) if self.stage == Stage::AwaitingUpToDate => self.acknowledge_early(ctx),
+            IoKind::Append(_) if matches!(self.stage, Stage::AwaitingUpToDate | Stage::Activating) => {
+                self.acknowledge_early(ctx)
+            }
             IoKind::Members(_) => return self.configured(ctx),
             IoKind::AcceptedEpoch(_)
             | IoKind::CurrentEpoch(_)
