@@ -22,13 +22,14 @@ _free: list[int] = []
 _turn = threading.Lock()
 
 
-def _bound(port: int) -> socket.socket | None:
+def _bound(port: int, listens: bool = True) -> socket.socket | None:
     """A socket at this port, or None if something else has it."""
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         holder.bind(("127.0.0.1", port))
-        holder.listen()
+        if listens:
+            holder.listen()
     except OSError:
         holder.close()
         return None
@@ -61,6 +62,7 @@ def free_port() -> int:
             if not _free:
                 _take_block()
             port = _free.pop()
-        if holder := _bound(port):
+        # A process that another thread starts has this socket until its exec. If it listened, the port would still be taken.
+        if holder := _bound(port, listens=False):
             holder.close()
             return port

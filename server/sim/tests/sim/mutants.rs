@@ -73,7 +73,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("pauses_count", Some(458)),
     ("deaf_leader_stands", None),
     ("slow_disk_serves", None),
-    ("repeats_in_same_epoch", Some(230)),
+    ("repeats_in_same_epoch", Some(536)),
     ("resumptions_not_logged", Some(29)),
     ("held_sessions_revalidated", Some(8)),
     ("holds_across_snap", Some(689)),
