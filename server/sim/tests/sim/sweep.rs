@@ -192,3 +192,9 @@ fn a_snapshot_may_end_before_the_reconfiguration_that_its_quorum_relies_on() {
 fn a_reconfiguration_behind_a_backlog_does_not_fill_the_volume() {
     assert!(run(Options::swarm(31_033_129), false).violation.is_none());
 }
+
+/// Fault: a learner applied one report of its disk after another, left its link unread, and took the leader for silent.
+#[test]
+fn a_learner_that_applies_a_backlog_does_not_take_its_leader_for_silent() {
+    assert!(run(Options::swarm(31_055_474), false).violation.is_none());
+}

@@ -25,6 +25,12 @@ impl Learner {
                 self.sessions.remove(SessionId(txn.header.client_id));
             }
         }
+        // Reports of the disk go before the link. The time that their transactions take is no silence of the leader.
+        if !applied.is_empty()
+            && ctx.now.mono.ms_since(self.last_heard) > ctx.base.config.timing.silence_ms / 2
+        {
+            self.contact.listening_since = ctx.now.mono;
+        }
         self.forward(ctx, &applied);
         self.conclude_resync(ctx);
         self.read_back(ctx);
