@@ -2,7 +2,6 @@
 
 import functools
 import shutil
-import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
