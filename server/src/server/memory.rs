@@ -18,7 +18,7 @@ const HUGE_PAGES_FROM: usize = 2 << 30;
 /// Whether the parent of this process allows huge pages.
 static MAY_HAVE_HUGE_PAGES: OnceLock<bool> = OnceLock::new();
 
-/// Call it before the process takes much memory. Only [`size_pages`] allows huge pages again.
+/// Call it before the process takes much memory. Only `size_pages` allows huge pages again.
 pub fn avoid_huge_pages() {
     MAY_HAVE_HUGE_PAGES.get_or_init(|| transparent_huge_pages_are_disabled() == Ok(false));
     // Without the call, the server only has less memory to spare.
