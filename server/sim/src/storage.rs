@@ -258,8 +258,7 @@ impl Storage {
             PersistOp::InstallSnapshot { image, current, tail } => {
                 let zxid = image.last_processed();
                 // Half of the installations act as if the space were short.
-                let spare =
-                    (zxid.counter() % 2 == 0).then(|| self.store.spare_files().ok().flatten()).flatten();
+                let spare = self.store.spare_files().filter(|_| zxid.counter() % 2 == 0);
                 let freed = spare.map(|spare| self.store.remove_spare_files(&spare, 0, &|| false));
                 freed.transpose().and_then(|_| self.store.install_snapshot(&**image, zxid, tail, *current))
             }

@@ -24,8 +24,7 @@ impl Storage {
         current: Epoch,
     ) -> Result<(), StoreError> {
         let zxid = image.last_processed();
-        // The installation does not need the quarantine, which a user may have deleted.
-        let spare = self.store.spare_files().ok().flatten();
+        let spare = self.store.spare_files();
         let mut bytes = 0;
         if let Some(spare) = &spare {
             bytes = stream_snapshot(image, zxid, &mut |_| Ok(()))?;

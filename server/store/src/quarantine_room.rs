@@ -14,34 +14,24 @@ use crate::quarantine::read_resync;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
 
-/// The files of a quarantine that may go.
+/// A quarantine whose older files may go.
 #[derive(Debug)]
 pub struct SpareFiles {
     quarantine: Layout,
-    oldest_first: Vec<PathBuf>,
+    max_record: usize,
 }
 
 impl<D: Disk> Store<D> {
     /// The files of the quarantine that add nothing to its last state. `None` unless this member has set damaged data aside and has
-    /// no other yet. It reads the snapshots, from the newest to the first intact one.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`] if the files cannot be listed.
-    pub fn spare_files(&self) -> Result<Option<SpareFiles>, StoreError> {
-        let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout)? };
-        let Some(resync) = resync.filter(|resync| resync.damaged) else { return Ok(None) };
-        let quarantine = self.layout.in_quarantine(&resync.quarantine);
-        let logs = files::list_logs(&self.disk, &quarantine)?;
-        let snapshots = files::list_snapshots(&self.disk, &quarantine)?;
-        let is_intact = |snapshot: &Named| {
-            load_within(&self.disk, &snapshot.path, self.cfg.max_record, &mut NullSink).is_ok()
-        };
-        let oldest_first = superseded(&logs, &snapshots, snapshots.iter().position(is_intact));
-        Ok(Some(SpareFiles { quarantine, oldest_first }))
+    /// no other yet.
+    pub fn spare_files(&self) -> Option<SpareFiles> {
+        let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout).ok()? };
+        let quarantine = self.layout.in_quarantine(&resync.filter(|resync| resync.damaged)?.quarantine);
+        Some(SpareFiles { quarantine, max_record: self.cfg.max_record })
     }
 
     /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if
-    /// `needed` bytes would not fit even without these files.
+    /// `needed` bytes would not fit even without these files. Without room, it reads the snapshots, from the newest to the first intact one.
     ///
     /// # Errors
     /// As [`Store::sync`].
@@ -67,25 +57,35 @@ fn superseded(logs: &[Named], newest_first: &[Named], intact: Option<usize>) -> 
 }
 
 impl SpareFiles {
+    /// `None` if the files cannot be listed: a user may have deleted the quarantine.
+    fn oldest_first<D: Disk>(&self, disk: &D) -> Option<Vec<PathBuf>> {
+        let logs = files::list_logs(disk, &self.quarantine).ok()?;
+        let snapshots = files::list_snapshots(disk, &self.quarantine).ok()?;
+        let is_intact =
+            |snapshot: &Named| load_within(disk, &snapshot.path, self.max_record, &mut NullSink).is_ok();
+        Some(superseded(&logs, &snapshots, snapshots.iter().position(is_intact)))
+    }
+
     fn remove<D: Disk>(
         &self,
         disk: &D,
         needed: u64,
         has_room: &dyn Fn() -> bool,
     ) -> Result<Vec<PathBuf>, StoreError> {
+        let spare = if has_room() { None } else { self.oldest_first(disk) };
+        let Some(spare) = spare else { return Ok(Vec::new()) };
         let Layout { snap_dir, log_dir, .. } = &self.quarantine;
         let usage = |dir| disk.usage(dir).ok();
         // Volumes of equal size count as one.
         let is_shared = usage(snap_dir).map(|usage| usage.total) == usage(log_dir).map(|usage| usage.total);
         let size = |path: &PathBuf| disk.open(path, false).and_then(|mut file| file.size()).unwrap_or(0);
-        let beside_snapshots =
-            self.oldest_first.iter().filter(|path| is_shared || path.starts_with(snap_dir));
+        let beside_snapshots = spare.iter().filter(|path| is_shared || path.starts_with(snap_dir));
         let gain: u64 = beside_snapshots.map(size).sum();
         if usage(snap_dir).is_none_or(|usage| usage.free.saturating_add(gain) < needed) {
             return Ok(Vec::new());
         }
         let mut removed = Vec::new();
-        for path in self.oldest_first.iter().take_while(|_| !has_room()) {
+        for path in spare.iter().take_while(|_| !has_room()) {
             // After a power cut, a later file must not be gone before an earlier one: that would hide a gap.
             removed.extend(files::remove_durably(disk, path)?.then(|| path.clone()));
         }

@@ -29,6 +29,12 @@ impl SmallDisk {
         Self { dir: dir.to_owned() }
     }
 
+    fn grow(&self, mebibytes: u32) {
+        let grown =
+            Command::new("mount").args(["-o", &format!("remount,size={mebibytes}m")]).arg(&self.dir).status();
+        assert!(grown.is_ok_and(|status| status.success()));
+    }
+
     /// Fills the file system.
     fn fill(&self) {
         let path = self.dir.join("ballast");
@@ -118,7 +124,7 @@ fn ensemble_on_small_disks(dir: &Path) -> (Ensemble, Vec<SmallDisk>) {
 /// Fault: the quarantine left no room for the leader's snapshot, so the two members that were up never served.
 #[test]
 fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
-    for (setting, later_epochs) in [("", 0), ("data.unusable=wait\n", 2)] {
+    for (setting, leader_grows) in [("", false), ("data.unusable=wait\n", false), ("", true)] {
         let dir = tempfile::tempdir().expect("directory");
         let member_dir = |id: usize| dir.path().join(id.to_string());
         let data = member_dir(1).join("data");
@@ -142,13 +148,24 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
         }
         let ballast = disk.free_bytes().saturating_sub(1 << 20);
         std::fs::write(data.join("ballast"), vec![1; ballast as usize]).expect("ballast");
-        for epoch in 0..later_epochs {
+        if leader_grows {
             let others = &mut ensemble.members[1..];
             others.iter_mut().for_each(|member| member.spawn(&[]));
-            others[0].client().create(&format!("/epoch{epoch}"), b"").expect("create");
+            let mut client = others[0].client();
+            for index in 0..24 {
+                client.create(&format!("/large{index}"), &vec![b'x'; 1_000_000]).expect("create");
+            }
             others.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
         }
         ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
+        if leader_grows {
+            let member = &ensemble.members[0];
+            eventually("the snapshot does not fit", || {
+                member.log().contains("no space left")
+                    && member.facts().is_some_and(|facts| facts["disk_full"] == true)
+            });
+            disk.grow(160);
+        }
         if !setting.is_empty() {
             eventually("the member accepts a resync", || {
                 let asked = server(&["resync", "--config"]).arg(&ensemble.members[0].config).output();

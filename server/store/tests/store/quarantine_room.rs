@@ -1,7 +1,5 @@
 //! A quarantine gives up only files that add nothing to its last state, and only if that makes room.
 
-use std::cell::Cell;
-
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
@@ -34,7 +32,7 @@ fn set_aside(flipped: &[&str], has_diverged: bool) -> (MemDisk, Store<MemDisk>) 
 }
 
 fn removed(store: &mut Store<MemDisk>, bytes: u64, has_room: &dyn Fn() -> bool) -> Vec<String> {
-    let Some(spare) = store.spare_files().expect("list") else { return Vec::new() };
+    let Some(spare) = store.spare_files() else { return Vec::new() };
     let paths = store.remove_spare_files(&spare, bytes, has_room).expect("remove");
     paths.iter().map(|path| path.file_name().expect("name").to_string_lossy().into_owned()).collect()
 }
@@ -60,8 +58,8 @@ fn a_quarantine_gives_up_no_more_than_the_installation_needs() {
     let (disk, mut store) = set_aside(&[LAST_LOG], false);
     disk.set_capacity(Some(disk.used()));
     assert_eq!(removed(&mut store, disk.used(), &|| false), OLDER[..0], "that would not make room");
-    let is_asked = Cell::new(false);
-    assert_eq!(removed(&mut store, 10, &|| is_asked.replace(true)), OLDER[..1]);
+    let full = disk.used();
+    assert_eq!(removed(&mut store, 10, &|| disk.used() < full), OLDER[..1]);
 
     disk.set_capacity(None);
     disk.power_cut(Survival::Nothing);
