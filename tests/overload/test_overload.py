@@ -12,7 +12,7 @@ from zkharness import largest, wire
 from zkharness.clients import assert_no_digest_mismatch, client
 from zkharness.load import Load
 from zkharness.relay import NarrowLink
-from zkharness.servers import JAVA, OURS, binary, server_binary, wait_until
+from zkharness.servers import JAVA, OURS, binary, listens, server_binary, wait_until
 
 SECONDS = 600
 CHILDREN = 100_000
@@ -59,24 +59,35 @@ def test_ten_minutes_of_overload_cause_no_election(make_ensemble):
     assert_no_digest_mismatch(ensemble.members)
 
 
-@pytest.mark.parametrize("follower", (OURS, JAVA))
-def test_a_follower_whose_link_carries_a_backlog_beyond_sync_limit_keeps_its_clients(make_ensemble, follower):
-    """Fault: the time for an ACK began when the leader queued the proposal. A Java leader keeps such a follower."""
-    ensemble = make_ensemble([follower, OURS, OURS], {"tickTime": 1000, "syncLimit": 4})
+def behind_a_narrow_link(ensemble):
+    """Starts the members. Returns the leader, the follower with the narrow link, and that link."""
     leader, behind = ensemble[3], ensemble[1]
     leader.launch()
+    wait_until(lambda: listens(ensemble.election_ports[3]), 30, "the first member votes")
     ensemble[2].start()
+    leader.wait_ready()
     assert ensemble.leader() is leader
     text = behind.config.read_text()
     port = re.search(r"server.3=127.0.0.1:(\d+)", text)[1]
     link = NarrowLink(int(port))
     behind.config.write_text(text.replace(f":{port}:", f":{link.port}:"))
     behind.start()
-    writer, bystander = wire.Connection(leader.port, 20_000), wire.Connection(behind.port, 20_000, pings=True)
+    return leader, behind, link
+
+
+@pytest.mark.parametrize(("follower", "leads"), ((OURS, OURS), (JAVA, OURS), (OURS, JAVA)))
+def test_a_follower_whose_link_carries_a_backlog_beyond_sync_limit_keeps_its_clients(make_ensemble, follower, leads):
+    """Faults: the time for an ACK began when the leader queued the proposal. Under a Java leader, leases waited for a PING behind the data."""
+    leader, behind, link = behind_a_narrow_link(make_ensemble([follower, OURS, leads], {"tickTime": 1000, "syncLimit": 4}))
+    # A Java follower reports its sessions only when a PING has come through.
+    timeout_ms = 20_000 if follower == JAVA else 4000
+    writer, bystander = wire.Connection(leader.port, 20_000), wire.Connection(behind.port, timeout_ms, pings=True)
     largest.done(bystander, "create", wire.create("/a", b""))
     link.mbit, link.round_trip_s, writes = 40, 0.04, 100
-    for _ in range(writes):
-        largest.done(writer, "setData", wire.set_data("/a", bytes(500_000)))
-    wait_until(lambda: bystander.call("getData", wire.path_watch("/a")).decode("getData")[1].version == writes, 40, "the follower has all writes")
+    with ThreadPoolExecutor(1) as pool:
+        written = pool.submit(lambda: [largest.done(writer, "setData", wire.set_data("/a", bytes(500_000))) for _ in range(writes)])
+        wait_until(lambda: bystander.call("getData", wire.path_watch("/a")).decode("getData")[1].version == writes, 40, "the follower has all writes")
+        written.result()
+    largest.done(bystander, "sync", wire.string("/"))
     assert "link failed" not in leader.log.read_text()
     link.close()

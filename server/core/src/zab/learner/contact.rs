@@ -9,7 +9,7 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
-use crate::zab::additions::{FITS_UNTIL, WANTS_TO_LEAD};
+use crate::zab::additions::{FITS_UNTIL, ROUND, WANTS_TO_LEAD};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
 use crate::zab::packets::with_data;
@@ -26,19 +26,33 @@ impl Learner {
         ctx.base.follow_extensions(ping);
         self.comparison.pinged(ctx, ping);
         self.contact.heartbeat = Heartbeat::read(ping);
+        self.contact.lacks_leases = false;
         let now = ctx.base.clock.real_now();
         match self.contact.heartbeat {
             Some(heartbeat) => {
                 heartbeat.confirmed.into_iter().for_each(|at| ctx.base.shared.confirm(at.min(now)))
             }
-            None => Self::confirm_without_leases(ctx),
+            None => self.confirm_without_leases(ctx),
         }
         self.report(ctx);
     }
 
     /// A Java leader grants no leases. Its UPTODATE and each PING count as a confirmation until the next PING is due.
-    pub(super) fn confirm_without_leases(ctx: &Ctx<'_>) {
+    pub(super) fn confirm_without_leases(&mut self, ctx: &Ctx<'_>) {
+        self.contact.lacks_leases = true;
         ctx.base.shared.confirm(ctx.base.clock.real_now().plus_ms(ctx.base.config.tick_ms / 2));
+    }
+
+    /// The PING of a Java leader can wait behind data for longer than a session lasts. It proves no more than that data does, and the
+    /// leader takes a report at any time. So bytes that arrive in the place of a late PING count as that PING.
+    pub(super) fn take_data_for_ping(&mut self, ctx: &mut Ctx<'_>) {
+        let late_ms = ctx.base.config.tick_ms / 2 + ctx.base.config.timing.heartbeat_ms;
+        if self.contact.lacks_leases && ctx.now.mono.ms_since(self.contact.reported) > late_ms {
+            self.confirm_without_leases(ctx);
+            // A leader that has rounds after all must not count this as an answer.
+            let report = ROUND.add(self.next_report(ctx), 0);
+            self.send(ctx, report);
+        }
     }
 
     pub(super) fn heartbeat_event(&mut self, ctx: &mut Ctx<'_>, event: LinkEvent) {

@@ -94,6 +94,8 @@ enum SyncOrigin {
 struct Contact {
     /// The last PING, if the leader is of this release.
     heartbeat: Option<Heartbeat>,
+    /// The leader grants no leases, as far as UPTODATE or its last PING shows.
+    lacks_leases: bool,
     /// When this member last sent a PING.
     reported: Instant,
     /// This member read its link all the time since then.
@@ -222,6 +224,9 @@ impl Learner {
         // As upstream, initLimit applies to each read and not to the whole synchronization, so a large snapshot may
         // take long while the transfer progresses.
         self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
+        if !matches!(event, LinkEvent::Closed { .. } | LinkEvent::Offer(_)) {
+            self.take_data_for_ping(ctx);
+        }
         match event {
             // A leader of ours closes the link, and a Java leader sends its older epoch.
             LinkEvent::Closed { .. } | LinkEvent::Packet(_) if self.is_refused_as_newer(ctx, &event) => {
@@ -452,7 +457,7 @@ impl Learner {
         ctx.base.synchronized();
         ctx.base.forget_cut_expiry();
         if !self.comparison.leader_compares() && !self.leader_logs_resumptions && self.proposed.is_none() {
-            Self::confirm_without_leases(ctx);
+            self.confirm_without_leases(ctx);
         }
         self.comparison.end(ctx);
         ctx.base.journal.commit_to(self.sync_committed);
