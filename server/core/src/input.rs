@@ -209,13 +209,16 @@ pub struct EarlierRead {
 const DECODED_AHEAD: usize = 32 << 10;
 
 impl LinkEvent {
-    /// The event for a packet of the leader. The core reports a transaction that cannot be decoded.
+    /// The event for a packet of the leader. The core reports a transaction that cannot be decoded, or that has another zxid than its packet.
     pub fn from_leader(packet: QuorumPacket) -> Self {
         let is_committed = packet.kind == PacketType::Inform;
         let is_plain = packet.auth_info.as_ref().is_none_or(Vec::is_empty);
         let has_txn = is_plain && (is_committed || packet.kind == PacketType::Proposal);
         let large = packet.data.as_ref().filter(|data| has_txn && data.len() >= DECODED_AHEAD);
-        match large.and_then(|data| LoggedTxn::decode(data.clone()).ok()) {
+        match large
+            .and_then(|data| LoggedTxn::decode(data.clone()).ok())
+            .filter(|txn| txn.zxid() == packet.zxid)
+        {
             Some(txn) => Self::Proposal { txn: Arc::new(txn), is_committed },
             None => Self::Packet(packet),
         }
@@ -249,7 +252,27 @@ impl LinkEvent {
 
 #[cfg(test)]
 mod tests {
+    use zk_jute::txn::{Txn, TxnHeader};
+
     use super::*;
+
+    #[test]
+    fn a_large_transaction_is_decoded_ahead_only_if_it_has_the_zxid_of_its_packet() {
+        let header =
+            TxnHeader { client_id: 1, cxid: 1, zxid: Zxid(7), time: 0, op: zk_jute::OpCode::SetData as i32 };
+        let txn = Txn::SetData { path: "/a".into(), data: Some(vec![0; DECODED_AHEAD].into()), version: 1 };
+        let data = Some(LoggedTxn::new(header, txn, None).bytes);
+        let inform = |zxid| {
+            LinkEvent::from_leader(QuorumPacket {
+                kind: PacketType::Inform,
+                zxid,
+                data: data.clone(),
+                auth_info: None,
+            })
+        };
+        assert!(matches!(inform(Zxid(7)), LinkEvent::Proposal { is_committed: true, .. }));
+        assert!(matches!(inform(Zxid(8)), LinkEvent::Packet(_)));
+    }
 
     #[test]
     fn only_runs_of_commits_and_of_acknowledgements_become_one_event() {

@@ -13,6 +13,7 @@ use zk_jute::{Epoch, Zxid};
 use crate::acts::Mark;
 use crate::config::Membership;
 use crate::effect::{Effect, IoId, PersistOp, Sink};
+use crate::mutants::mutant;
 use crate::time::Instant;
 use crate::tree::DataTree;
 
@@ -73,8 +74,9 @@ impl IoStream {
     /// Emits `op` after all held appends. A roll overtakes them, so that they go into the new log. So does a configuration, which
     /// may be ahead of the log: otherwise a reconfiguration behind a long backlog would fill the volume.
     pub(crate) fn submit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
-        let overtakes =
-            matches!(op, PersistOp::RollLog | PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
+        let is_configuration = matches!(op, PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
+        let overtakes = matches!(op, PersistOp::RollLog)
+            || is_configuration && !mutant!("configuration_releases_backlog");
         while !self.held.is_empty() && !overtakes {
             self.release_one(out);
         }

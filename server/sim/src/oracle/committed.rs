@@ -262,6 +262,26 @@ mod tests {
         assert_eq!(error.oracle, "CommittedOnQuorum");
     }
 
+    /// 1 and 4 are a quorum of the new voters, and have entered the epoch. Only 1 of the old voters has.
+    #[test]
+    fn a_reconfiguration_behind_an_image_commits_it_only_if_the_old_voters_have_logged_it() {
+        let (write, zxid) = (entry(1, "a"), entry(2, "").zxid);
+        let header =
+            zk_jute::txn::TxnHeader { client_id: 1, cxid: 1, zxid, time: 0, op: OpCode::Reconfig as i32 };
+        let data = Some(Bytes::from_static(b"server.1=a:1:2\nserver.4=b:1:2\n"));
+        let txn = Txn::SetData { path: "/zookeeper/config".into(), data, version: 1 };
+        let log = [write.clone(), Entry::new(zxid, &LoggedTxn::new(header, txn, None).bytes)];
+        for (logged_by_2, caught) in [(2, None), (1, Some("CommittedSnapshot"))] {
+            let (mut committed, mut ledgers) = world(&[&log, &log[..logged_by_2], &[]]);
+            ledgers.entry(4).or_default().install(write.zxid, log[1..].to_vec());
+            for id in [1, 4] {
+                ledgers.entry(id).or_default().current = Epoch::new(2);
+            }
+            let applied = committed.applied(4, Zxid::ZERO, write.zxid, &ledgers);
+            assert_eq!(applied.err().map(|violation| violation.oracle), caught);
+        }
+    }
+
     #[test]
     fn two_members_that_apply_different_bytes_are_caught() {
         let (mut committed, mut ledgers) = world(&[&[entry(1, "a")], &[entry(1, "a")], &[]]);

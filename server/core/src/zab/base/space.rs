@@ -4,6 +4,7 @@ use zk_jute::Zxid;
 
 use super::{Base, Ctx, STORED_NODE};
 use crate::effect::PersistOp;
+use crate::mutants::mutant;
 use crate::space::Space;
 use crate::time::Instant;
 
@@ -47,7 +48,8 @@ impl Base {
     /// After the end of a role: forgets the held appends if they exceed a whole log. This member has acknowledged none of them, and no
     /// snapshot could make room for them. True if it did; the disk must be read again then.
     pub(crate) fn drop_long_backlog(&mut self) -> bool {
-        let is_long = self.io.held_bytes() as u64 > self.snapshots.log_max();
+        let is_long = self.io.held_bytes() as u64 > self.snapshots.log_max()
+            && !mutant!("end_of_role_releases_backlog");
         if is_long {
             self.io.drop_held();
             self.journal.mark_dirty();

@@ -327,16 +327,26 @@ fn who_is_an_observer_now_is_not_counted_on_to_acknowledge_the_next_change() {
 /// Risk: two debtors settle for a candidate because of old votes, and the only voter with their write has left.
 #[test]
 fn debtors_that_owe_more_count_for_the_epoch_only_beside_half_of_the_voters_with_a_history() {
-    let mut harness = Harness::elected(4);
-    (1..=3).for_each(|sid| harness.introduce(sid));
-    harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
-    for sid in [1, 2] {
-        let ack = with_data(PacketType::AckEpoch, Zxid::NONE, Bytes::from_static(&[0; 4]));
-        harness.says(sid, OWES_MORE.add_if(ack, true)).expect("leads on");
+    // A member with the current epoch 0 is empty.
+    for (own_epoch, epoch, phase) in
+        [(1, 1, Phase::EnteringEpoch), (1, 0, Phase::Agreeing), (0, 0, Phase::Agreeing)]
+    {
+        let mut harness = Harness::elected(4);
+        (1..=3).for_each(|sid| harness.introduce(sid));
+        harness.durable(&IoKind::AcceptedEpoch(E1)).expect("leads on");
+        let current = Completed { kind: IoKind::CurrentEpoch(Epoch::new(own_epoch)), current: true };
+        Ctx { base: &mut harness.base, now: now(), out: &mut harness.out }.advance(&current);
+        for sid in [1, 2] {
+            let ack = with_data(PacketType::AckEpoch, Zxid::NONE, Bytes::from_static(&[0; 4]));
+            harness.says(sid, OWES_MORE.add_if(ack, true)).expect("leads on");
+        }
+        assert_eq!(harness.leader.phase, Phase::Agreeing);
+        let ack =
+            with_data(PacketType::AckEpoch, Zxid::ZERO, Bytes::copy_from_slice(&u32::to_be_bytes(epoch)));
+        harness.says(3, ack).expect("leads on");
+        assert_eq!(
+            harness.leader.phase, phase,
+            "an empty member may have lost its disk: {own_epoch}, {epoch}"
+        );
     }
-    assert_eq!(harness.leader.phase, Phase::Agreeing);
-    harness
-        .says(3, with_data(PacketType::AckEpoch, Zxid::ZERO, Bytes::from_static(&[0; 4])))
-        .expect("leads on");
-    assert_eq!(harness.leader.phase, Phase::Agreeing, "empty members may have lost their disks");
 }

@@ -27,6 +27,7 @@ impl Learner {
         }
         // Reports of the disk go before the link. The time that their transactions take is no silence of the leader.
         if !applied.is_empty()
+            && !mutant!("own_backlog_counts_as_silence")
             && ctx.now.mono.ms_since(self.last_heard) > ctx.base.config.timing.silence_ms / 2
         {
             self.contact.listening_since = ctx.now.mono;

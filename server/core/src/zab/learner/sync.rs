@@ -171,8 +171,13 @@ impl Learner {
         zxid: Zxid,
         bytes: Bytes,
     ) -> Result<Arc<LoggedTxn>, RoleEnd> {
-        let decoded = LoggedTxn::decode(bytes).map(Arc::new);
-        decoded.map_err(|error| self.stream_fault(ctx, format!("proposal {zxid}: {error}")))
+        match LoggedTxn::decode(bytes) {
+            Ok(txn) if txn.zxid() == zxid => Ok(Arc::new(txn)),
+            Ok(txn) => {
+                Err(self.stream_fault(ctx, format!("proposal {zxid} has the transaction {}", txn.zxid())))
+            }
+            Err(error) => Err(self.stream_fault(ctx, format!("proposal {zxid}: {error}"))),
+        }
     }
 
     /// Takes the decoded transaction of a PROPOSAL or an INFORM.
