@@ -183,6 +183,8 @@ pub enum Keep {
     /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: the
     /// transactions that are in memory and not applied.
     Tail(Vec<(Zxid, Bytes)>),
+    /// The damaged files that the member has set aside. They have this commit, so no resync may delete them.
+    Quarantine(Zxid),
 }
 
 /// What a client connection is told, in this order.

@@ -247,6 +247,7 @@ impl Storage {
                     .map_err(|error| disk_error(&error));
             }
             PersistOp::Keep(Keep::History { name, .. }) => self.store.keep_history(name).map(drop),
+            PersistOp::Keep(Keep::Quarantine(_)) => self.store.keep_quarantine().map(drop),
             PersistOp::Keep(Keep::Tail(txns)) => self.store.keep_tail(txns).map(drop),
             PersistOp::Append { zxid, bytes, committed } => {
                 self.store.learn_committed(*committed);

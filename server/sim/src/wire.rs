@@ -86,6 +86,7 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
         "proposed",
         "heartbeats",
         "owes-more",
+        "owes-commit",
     ];
     without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
 }

@@ -59,9 +59,11 @@ impl Storage {
                 Err(disk_error(failure))
             }
         };
-        // First, because held appends go on when the core learns of the end.
+        // Held appends and the next snapshot go on when the core learns of the end. They must not outrun the purge.
         self.make_room();
-        self.driver.input(Input::SnapshotDone { zxid, result });
+        let waits = result.is_ok() && self.purging && self.monitor.measure().wants_purge();
+        let done = Input::SnapshotDone { zxid, result };
+        if waits { self.after_purge = Some(done) } else { self.driver.input(done) }
     }
 
     /// Removes the oldest files if the space is short, and tells the core how much is free.
@@ -133,6 +135,9 @@ impl Storage {
         });
         self.purged(removed);
         self.store.ensure_reserve();
+        if self.monitor.measure().wants_purge() {
+            self.thin_quarantines();
+        }
         self.monitor.wake();
     }
 

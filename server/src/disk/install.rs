@@ -1,18 +1,21 @@
-//! The installation of a leader's snapshot, and the room that it needs.
+//! The installation of a leader's snapshot, and the room that the new history needs beside the quarantine.
 //!
 //! Until the new history is durable, the quarantine may have the only other copy of an old record. So it gives up only what the
 //! installation needs, and makes room for later snapshots afterwards.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
+use std::thread;
 
 use bytes::Bytes;
 use tracing::warn;
 use zk_core::space::Space;
 use zk_core::tree::DataTree;
 use zk_jute::{Epoch, Zxid};
-use zk_store::{SpareFiles, StoreError, stream_snapshot};
+use zk_store::{FileDisk, SpareFiles, StoreError, quarantines, stream_snapshot, thin_quarantine};
 
 use super::Storage;
+use super::store_config::store_config;
 use crate::clock::wall_ms;
 
 impl Storage {
@@ -46,12 +49,52 @@ impl Storage {
         is_enough: impl Fn(Space) -> bool,
     ) -> Result<(), StoreError> {
         let removed = self.store.remove_spare_files(spare, needed, &|| is_enough(self.monitor.measure()))?;
-        if !removed.is_empty() {
-            warn!(
-                ?removed,
-                "the space is short: removed older files from the quarantine, which keeps its last state"
-            );
-        }
+        report(&removed);
         Ok(())
+    }
+
+    /// Call it if a purge has left the space short. The tree may have grown since the installation.
+    pub(super) fn thin_quarantines(&self) {
+        let (config, monitor, thinned) =
+            (store_config(&self.config), self.monitor.clone(), self.thinned.clone());
+        let mut names = quarantines(&FileDisk, &config).unwrap_or_default();
+        let Some(done) = thinned.try_lock() else { return };
+        names.retain(|name| !done.contains(name));
+        drop(done);
+        if names.is_empty() {
+            return;
+        }
+        let thin = move || {
+            let has_room = || !monitor.measure().wants_purge();
+            let Some(mut done) = thinned.try_lock() else { return };
+            for name in names {
+                match thin_quarantine(&FileDisk, &config, &name, &has_room) {
+                    Ok(None) => {}
+                    Ok(Some(removed)) if has_room() => report(&removed),
+                    Ok(Some(removed)) => {
+                        report(&removed);
+                        warn!(
+                            name,
+                            "the space is short, and a quarantine has its last state: delete it, or grow the volume"
+                        );
+                        done.push(name);
+                    }
+                    Err(error) => warn!(%error, name, "the quarantine cannot give up files"),
+                }
+            }
+            monitor.wake();
+        };
+        if let Err(error) = thread::Builder::new().name("quarantine".to_owned()).spawn(thin) {
+            warn!(%error, "no thread for the quarantine");
+        }
+    }
+}
+
+fn report(removed: &[PathBuf]) {
+    if !removed.is_empty() {
+        warn!(
+            ?removed,
+            "the space is short: removed older files from the quarantine, which keeps its last state"
+        );
     }
 }

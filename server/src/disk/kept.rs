@@ -28,6 +28,15 @@ impl Storage {
                      If a majority lost data or went back to older files, the file may be the only copy of acknowledged writes"
                 );
             }
+            Keep::Quarantine(commit) => {
+                let directories = self.store.keep_quarantine()?;
+                error!(
+                    ?directories,
+                    %commit,
+                    remedy = REMEDY,
+                    "acknowledged writes are lost: the leader lacks a commit that the damaged files of this member have"
+                );
+            }
             Keep::History { name, differs_at } => {
                 let directories = self.store.keep_history(name).inspect_err(|_| {
                     error!(

@@ -104,6 +104,10 @@ pub struct Storage {
     purges_all: bool,
     /// Receivers of the result of that purge.
     purge_replies: Vec<PurgeReply>,
+    /// The end of a snapshot, which the core learns when that purge has made room.
+    after_purge: Option<Input>,
+    /// The quarantines that have no more files to give up.
+    thinned: Arc<parking_lot::Mutex<Vec<String>>>,
 }
 
 impl Storage {
@@ -147,6 +151,8 @@ impl Storage {
             purging: false,
             purges_all: false,
             purge_replies: Vec::new(),
+            after_purge: None,
+            thinned: Arc::default(),
         };
         (storage, own)
     }
@@ -214,6 +220,10 @@ impl Storage {
                 self.commit();
                 self.purging = false;
                 self.purge(plan);
+                if let Some(done) = self.after_purge.take() {
+                    self.monitor.report();
+                    self.driver.input(done);
+                }
             }
         }
     }

@@ -16,7 +16,8 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
-use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, ORIGIN};
+use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, ORIGIN, QUARANTINE};
+use crate::quarantine::read_resync;
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -30,6 +31,29 @@ impl<D: Disk> Store<D> {
         let kept = dirs.iter().map(|dir| self.keep_directory(dir, name)).collect::<Result<Vec<_>, _>>();
         // The copy has them now, and they do not belong to the history that comes next.
         let kept = kept.and_then(|kept| self.remove_cuts().map(|()| kept));
+        self.fail_on_error(kept)
+    }
+
+    /// Renames the quarantine of the resync that is under way to a kept directory. Returns the new names.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn keep_quarantine(&mut self) -> Result<Vec<PathBuf>, StoreError> {
+        self.ready()?;
+        let rename = || {
+            let Some(resync) = read_resync(&self.disk, &self.layout)? else { return Ok(Vec::new()) };
+            let mut kept = Vec::new();
+            for dir in self.layout.in_quarantine(&resync.quarantine).data_dirs() {
+                let to = dir.with_file_name(resync.quarantine.replacen(QUARANTINE, KEPT, 1));
+                if files::exists(&self.disk, &dir)? {
+                    files::rename(&self.disk, &dir, &to)?;
+                    kept.push(to);
+                }
+                files::sync_dir(&self.disk, dir.parent().unwrap_or(Path::new("")))?;
+            }
+            Ok(kept)
+        };
+        let kept = rename();
         self.fail_on_error(kept)
     }
 

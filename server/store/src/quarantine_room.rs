@@ -1,10 +1,11 @@
-//! Removes files from the quarantine of a damaged member if the leader's history does not fit beside them.
+//! Removes files from a quarantine if the member's new history does not fit beside them.
 //!
 //! The newest intact snapshot and the logs after it always stay. No zxid proves that the leader has their writes: emptied members
 //! may have elected it, even in an epoch that this member has seen before.
 
 use std::path::PathBuf;
 
+use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
@@ -58,12 +59,20 @@ fn superseded(logs: &[Named], newest_first: &[Named], intact: Option<usize>) -> 
 
 impl SpareFiles {
     /// `None` if the files cannot be listed: a user may have deleted the quarantine.
-    fn oldest_first<D: Disk>(&self, disk: &D) -> Option<Vec<PathBuf>> {
+    /// With `damaged`, the damaged snapshots after the intact one follow.
+    fn oldest_first<D: Disk>(&self, disk: &D, damaged: bool) -> Option<Vec<PathBuf>> {
         let logs = files::list_logs(disk, &self.quarantine).ok()?;
         let snapshots = files::list_snapshots(disk, &self.quarantine).ok()?;
         let is_intact =
             |snapshot: &Named| load_within(disk, &snapshot.path, self.max_record, &mut NullSink).is_ok();
-        Some(superseded(&logs, &snapshots, snapshots.iter().position(is_intact)))
+        let intact = snapshots.iter().position(is_intact);
+        let later = snapshots[..intact.filter(|_| damaged).unwrap_or(0)].iter().rev();
+        Some(
+            superseded(&logs, &snapshots, intact)
+                .into_iter()
+                .chain(later.map(|file| file.path.clone()))
+                .collect(),
+        )
     }
 
     fn remove<D: Disk>(
@@ -72,7 +81,7 @@ impl SpareFiles {
         needed: u64,
         has_room: &dyn Fn() -> bool,
     ) -> Result<Vec<PathBuf>, StoreError> {
-        let spare = if has_room() { None } else { self.oldest_first(disk) };
+        let spare = if has_room() { None } else { self.oldest_first(disk, false) };
         let Some(spare) = spare else { return Ok(Vec::new()) };
         let Layout { snap_dir, log_dir, .. } = &self.quarantine;
         let usage = |dir| disk.usage(dir).ok();
@@ -84,11 +93,38 @@ impl SpareFiles {
         if usage(snap_dir).is_none_or(|usage| usage.free.saturating_add(gain) < needed) {
             return Ok(Vec::new());
         }
-        let mut removed = Vec::new();
-        for path in spare.iter().take_while(|_| !has_room()) {
-            // After a power cut, a later file must not be gone before an earlier one: that would hide a gap.
-            removed.extend(files::remove_durably(disk, path)?.then(|| path.clone()));
-        }
-        Ok(removed)
+        remove_until(disk, &spare, has_room)
     }
+}
+
+fn remove_until<D: Disk>(
+    disk: &D,
+    spare: &[PathBuf],
+    has_room: &dyn Fn() -> bool,
+) -> Result<Vec<PathBuf>, StoreError> {
+    let mut removed = Vec::new();
+    for path in spare.iter().take_while(|_| !has_room()) {
+        // After a power cut, a later file must not be gone before an earlier one: that would hide a gap.
+        removed.extend(files::remove_durably(disk, path)?.then(|| path.clone()));
+    }
+    Ok(removed)
+}
+
+/// Removes the older files and the damaged snapshots of the quarantine `name`, until `has_room` is true. Returns `None` while the
+/// resync of that quarantine is under way. It reads snapshots, and may run on any thread.
+///
+/// # Errors
+/// A file cannot be removed.
+pub fn thin_quarantine<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    name: &str,
+    has_room: &dyn Fn() -> bool,
+) -> Result<Option<Vec<PathBuf>>, StoreError> {
+    let layout = Layout::new(cfg);
+    if read_resync(disk, &layout)?.is_some_and(|resync| resync.quarantine == name) {
+        return Ok(None);
+    }
+    let spare = SpareFiles { quarantine: layout.in_quarantine(name), max_record: cfg.max_record };
+    remove_until(disk, &spare.oldest_first(disk, true).unwrap_or_default(), has_room).map(Some)
 }

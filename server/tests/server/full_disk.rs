@@ -177,6 +177,35 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
     }
 }
 
+/// Faults: the quarantine of a resync filled a volume of the advised size. So did snapshots and logs that outran the purge.
+#[test]
+fn a_volume_of_the_advised_size_takes_a_flood_beside_a_quarantine() {
+    let dir = tempfile::tempdir().expect("directory");
+    let member_dir = |id: usize| dir.path().join(id.to_string());
+    let _disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 48)).collect();
+    let mut ensemble = Ensemble::new(3, member_dir, "tickTime=2000\n");
+    ensemble.start();
+    let leader = ensemble.leader();
+    let [resynced, down] = ensemble.others(leader)[..] else { panic!("two followers") };
+    let (mut client, data) = (ensemble.members[leader].client(), vec![b'z'; 100_000]);
+    (0..55).for_each(|index| client.create(&format!("/n{index}"), &data).expect("create"));
+    let mut flood = || {
+        for _ in 0..10 {
+            (0..40).for_each(|_| _ = client.send(OpCode::SetData, &set_request("/n0", &data)).expect("send"));
+            (0..40).for_each(|_| _ = client.receive().expect("an answer"));
+        }
+    };
+    flood();
+    let asked = server(&["resync", "--config"]).arg(&ensemble.members[resynced].config).output();
+    assert!(asked.is_ok_and(|output| output.status.success()));
+    let member = &ensemble.members[resynced];
+    eventually("the resync ends", || member.facts().is_some_and(|facts| facts["resync"]["phase"] == "done"));
+    assert_eq!(ensemble.members[down].terminate(), Some(0));
+    flood();
+    assert!(ensemble.members.iter().all(|member| !member.log().contains("no space left")));
+    assert!(ensemble.members[resynced].log().contains("removed older files from the quarantine"));
+}
+
 /// Restarts the member if it exited, as an operator would when there is space.
 fn bring_back(ensemble: &mut Ensemble, index: usize) {
     eventually("the member takes part again", || {

@@ -74,6 +74,27 @@ fn a_damaged_and_a_lagging_member_wait_for_the_intact_one() {
 }
 
 /// Fault: nothing served until a person had emptied both members and asked for a recovery.
+/// Fault: the only copy of acknowledged writes went into a quarantine, without an alarm.
+#[test]
+fn damaged_files_with_commits_that_the_leader_lacks_are_kept() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = started(dir.path());
+    assert_eq!(ensemble.members[0].terminate(), Some(0));
+    eventually("the others serve", || ensemble.members[1..].iter().all(is_synced));
+    write(&ensemble.members[2], "lost");
+    ensemble.members[1..].iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
+    zero_at(&ensemble.members[2], "/lost20");
+    fs::remove_dir_all(ensemble.members[1].data().join("version-2")).expect("empty");
+    fs::write(ensemble.members[1].data().join("initialize"), "").expect("begin anew");
+    for range in [0..2, 2..3] {
+        ensemble.members[range.clone()].iter_mut().for_each(|member| member.spawn(&[]));
+        eventually("they serve", || ensemble.members[range.clone()].iter().all(is_synced));
+    }
+    let damaged = &ensemble.members[2];
+    assert_eq!(["kept-", "quarantine-"].map(|prefix| entries(&damaged.data(), prefix).len()), [1, 0]);
+    assert!(damaged.log().contains("acknowledged writes are lost"));
+}
+
 #[test]
 fn one_intact_member_heals_two() {
     let dir = tempfile::tempdir().expect("directory");

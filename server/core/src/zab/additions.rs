@@ -39,6 +39,8 @@ pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
 pub(super) const HOLDS: Flag = Flag("holds");
 /// ACKEPOCH: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.
 pub(super) const OWES_MORE: Flag = Flag("owes-more");
+/// ACKEPOCH: the learner has lost a history in which this transaction was committed. SNAP says if the leader lacks it.
+pub(super) const OWES_COMMIT: Figure<Zxid> = Figure::named("owes-commit");
 /// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
 pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");
 /// UPTODATE, and the first PING of a heartbeat link: the leader's number for the learner's link for data.
@@ -264,7 +266,7 @@ mod tests {
                 HEARTBEATS.add(PROPOSED.add(KNOWS_PIECES.add_if(HOLDS.add_if(PING, true), true), Zxid(5)), 6),
                 "holds=1 pieces=1 proposed=5 heartbeats=6",
             ),
-            (OWES_MORE.add_if(PING, true), "owes-more=1"),
+            (OWES_COMMIT.add(OWES_MORE.add_if(PING, true), Zxid(9)), "owes-more=1 owes-commit=9"),
             (
                 EXPIRED.add(LEASE_AFTER.add(BESIDE.add_if(PING, true), Zxid(7)), 8),
                 "beside=1 lease-after=7 expired=8",

@@ -71,6 +71,8 @@ pub(crate) struct LearnerHandler {
     pub agreement: Agreement,
     /// From ACKEPOCH: where its log ends.
     pub last_logged: Zxid,
+    /// See [`super::additions::OWES_COMMIT`].
+    pub owed_commit: Option<Zxid>,
     /// Last transaction put into its queue.
     pub last_queued: Zxid,
     /// Last proposal it acknowledged; acknowledgements are cumulative because its log is ordered.
@@ -123,6 +125,7 @@ impl LearnerHandler {
             accepted_epoch: Epoch::ZERO,
             agreement: Agreement::Nothing,
             last_logged: Zxid::NONE,
+            owed_commit: None,
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,
             last_heard: now,
@@ -302,7 +305,7 @@ impl LearnerHandler {
                     Box::new(ctx.base.healed_tree(committed).unwrap_or_else(|| ctx.base.applied_tree()));
                 let zxid = image.last_processed();
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
-                let lacks_after = journal.last_before_missing(self.last_logged);
+                let lacks_after = journal.last_before_missing(self.owed_commit.unwrap_or(self.last_logged));
                 let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
                 self.send(QuorumPacket { data, ..first(PacketType::Snap, zxid) }, ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });

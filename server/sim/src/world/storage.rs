@@ -89,6 +89,10 @@ impl World {
             let text = format!("{id} takes its history for another than the leader's, because of {path}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
+        if let PersistOp::Keep(Keep::Quarantine(commit)) = op {
+            let text = format!("{id} reports the loss of {commit}");
+            self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
+        }
         self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { hold: Some(_), .. }));
         if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
             self.oracles.epochs.entering(id, *epoch);

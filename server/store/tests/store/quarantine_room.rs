@@ -53,6 +53,26 @@ fn a_quarantine_stays_whole_if_its_data_has_diverged_or_a_user_has_set_it_aside(
     }
 }
 
+/// Faults: the quarantine of a healed member filled the volume when the tree grew, and so did one that a user had asked for.
+#[test]
+fn after_the_resync_each_quarantine_gives_up_all_but_its_last_intact_state() {
+    for (flipped, gone) in [(&[][..], &OLDER[..]), (&[LAST_LOG, NEWEST], &[OLDER[0], NEWEST])] {
+        let (disk, mut store) = set_aside(flipped, false);
+        let name = &zk_store::quarantines(&disk, &config()).expect("list")[0];
+        let thin = || zk_store::thin_quarantine(&disk, &config(), name, &|| false).expect("remove");
+        assert_eq!(thin(), None);
+        store
+            .install_snapshot(&image("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1))
+            .expect("install");
+        store.end_resync().expect("end");
+        let removed = thin().expect("the resync is over");
+        assert!(
+            removed.iter().map(|path| path.file_name().expect("name")).eq(gone.iter().copied()),
+            "{removed:?}"
+        );
+    }
+}
+
 #[test]
 fn a_quarantine_gives_up_no_more_than_the_installation_needs() {
     let (disk, mut store) = set_aside(&[LAST_LOG], false);

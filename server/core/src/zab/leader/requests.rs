@@ -14,7 +14,7 @@ use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::additions::{
-    COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, OWES_MORE, TreeReport, WANTS_TO_LEAD,
+    COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, OWES_COMMIT, OWES_MORE, TreeReport, WANTS_TO_LEAD,
 };
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::handler_links::take_heartbeat;
@@ -176,7 +176,7 @@ impl Leader {
             return Ok(Err(format!("the learner is ahead: epoch {epoch}, zxid {last_logged}")));
         }
         let Some(handler) = self.handlers.get_mut(&link) else { return Ok(Ok(())) };
-        handler.last_logged = last_logged;
+        (handler.last_logged, handler.owed_commit) = (last_logged, OWES_COMMIT.read(packet));
         handler.state = HandlerState::Agreed;
         let agreement = match (epoch, last_logged) {
             // The learner had accepted this epoch before, so it does not count again. It is synchronized all the same.

@@ -25,7 +25,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
 use self::comparison::Comparison;
-use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_MORE, TreeReport};
+use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_COMMIT, OWES_MORE, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
@@ -360,7 +360,8 @@ impl Learner {
         // A Java leader or an earlier release does not know the flag. With an even number, the rest of its quorum has each commit.
         let last =
             if owes_more && !self.observer && ctx.base.quorum().is_even() { IMAGE_WANTED } else { last };
-        self.send(ctx, OWES_MORE.add_if(with_data(PacketType::AckEpoch, last, data), owes_more));
+        let ack = OWES_MORE.add_if(with_data(PacketType::AckEpoch, last, data), owes_more);
+        self.send(ctx, OWES_COMMIT.add_some(ack, is_debtor.then(|| ctx.base.owed_commit())));
         self.stage = Stage::AwaitingSync;
     }
 

@@ -127,6 +127,9 @@ impl Learner {
             }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
+        if ctx.base.owed().is_some() && self.lacks_after.is_some_and(|last| last < ctx.base.owed_commit()) {
+            ctx.base.io.submit(PersistOp::Keep(Keep::Quarantine(ctx.base.owed_commit())), ctx.out);
+        }
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
             ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
