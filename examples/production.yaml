@@ -2,7 +2,7 @@
 #
 # - nodes in three zones, and a storage class `fast` whose volumes can grow
 # - the Secret `production-tls` with tls.crt, tls.key and ca.crt, for *.production-headless.NAMESPACE.svc.cluster.local,
-#   production.NAMESPACE.svc and production.NAMESPACE.svc.cluster.local (docs/tls.md)
+#   production-headless.NAMESPACE.svc.cluster.local, production.NAMESPACE.svc and production.NAMESPACE.svc.cluster.local (docs/tls.md)
 # - the Secret `production-users` with a jaas.conf that has the user `admin` (docs/security.md)
 # - the bucket `backups`, and its keys in the Secret `s3` (docs/backup.md)
 apiVersion: zkensemble.dev/v1alpha1
@@ -42,6 +42,8 @@ spec:
   auth:
     secretName: production-users
     required: true
+    # Applications log in with the password of their ZkNode. SASL is for administrators: ClickHouse lacks it, and the proxy cannot move it.
+    alsoAccept: [ZkNode]
   secretSessionPasswords: true
   networkPolicy:
     enabled: true
@@ -66,6 +68,8 @@ spec:
     # No ACL applies to this user, so it can repair any ACL.
     superUser: admin
     audit.enable: "true"
+    # For the hard limits in spec.quota of a ZkNode.
+    enforceQuota: "true"
     # The limit is for each address.
     maxClientCnxns: "200"
     4lw.commands.whitelist: srvr, mntr, ruok

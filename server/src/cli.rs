@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::config::server_line::{HostPort, parse_host_port};
 use zk_incident::{Incident, Target};
 use zk_jute::Zxid;
+use zk_settings::seconds;
 
 use crate::lifecycle::LINGER_MAX;
 
@@ -94,12 +95,12 @@ pub enum Command {
         #[command(flatten)]
         config: ConfigArgs,
         /// Seconds to wait. The server continues to stop if they are not enough.
-        #[arg(long, default_value_t = 60)]
+        #[arg(long, default_value_t = 60, value_parser = seconds::<u64, { u64::MAX }>)]
         timeout: u64,
         /// Seconds to keep the container running after the server has ended, if the server is its first process.
         /// Clients that still connect to its address are then refused at once and try another member. After the end
         /// of the container they would get no answer at all.
-        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LINGER_MAX.as_secs()))]
+        #[arg(long, default_value_t = 0, value_parser = seconds::<u64, { LINGER_MAX.as_secs() }>)]
         linger: u64,
     },
     /// Run beside an application, and keep its connections open while members restart.
@@ -338,7 +339,7 @@ pub struct AskArgs {
     #[command(flatten)]
     pub config: ConfigArgs,
     /// Seconds to wait for the answer. The server continues if they are not enough.
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 60, value_parser = seconds::<u64, { u64::MAX }>)]
     pub timeout: u64,
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use k8s_openapi::jiff::{Timestamp, Zoned};
 use zk_plan::agent::{PORT, TASK_VARIABLE};
 
 /// Arguments of `zk-operator agent`.
@@ -41,13 +42,18 @@ pub struct BackupsArgs {
     pub inherit_from_iam_role: bool,
 }
 
+/// A time as people type it, in the form of `spec.bootstrap.backup.time`.
+fn time(text: &str) -> Result<String, String> {
+    text.parse::<Timestamp>().or_else(|_| zk_settings::time(text, &Zoned::now())).map(|time| time.to_string())
+}
+
 /// What a drill restores.
 #[derive(Clone, Debug, Args)]
 pub struct DrillArgs {
     #[command(flatten)]
     pub backups: BackupsArgs,
     /// Restore only this time, such as 2027-01-31T12:00:00Z.
-    #[arg(long, requires = "from", requires = "name", conflicts_with = "zxid")]
+    #[arg(long, requires = "from", requires = "name", conflicts_with = "zxid", value_parser = time)]
     pub time: Option<String>,
     /// Restore only this zxid.
     #[arg(long, requires = "from", requires = "name")]

@@ -44,6 +44,10 @@ pub enum ConditionType {
     VotersSpread,
     /// False while the API server refuses a pod or a claim of a member. Otherwise it is absent.
     PodsAdmitted,
+    /// False while one setting defeats another. Otherwise it is absent.
+    SettingsEffective,
+    /// False while a member serves without the flags of ClickHouse Keeper. Otherwise it is absent.
+    KeeperFlags,
 }
 
 /// The reason of a condition.
@@ -80,6 +84,8 @@ pub enum Reason {
     EpochFileUnhealthy,
     /// A volume should grow, and its storage class does not allow it.
     ExpansionNotSupported,
+    /// A member announces none of the extensions of ClickHouse Keeper. The message says why.
+    FlagsOff,
     /// A member leads other voters than those of this ensemble.
     ForeignLeader,
     /// The next restart or change of members waits until it is safe. The message says for what.
@@ -155,6 +161,8 @@ pub enum Reason {
     SecretMissing,
     /// A member's own check found a fault in its files.
     SelfCheckFailed,
+    /// A key of `spec.config` has no effect beside the rest of the spec.
+    SettingsConflict,
     /// Some members have not reloaded the settings of `spec.config` yet.
     SettingsPending,
     /// Voters share a node, and no other node can run one.

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::config_keys::CONFIG_KEYS;
+use super::config_keys::config_keys;
 
 /// Reasons, each with its keys. A key that ends with a dot stands for all that begin with it.
 const REASONS: &[(&str, &[&str])] = &[
@@ -84,7 +84,7 @@ const UNKNOWN: &str = "zk-server does not know it or does not need it";
 /// Where a user finds the allowed keys.
 const HINT: &str = "kubectl explain zke.spec.config lists the keys";
 
-/// The message for `key`, which is not in [`CONFIG_KEYS`].
+/// The message for `key`, which is none of [`config_keys`].
 pub(super) fn message(key: &str) -> String {
     let covers = |listed: &&str| if listed.ends_with('.') { key.starts_with(listed) } else { key == *listed };
     let reason =
@@ -118,5 +118,5 @@ pub(super) fn rule() -> Value {
 
 /// The names of the keys that may be set.
 pub(super) fn allowed_keys() -> Vec<&'static str> {
-    CONFIG_KEYS.iter().map(|key| key.name).collect()
+    config_keys().map(|key| key.name).collect()
 }

@@ -33,13 +33,13 @@ mod words;
 pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
 pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};
 pub use conditions::{ConditionExt, ConditionType, Reason};
-pub use config_keys::{CONFIG_KEYS, ConfigKey};
+pub use config_keys::{ConfigKey, config_keys};
 pub use config_values::ValueKind;
 pub use data_status::{BackupStatus, MigrationStatus, RestoreStatus, TreeStatus};
 pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
 pub use own_secrets::ACTS_SUFFIX;
 pub use pod_template::{PodTemplate, PodVolume};
-pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, IssuerRef, QuorumTlsSpec, TlsSpec};
+pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, IssuerRef, Login, QuorumTlsSpec, TlsSpec};
 pub use quantity::{Quantity, canonical, in_words, shortest, thousandths};
 pub use service::{
     ExternalAccess, ExternalTrafficPolicy, IpFamilies, IpFamily, IpFamilyPolicy, MEMBER_ID,

@@ -3,7 +3,10 @@
 // The schema derive repeats each struct inside a function body, where `pub` has no effect.
 #![allow(unreachable_pub)]
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
+use kube::core::Rule;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
@@ -119,9 +122,67 @@ pub struct AuthSpec {
     /// section `Server` contains the SASL users. Members read it when they start.
     #[schemars(schema_with = "secret_name")]
     pub secret_name: String,
-    /// Whether members refuse clients that do not log in.
+    /// Whether members refuse clients that do not log in with SASL, or with one of `alsoAccept`.
     #[serde(default)]
     pub required: bool,
+    /// Other logins that meet `required`. ClickHouse and the proxy need one of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 2))]
+    pub also_accept: Vec<Login>,
+}
+
+/// A login other than SASL. `ZkNode` is the password of a `ZkNode` of the ensemble, with the scheme `digest`. `Certificate` is a client
+/// certificate that `ca.crt` of `spec.tls.client` signed.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Login {
+    ZkNode,
+    Certificate,
+}
+
+/// The rules for `alsoAccept`, for the whole resource, each with its message.
+const ALSO_ACCEPT: [(&str, &str); 4] = [
+    (
+        "size(self.spec.auth.alsoAccept) == 0 || self.spec.auth.required",
+        "has no effect without required: true",
+    ),
+    (
+        "!('Certificate' in self.spec.auth.alsoAccept) || has(self.spec.tls) && has(self.spec.tls.client) && self.spec.tls.client.clientAuth != 'None'",
+        "Certificate needs spec.tls.client with the clientAuth Want or Need",
+    ),
+    (
+        "!('ZkNode' in self.spec.auth.alsoAccept) || !has(self.spec.config) || !('DigestAuthenticationProvider.enabled' in self.spec.config) || \
+         self.spec.config['DigestAuthenticationProvider.enabled'] == 'true'",
+        "ZkNode needs the scheme digest: remove DigestAuthenticationProvider.enabled from spec.config",
+    ),
+    (
+        "size(self.spec.auth.alsoAccept) == 0 || !has(self.spec.config) || !('enforce.auth.enabled' in self.spec.config || 'enforce.auth.schemes' in self.spec.config)",
+        "replaces enforce.auth.enabled and enforce.auth.schemes: remove them from spec.config",
+    ),
+];
+
+pub(super) fn also_accept_rule(number: usize) -> Rule {
+    let (rule, message) = ALSO_ACCEPT[number];
+    Rule::new(format!("!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || {rule}"))
+        .message(message)
+        .field_path(".spec.auth.alsoAccept")
+}
+
+fn validate_also_accept(
+    tls: Option<&ClientTlsSpec>,
+    auth: &AuthSpec,
+    config: &BTreeMap<String, String>,
+    found: &mut Vec<Violation>,
+) {
+    let (has, has_any) = (|login| auth.also_accept.contains(&login), !auth.also_accept.is_empty());
+    let broken = [
+        has_any && !auth.required,
+        has(Login::Certificate) && tls.is_none_or(|tls| tls.client_auth == ClientAuth::None),
+        has(Login::ZkNode)
+            && config.get("DigestAuthenticationProvider.enabled").is_some_and(|value| value != "true"),
+        has_any && config.keys().any(|key| key.starts_with("enforce.auth.")),
+    ];
+    let messages = ALSO_ACCEPT.iter().zip(broken).filter(|(_, is_broken)| *is_broken);
+    found.extend(messages.map(|((_, message), _)| violation("spec.auth.alsoAccept", *message)));
 }
 
 fn yes() -> bool {
@@ -145,9 +206,15 @@ pub(super) fn secret_name(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Checks the rules offline.
-pub(super) fn validate(tls: Option<&TlsSpec>, auth: Option<&AuthSpec>, found: &mut Vec<Violation>) {
+pub(super) fn validate(
+    tls: Option<&TlsSpec>,
+    auth: Option<&AuthSpec>,
+    config: &BTreeMap<String, String>,
+    found: &mut Vec<Violation>,
+) {
     let client = tls.and_then(|tls| tls.client.as_ref());
     let quorum = tls.and_then(|tls| tls.quorum.as_ref());
+    auth.into_iter().for_each(|auth| validate_also_accept(client, auth, config, found));
     if tls.is_some() && client.is_none() && quorum.is_none() {
         found.push(violation("spec.tls", NOWHERE_MESSAGE));
     }

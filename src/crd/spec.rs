@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::backup::{AgentSpec, BackupSpec};
 use super::bootstrap::{BootstrapSpec, OldEnsembleSpec};
 use super::pod_template::{PodTemplate, described};
-use super::protection::{AuthSpec, TlsSpec};
+use super::protection::{AuthSpec, TlsSpec, also_accept_rule};
 use super::quantity;
 use super::service::ServiceSpec;
 use super::status::ZkEnsembleStatus;
@@ -89,6 +89,10 @@ const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstra
         .message("cannot be added or removed: it decides the ids of the members"),
     validation = Rule::new(OTHER_CLAIMS).field_path(".spec.bootstrap.volumes.name")
         .message("must differ from the name of this ensemble, whose members would write to the old claims: rename the ensemble"),
+    validation = also_accept_rule(0),
+    validation = also_accept_rule(1),
+    validation = also_accept_rule(2),
+    validation = also_accept_rule(3),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -466,7 +470,7 @@ fn volume_size(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Schema for `spec.config`: the allowed keys of [`config_keys::CONFIG_KEYS`] as CEL rules.
+/// Schema for `spec.config`: the allowed keys of [`config_keys::config_keys`] as CEL rules.
 fn config_schema(_: &mut SchemaGenerator) -> Schema {
     let rules: Vec<Value> = config_keys::rules()
         .into_iter()

@@ -44,7 +44,7 @@ pub fn validate(ensemble: &ZkEnsemble) -> Vec<Violation> {
     }
     pod_template::validate(&spec.pod_template, &mut found);
     service::validate(&spec.service, &mut found);
-    protection::validate(spec.tls.as_ref(), spec.auth.as_ref(), &mut found);
+    protection::validate(spec.tls.as_ref(), spec.auth.as_ref(), &spec.config, &mut found);
     config(spec, &mut found);
     found
 }

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_agent::args::{BackupsArgs, DrillArgs};
@@ -175,7 +176,7 @@ pub(super) enum Command {
     Backup {
         name: String,
         /// Seconds to wait. With 0, only make the request.
-        #[arg(long, default_value_t = 600, value_name = "N")]
+        #[arg(long, default_value_t = 600, value_name = "N", value_parser = seconds)]
         timeout: u32,
     },
     /// List the backups that can be restored.
@@ -187,7 +188,7 @@ pub(super) enum Command {
         #[command(flatten)]
         args: DrillArgs,
         /// Seconds to wait for the agent. With 0, only make the request.
-        #[arg(long, default_value_t = 3600, value_name = "N", conflicts_with = "from")]
+        #[arg(long, default_value_t = 3600, value_name = "N", value_parser = seconds, conflicts_with = "from")]
         timeout: u32,
     },
     /// Write all data to a new file, as a ZooKeeper snapshot.
@@ -208,6 +209,18 @@ pub(super) enum Command {
     /// For `kubectl zk`, create a link to this program with the name that kubectl looks for:
     /// ln -s "$(command -v kubectl-zk)" /usr/local/bin/kubectl_complete-zk
     Completion { shell: clap_complete::Shell },
+}
+
+fn seconds(text: &str) -> Result<u32, String> {
+    zk_settings::seconds::<u32, { u32::MAX as u64 }>(text)
+}
+
+fn minutes(text: &str) -> Result<u16, &'static str> {
+    let found = zk_settings::duration(text, Duration::from_mins(1));
+    found
+        .and_then(|found| u16::try_from(found.as_secs().div_ceil(60)).ok())
+        .filter(|minutes| (1..=1440).contains(minutes))
+        .ok_or("give 1 to 1440 minutes, or a duration such as 2h")
 }
 
 /// The ensemble of a command for incidents.
@@ -240,7 +253,7 @@ pub(super) struct RecoverArgs {
     #[arg(value_name = "SURVIVOR")]
     pub(super) survivor: String,
     /// Minutes until the request expires.
-    #[arg(long, default_value_t = 60, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1440))]
+    #[arg(long, default_value_t = 60, value_name = "N", value_parser = minutes)]
     pub(super) minutes: u16,
     /// The ensemble's name, to confirm the request without a terminal.
     #[arg(long, value_name = "NAME")]

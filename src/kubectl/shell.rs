@@ -16,6 +16,9 @@ use super::cluster::Cluster;
 /// Where a pod has the Secret of `spec.tls.client`.
 const TLS_DIR: &str = "/etc/zookeeper-tls-client";
 
+/// The file of `spec.auth` in a pod.
+const USERS: &str = "/etc/zookeeper-auth/jaas.conf";
+
 /// Returns the exit code of `zk-cli`.
 pub(super) async fn run(
     cluster: &Cluster,
@@ -36,6 +39,7 @@ pub(super) async fn run(
         .args([format!("--stdin={reads}"), format!("--tty={has_tty}")])
         .args(["--", "zk-cli", "-server", "localhost:2181"])
         .args(tls_flags(&ensemble))
+        .args(login_flags(&ensemble))
         .args(scope.output.map(|_| "--output=json"))
         .args(words)
         .stdout(if escapes { Stdio::piped() } else { Stdio::inherit() })
@@ -80,4 +84,13 @@ fn tls_flags(ensemble: &ZkEnsemble) -> Vec<String> {
         ]);
     }
     properties.iter().map(|property| format!("-Dzookeeper.{property}")).collect()
+}
+
+/// If a login is required, `zk-cli` takes a password from the members' own file. The password stays in the pod.
+fn login_flags(ensemble: &ZkEnsemble) -> Vec<String> {
+    if !ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required) {
+        return Vec::new();
+    }
+    let user = ensemble.spec.config.get("superUser").map(|name| format!("-Dzookeeper.sasl.user={name}"));
+    user.into_iter().chain([format!("-Dzookeeper.sasl.users={USERS}")]).collect()
 }

@@ -32,6 +32,8 @@ pub struct Applied {
     pub state: Option<ChrootState>,
     /// The server is too old for `spec.limits`. The rest is in force.
     pub limits_refused: bool,
+    /// See [`login_refusal`].
+    pub login_refusal: Option<String>,
 }
 
 fn within(inner: &str, outer: &str) -> bool {
@@ -129,6 +131,29 @@ fn unlabelled_secret(node: &ZkNode) -> String {
     recorded
         .or_else(|| node.spec.secret_name.clone().filter(|_| unchanged && node.owns_path()))
         .unwrap_or_default()
+}
+
+/// Why the ensemble would refuse the application, which has the Secret and the logins of `spec.acl`.
+#[must_use]
+pub fn login_refusal(node: &ZkNode, ensemble: &ZkEnsemble) -> Option<String> {
+    let config = &ensemble.spec.config;
+    let (schemes, remedy): (Vec<&str>, _) = match ensemble.spec.auth.as_ref().filter(|auth| auth.required) {
+        // With a certificate, each client can show the password too.
+        Some(auth) if !auth.also_accept.is_empty() => return None,
+        Some(_) => (vec!["sasl"], "add ZkNode to its spec.auth.alsoAccept"),
+        None if config.get("enforce.auth.enabled")? == "true" => (
+            config.get("enforce.auth.schemes")?.split(',').map(str::trim).collect(),
+            "add chroot to its enforce.auth.schemes",
+        ),
+        None => return None,
+    };
+    let admits = |scheme: &&str| {
+        ["chroot", "digest", "ip", "x509"].contains(scheme)
+            || node.spec.acl.iter().any(|entry| entry.scheme == *scheme)
+    };
+    (!schemes.iter().any(admits)).then(|| {
+        format!("ensemble {} requires a login with SASL, so it refuses the password of the Secret: {remedy}, or list a SASL user in spec.acl", node.spec.ensemble)
+    })
 }
 
 /// The `digest` identity of `USER:PASSWORD`. `spec.config` allows no other algorithm.
@@ -260,7 +285,9 @@ pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
         let why = "are too old for limits: update their image, or remove the field";
         ("LimitsRefused", format!("spec.limits: the servers of ensemble {} {why}", node.spec.ensemble))
     });
-    let ready = match (result, vanished.or(refused).or(unlimited)) {
+    let locked_out =
+        result.as_ref().ok().and_then(|applied| Some(("LoginRefused", applied.login_refusal.clone()?)));
+    let ready = match (result, vanished.or(locked_out).or(refused).or(unlimited)) {
         (Err(why), _) => condition("Ready", false, "NotApplied", why.clone()),
         (Ok(_), Some((reason, message))) => condition("Ready", false, reason, message),
         (Ok(_), None) => {
@@ -318,6 +345,7 @@ mod tests {
             fingerprint: String::new(),
             state: Some(state),
             limits_refused: false,
+            login_refusal: None,
         };
         ZkNode { status: Some(status(node, &Ok(applied), Timestamp::UNIX_EPOCH)), ..node.clone() }
     }
@@ -350,11 +378,29 @@ mod tests {
             fingerprint: String::new(),
             state: None,
             limits_refused: true,
+            login_refusal: None,
         };
         let status = status(&ZkNode { status: None, ..node() }, &Ok(applied), Timestamp::UNIX_EPOCH);
         let ready = &status.conditions[0];
         assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "LimitsRefused"));
         assert!(ready.message.starts_with("spec.limits: ") && status.connection_string.is_some());
+    }
+
+    /// Fault: the resource was ready, and each login with its Secret failed.
+    #[test]
+    fn an_ensemble_that_requires_sasl_refuses_the_secret() {
+        let refuses = |node: &ZkNode, auth| {
+            let ensemble =
+                serde_json::from_value(json!({ "metadata": { "name": "zoo" }, "spec": { "auth": auth } }));
+            login_refusal(node, &ensemble.expect("a resource")).is_some()
+        };
+        let (required, mut with_user) = (json!({ "secretName": "a", "required": true }), node());
+        with_user.spec.acl =
+            serde_json::from_value(json!([{ "scheme": "sasl", "id": "app", "permissions": "r" }]))
+                .expect("an ACL");
+        assert!(refuses(&node(), required.clone()) && !refuses(&with_user, required));
+        assert!(!refuses(&node(), json!({ "secretName": "a", "required": true, "alsoAccept": ["ZkNode"] })));
+        assert!(!refuses(&node(), json!({ "secretName": "a" })));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -11,7 +11,7 @@ from drills import Drills
 from zkharness import wire
 from zkharness.chdb import KEEPER_MAP, Chdb, QueryError
 from zkharness.places import REPO, VERSIONS
-from zkharness.servers import JAVA, OURS, Member
+from zkharness.servers import JAVA, OURS, Ensemble, Member
 
 CREATE = KEEPER_MAP[0]
 WIDE, COMPRESSED = "<use_xid_64>true</use_xid_64>", "<use_compression>true</use_compression>"
@@ -26,8 +26,6 @@ class TestChdb(Drills):
     mishaps = ("failed statements",)
 
     def start(self, scene: Scene) -> None:
-        # The members announce nothing before they have seen each voter.
-        scene.ensemble[3].start().stop()
         self.database = scene.enter_context(Chdb(scene.directory / "chdb", scene.hosts, WIDE if scene.impl == OURS else ""))
         scene.clients["chdb"], self.acknowledged = self.database.process, set()
         self.database.sql(CREATE)
@@ -93,3 +91,24 @@ def test_the_configuration_of_the_manual_works_in_a_chroot(server: Member, tmp_p
     with Chdb(tmp_path / "chdb", server.address, section) as database:
         assert database.keeper_map()[0][2] == database.keeper_map()[0][2] == "499"
         assert ANNOUNCED in database.log.read_text()
+
+
+def test_transactions_and_replicas_work_after_a_restart_of_the_leader_beside_a_voter_that_is_down(make_ensemble: Callable[..., Ensemble], tmp_path: Path) -> None:
+    """Fault: the flags vanished, and ClickHouse refused transactions from then on."""
+    ensemble = make_ensemble([OURS] * 3).start()
+    leader = ensemble.leader()
+    down, follower = (member for member in ensemble.members if member is not leader)
+    down.kill()
+    leader.kill()
+    leader.start()
+    follower.wait_ready()
+    # All processes have the same server id, and would end each other's sessions.
+    with Chdb(tmp_path / "a", leader.address, "<sessions_path>/a</sessions_path>") as one, Chdb(tmp_path / "b", follower.address, "<sessions_path>/b</sessions_path>") as other:
+        for name, database in (("one", one), ("other", other)):
+            database.sql(f"CREATE TABLE t (k UInt64) ENGINE = ReplicatedMergeTree('/tables/t', '{name}') ORDER BY k")
+        one.sql("BEGIN TRANSACTION")
+        one.sql("COMMIT")
+        other.sql("DETACH TABLE t SYNC")
+        one.sql("SYSTEM DROP REPLICA 'other' FROM TABLE t")
+        one.sql("DROP TABLE t SYNC")
+    assert wire.Connection(leader.port).call("getChildren", wire.path_watch("/tables")).decode("getChildren") == []

@@ -527,6 +527,23 @@ tests:
               description: For 10 minutes, it has had more than 100. Requests may arrive faster than the server can answer them.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#outstandingrequests
 
+  - name: SequenceRunsOut
+    interval: 1m
+    input_series:
+      - series: 'sequence_counter_max{namespace="prod", pod="zoo-0"}'
+        values: '0x4 1073741824x5'
+    alert_rule_test:
+      - alertname: SequenceRunsOut
+        eval_time: 4m
+      - alertname: SequenceRunsOut
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
+            exp_annotations:
+              summary: A directory at ZooKeeper server prod/zoo-0 is running out of sequential names.
+              description: It has used 50% of them. At the end, creates fail, and a lock can have several holders.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#sequencerunsout
+
   - name: CertificateExpires
     interval: 1m
     input_series:

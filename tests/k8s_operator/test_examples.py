@@ -1,6 +1,5 @@
 """The examples, as people apply them."""
 
-import re
 from collections import Counter
 from pathlib import Path
 from urllib.request import urlopen
@@ -13,13 +12,11 @@ from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.security import make_acl
 from zkharness.certificates import Authority
 from zkharness.clients import client
-from zkharness.kubernetes import host_address, kubectl, secret
+from zkharness.kubernetes import host_address
+from zkharness.production import EXAMPLES, production_secrets, zones_and_fast_disks
 from zkharness.resources import ZkEnsemble
-from zkharness.s3 import KEYS, S3
-from zkharness.servers import REPO
+from zkharness.s3 import S3
 
-EXAMPLES = REPO / "examples"
-ZONE = "topology.kubernetes.io/zone"
 REFUSED = (AuthFailedError, ConnectionLoss, KazooTimeoutError, SessionClosedRequireSaslError)
 
 
@@ -27,6 +24,7 @@ REFUSED = (AuthFailedError, ConnectionLoss, KazooTimeoutError, SessionClosedRequ
 STARTED_BY = {
     "applications/clickhouse.yaml": "test_applications.py::test_an_application_gets_a_chroot_that_outlives_the_resource",
     "applications/with-proxy.yaml": "test_sidecar.py::test_the_application_of_the_example_keeps_its_connection_in_a_rollout",
+    "applications/with-proxy-tls.yaml": "test_production.py::test_planned_steps_close_no_connection_and_nothing_loses_a_write",
     "backup.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
     "migration.yaml": "test_migration.py::test_the_example_follows_the_old_ensemble",
     "production.yaml": "test_examples.py::test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls",
@@ -54,30 +52,6 @@ def test_an_example_starts_as_it_is(operator, namespace, name):
         assert zk.get(zk.create("/written", b"here"))[0] == b"here"
 
 
-@pytest.fixture
-def zones_and_fast_disks(namespace):
-    """Each node is a zone, and the storage class `fast` exists. Skips the test on a cluster that is not the project's own."""
-    host_address()
-    fast = {"provisioner": "zkensemble.dev/node", "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": True}
-    namespace.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}, **fast})
-    for node in namespace.list("nodes"):
-        kubectl("label", "--overwrite", "node", node, f"{ZONE}={node}")
-    yield
-    kubectl("label", "nodes", "--all", f"{ZONE}-")
-    kubectl("delete", "storageclass", "fast")
-
-
-def production_secrets(namespace, authority):
-    """The Secrets that the head of the example names. The users are those of docs/security.md."""
-    names = (f"DNS:*.production-headless.{namespace.name}.svc.cluster.local", f"DNS:production.{namespace.name}.svc")
-    users = re.search(r"^Server \{.*?^\};\n", (REPO / "docs/security.md").read_text(), re.M | re.S)[0]
-    return (
-        secret("production-tls", authority.secret(authority.issue("production", hosts=names))),
-        secret("production-users", {"jaas.conf": users}),
-        secret("s3", {"ACCESS_KEY_ID": KEYS["accessKeyId"], "SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "REGION": "us-east-1"}),
-    )
-
-
 def login(user, password):
     return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": user, "password": password}}
 
@@ -96,11 +70,11 @@ def is_served(address, **options):
 
 @pytest.mark.timeout(600)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # kazoo's thread ends with the refusal
-def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(operator, namespace, zones_and_fast_disks, tmp_path):
+def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(operator, namespace, tmp_path):
     authority, example = Authority(tmp_path), yaml.safe_load((EXAMPLES / "production.yaml").read_text())
     # A node has two cores and runs two members, beside the pods of other tests.
     example["spec"]["resources"]["requests"]["cpu"] = "100m"
-    with S3(tmp_path, host_address()) as s3:
+    with zones_and_fast_disks(namespace), S3(tmp_path, host_address()) as s3:
         example["spec"]["backup"]["endpointURL"] = s3.url
         namespace.apply(*production_secrets(namespace, authority), example)
         zoo = ZkEnsemble(namespace, "production").wait_rolled_out().wait("BackupHealthy")
@@ -118,6 +92,7 @@ def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(oper
             zk.sync("/")
             assert zk.get("/app")[0] == b"private"
         clients = {"login over TLS": tls | app, "plain": app, "anonymous": tls, "wrong password": tls | login("app", "wrong")}
+        clients["any digest"] = tls | {"auth_data": [("digest", "a:b")]}
         served = [(port, name) for port in (2181, 2281) for name, options in clients.items() if is_served(f"{host}:{port}", **options)]
         assert served == [(2181, "login over TLS"), (2281, "login over TLS")]
 

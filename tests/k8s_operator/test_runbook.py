@@ -25,6 +25,7 @@ from zkharness.servers import wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 NOT_RUN = {
+    """kubectl logs "$POD" -n "$NAMESPACE" | grep 'sequential names'""": "tests/incidents/test_trust.py finds that line",
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",

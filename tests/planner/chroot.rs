@@ -19,6 +19,7 @@ fn pass(node: &mut ZkNode, token: &str, version: &str, owner: &str) -> bool {
         fingerprint,
         state: None,
         limits_refused: false,
+        login_refusal: None,
     });
     node.status = Some(status(node, &result, Timestamp::UNIX_EPOCH));
     result.is_ok()

@@ -6,7 +6,7 @@ use std::path::Path;
 use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::json;
 use zk_crd::validate::validate;
-use zk_crd::{CONFIG_KEYS, ValueKind, ZkEnsemble, generate};
+use zk_crd::{ValueKind, ZkEnsemble, config_keys, generate};
 use zk_plan::{Layout, Level, MemberId, Membership, Stage, zoo_cfg};
 use zk_server::config::keys::{Treatment, treatment, with_effect};
 use zk_server::config::{Sources, load};
@@ -141,7 +141,7 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
 fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it() {
     let directory = tempfile::tempdir().expect("a directory");
     let rules = Rules::new();
-    for key in CONFIG_KEYS {
+    for key in config_keys() {
         for (value, valid) in cases(key.kind) {
             let config: Vec<(&str, &str)> =
                 [(key.name, value.as_str())].into_iter().chain(companion(key.name)).collect();
@@ -177,7 +177,7 @@ fn session_timeouts_that_contradict_each_other_are_refused() {
 /// Fault: keys were accepted that did nothing. One that would leave members without clients is not taken either.
 #[test]
 fn no_key_is_accepted_that_the_server_does_not_use() {
-    for key in CONFIG_KEYS {
+    for key in config_keys() {
         assert!(
             matches!(treatment(key.name), Some(Treatment::Used | Treatment::TlsDetail(_))),
             "{}",
@@ -199,8 +199,8 @@ fn each_setting_of_the_server_may_be_set_or_the_refusal_names_it_and_the_reason(
         offline
     };
     let unknown = refusal("snapCont");
-    for key in with_effect().filter(|key| CONFIG_KEYS.iter().all(|allowed| allowed.name != key)) {
-        assert_ne!(refusal(&key), unknown, "{key} needs a reason, or a place in CONFIG_KEYS");
+    for key in with_effect().filter(|key| config_keys().all(|allowed| allowed.name != key)) {
+        assert_ne!(refusal(&key), unknown, "{key} needs a reason, or a `spec` in the table");
     }
     assert!(refusal("server.4").contains("spec.replicas"));
 }
@@ -220,7 +220,8 @@ fn the_server_takes_all_settings_of_tls_and_of_logins_without_a_word() {
             "client": { "secretName": "a", "clientAuth": auth, "plaintext": plaintext }, "quorum": { "secretName": "b" }
         });
         ensemble.spec.tls = serde_json::from_value(tls).expect("a TlsSpec");
-        let users = json!({ "secretName": "users", "required": true });
+        let also_accept = if auth == "Want" { &["ZkNode", "Certificate"][..] } else { &[] };
+        let users = json!({ "secretName": "users", "required": true, "alsoAccept": also_accept });
         ensemble.spec.auth = serde_json::from_value(users).expect("an AuthSpec");
         for step in Level::ALL {
             let (errors, warnings) = server_says(&ensemble, step, directory.path());

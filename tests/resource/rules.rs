@@ -52,6 +52,24 @@ fn agree_on_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
 }
 
 #[test]
+fn further_logins_are_refused_where_another_setting_defeats_them() {
+    let case = |also: &str, required: bool, mut spec: Value, valid: bool| {
+        spec["auth"] = json!({ "secretName": "a", "required": required, "alsoAccept": [also] });
+        (with(spec), valid)
+    };
+    let tls = |asked: &str| json!({ "tls": { "client": { "secretName": "b", "clientAuth": asked } } });
+    agree(&[
+        case("ZkNode", true, json!({}), true),
+        case("ZkNode", false, json!({}), false),
+        case("ZkNode", true, json!({ "config": { "DigestAuthenticationProvider.enabled": "false" } }), false),
+        case("ZkNode", true, json!({ "config": { "enforce.auth.schemes": "digest" } }), false),
+        case("Certificate", true, tls("Want"), true),
+        case("Certificate", true, tls("None"), false),
+        case("Certificate", true, json!({}), false),
+    ]);
+}
+
+#[test]
 fn cel_and_offline_rules_agree_on_tls() {
     let tls = |tls| with(json!({ "tls": tls }));
     agree(&[

@@ -1,5 +1,5 @@
 # The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
-# FilesDamaged, WritesCut, HighFsyncTime, OutstandingRequests and CertificateExpires use the metrics of the servers. All others use those of the operator.
+# FilesDamaged, WritesCut, HighFsyncTime, OutstandingRequests, SequenceRunsOut and CertificateExpires use the metrics of the servers. All others use those of the operator.
 groups:
   - name: zkensemble
     rules:
@@ -282,6 +282,16 @@ groups:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has {{ $value }} unanswered requests.
           description: For 10 minutes, it has had more than 100. Requests may arrive faster than the server can answer them.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#outstandingrequests
+
+      - alert: SequenceRunsOut
+        # The series is 0 until a counter has used half of its range.
+        expr: sequence_counter_max / 2147483647 > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A directory at ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is running out of sequential names.
+          description: It has used {{ $value | humanizePercentage }} of them. At the end, creates fail, and a lock can have several holders.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#sequencerunsout
 
       # --- Certificates ---
       - alert: CertificateExpires

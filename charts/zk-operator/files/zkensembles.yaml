@@ -70,9 +70,23 @@ spec:
                 description: How clients authenticate.
                 nullable: true
                 properties:
+                  alsoAccept:
+                    description: Other logins that meet `required`. ClickHouse and the proxy need one of them.
+                    items:
+                      description: |-
+                        A login other than SASL. `ZkNode` is the password of a `ZkNode` of the ensemble, with the scheme `digest`. `Certificate` is a client
+                        certificate that `ca.crt` of `spec.tls.client` signed.
+                      enum:
+                      - ZkNode
+                      - Certificate
+                      type: string
+                    maxItems: 2
+                    type: array
                   required:
                     default: false
-                    description: Whether members refuse clients that do not log in.
+                    description: >-
+                      Whether members refuse clients that do not log in with SASL, or with one of
+                      `alsoAccept`.
                     type: boolean
                   secretName:
                     description: |-
@@ -5394,6 +5408,18 @@ spec:
         - fieldPath: .spec.bootstrap.volumes.name
           message: "must differ from the name of this ensemble, whose members would write to the old claims: rename the ensemble"
           rule: "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.volumes) || self.spec.bootstrap.volumes.name != self.metadata.name"
+        - fieldPath: .spec.auth.alsoAccept
+          message: "has no effect without required: true"
+          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || size(self.spec.auth.alsoAccept) == 0 || self.spec.auth.required"
+        - fieldPath: .spec.auth.alsoAccept
+          message: Certificate needs spec.tls.client with the clientAuth Want or Need
+          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || !('Certificate' in self.spec.auth.alsoAccept) || has(self.spec.tls) && has(self.spec.tls.client) && self.spec.tls.client.clientAuth != 'None'"
+        - fieldPath: .spec.auth.alsoAccept
+          message: "ZkNode needs the scheme digest: remove DigestAuthenticationProvider.enabled from spec.config"
+          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || !('ZkNode' in self.spec.auth.alsoAccept) || !has(self.spec.config) || !('DigestAuthenticationProvider.enabled' in self.spec.config) || self.spec.config['DigestAuthenticationProvider.enabled'] == 'true'"
+        - fieldPath: .spec.auth.alsoAccept
+          message: "replaces enforce.auth.enabled and enforce.auth.schemes: remove them from spec.config"
+          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || size(self.spec.auth.alsoAccept) == 0 || !has(self.spec.config) || !('enforce.auth.enabled' in self.spec.config || 'enforce.auth.schemes' in self.spec.config)"
     served: true
     storage: true
     subresources:

@@ -99,8 +99,9 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {
-    match text.parse::<u32>() {
-        Ok(ms) if ms > 0 && i32::try_from(ms).is_ok() => Ok(Duration::from_millis(ms.into())),
+    match zk_settings::duration(text, Duration::from_millis(1)).map(|found| i32::try_from(found.as_millis()))
+    {
+        Some(Ok(ms)) if ms > 0 => Ok(Duration::from_millis(ms.unsigned_abs().into())),
         _ => Err(format!("-timeout: {text:?} is no number of milliseconds: 1 to {}", i32::MAX)),
     }
 }

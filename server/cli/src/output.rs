@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Map, Value, json};
 use zk_jute::records::Stat;
-use zk_plain::Lines;
+use zk_plain::{Json, Lines};
 use zk_server::clock::java_date;
 
 use crate::failure::Failure;
@@ -152,13 +152,8 @@ fn print(text: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{}", Lines(text))
 }
 
-/// JSON allows the control characters above ASCII in a string, and terminals obey them. So this escapes them too.
 fn print_json(value: &Value) -> io::Result<()> {
-    let mut line = String::new();
-    for c in value.to_string().chars() {
-        if c.is_control() { line.push_str(&format!("\\u{:04x}", u32::from(c))) } else { line.push(c) }
-    }
-    writeln!(io::stdout(), "{line}")
+    writeln!(io::stdout(), "{}", Json(&value.to_string()))
 }
 
 /// Prints a line on standard error. If that is closed, there is no other place to report to.

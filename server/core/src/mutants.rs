@@ -217,6 +217,10 @@ pub const ALL: &[(&str, &str)] = &[
     ("damaged_member_forgets_its_commits", "a damaged member sets the last copy of a commit aside"),
     ("empty_member_denies_a_commit", "an emptied member counts as proof that a write was never committed"),
     ("fold_drops_transactions", "a learner frees the commits behind a snapshot and does not apply them"),
+    (
+        "unheard_voter_lacks_extensions",
+        "a restart beside a voter that is down takes the flags of Keeper away",
+    ),
     ("own_backlog_counts_as_silence", "a learner that applies a backlog takes its leader for silent"),
     ("configuration_releases_backlog", "a reconfiguration writes all appends that wait for space"),
     ("end_of_role_releases_backlog", "the end of a role writes all appends that wait for space"),

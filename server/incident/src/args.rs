@@ -1,6 +1,9 @@
 //! The command lines.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand, ValueEnum};
+use zk_settings::Letters;
 
 use crate::moment::Moment;
 
@@ -160,6 +163,20 @@ fn count(most: u64) -> clap::builder::RangedU64ValueParser<usize> {
     clap::builder::RangedU64ValueParser::new().range(1..=most)
 }
 
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let whole = zk_settings::duration(text, Duration::from_secs(1)).filter(|found| found.subsec_nanos() == 0);
+    whole
+        .map(|found| found.as_secs())
+        .filter(|seconds| (1..=20).contains(seconds))
+        .ok_or("expected 1 to 20 whole seconds")
+}
+
+fn gibibytes(text: &str) -> Result<u64, &'static str> {
+    zk_settings::size(text, Letters::Binary, 1 << 30)
+        .filter(|bytes| *bytes > 0)
+        .ok_or("expected a number of GiB, or a size such as 500M")
+}
+
 /// A shell completes a path with a slash at its end.
 fn path(text: &str) -> Result<String, String> {
     if !text.starts_with('/') {
@@ -213,8 +230,8 @@ pub struct TopArgs {
     /// What a row stands for.
     #[arg(long, value_enum, default_value_t = By::Client)]
     pub(crate) by: By,
-    /// Seconds of each measurement.
-    #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=20))]
+    /// Seconds of each measurement, or a duration such as 5s.
+    #[arg(long, default_value_t = 2, value_name = "N", value_parser = seconds)]
     pub(crate) interval: u64,
     /// Rows to show.
     #[arg(long, default_value_t = 20, value_name = "N", value_parser = count(100_000))]
@@ -244,9 +261,9 @@ pub struct HistoryArgs {
     /// Changes to show: the newest ones.
     #[arg(long, default_value_t = 100, value_name = "N", value_parser = count(10_000))]
     pub(crate) limit: usize,
-    /// GiB of the newest logs to read.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) gib: u32,
+    /// GiB of the newest logs to read, or a size such as 500M.
+    #[arg(long = "gib", default_value = "1", value_name = "N", value_parser = gibibytes)]
+    pub(crate) bytes: u64,
     /// Read the backups too, even if the logs of the members have changes.
     #[arg(long)]
     pub(crate) backups: bool,

@@ -39,12 +39,12 @@ fn joined(mut older: Changes, newer: Changes, limit: usize) -> Changes {
 
 /// The changes, and whether the backups were read.
 async fn changes(survey: &Survey<'_>, args: &HistoryArgs) -> anyhow::Result<(Changes, bool)> {
-    let HistoryArgs { path, recursive, limit, gib, backups } = args;
+    let HistoryArgs { path, recursive, limit, bytes, backups } = args;
     let job = Job::Changes(ChangesAsked {
         path: path.clone(),
         recursive: *recursive,
         limit: *limit,
-        bytes: u64::from(*gib) << 30,
+        bytes: *bytes,
     });
     let Some(source) = survey.backups() else {
         if *backups {

@@ -2,12 +2,11 @@
 
 use std::str::FromStr;
 
-use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp, Zoned, civil};
+use jiff::{Span, Zoned};
 use zk_member_api::Zxid;
 use zk_member_api::insight::At;
 
-const FORMS: &str = "expected a zxid such as 0x500001a2f, an age such as 10m, or a time such as 14:00 or \"2027-01-31 14:00:30\"";
+const OTHER_FORMS: &str = "It takes a zxid such as 0x500001a2f, or an age such as 10m, too";
 
 /// A point of the past, as a user names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,42 +26,20 @@ impl Moment {
     }
 
     fn read(text: &str, now: &Zoned) -> Result<Self, String> {
-        let time = |time: Timestamp| Self::At(At::Time(time.as_millisecond()));
-        let local = |day_and_time: civil::DateTime| {
-            let found = now.time_zone().to_ambiguous_timestamp(day_and_time).unambiguous();
-            found.map_err(|_| {
-                "summer time begins or ends then: add the offset, as in 2027-10-31T02:30:00+02:00".to_owned()
-            })
-        };
         if text.starts_with("0x") || text.starts_with("0X") {
             return text[2..]
                 .parse()
                 .ok()
                 .filter(|zxid: &Zxid| zxid.0 >= 0)
                 .map(|zxid| Self::At(At::Zxid(zxid)))
-                .ok_or(FORMS.to_owned());
+                .ok_or("expected a zxid such as 0x500001a2f".to_owned());
         }
-        // Digits alone could be a time, a zxid or seconds.
-        if text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(FORMS.to_owned());
-        }
-        if let Ok(found) = text.parse().or_else(|_| text.replace(" UTC", "Z").parse()) {
-            return Ok(time(found));
-        }
-        if let Some(clock) = text.strip_suffix(" UTC").filter(|clock| !clock.ends_with(" UTC")) {
-            return Self::read(clock, &now.with_time_zone(TimeZone::UTC));
-        }
-        if let Ok(day_and_time) = text.parse() {
-            return local(day_and_time).map(time);
-        }
-        if text.contains(':') {
-            let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_owned() };
-            let is_plain = padded.bytes().all(|byte| byte.is_ascii_digit() || b":.,".contains(&byte));
-            let clock: civil::Time = padded.parse().ok().filter(|_| is_plain).ok_or(FORMS)?;
-            let day = if clock <= now.time() { Ok(now.date()) } else { now.date().yesterday() };
-            return local(day.map_err(|error| error.to_string())?.to_datetime(clock)).map(time);
-        }
-        let earlier = text.parse::<Span>().and_then(|age| now.checked_sub(age.abs())).map_err(|_| FORMS)?;
+        let age = text.replace(" and ", " ").parse::<Span>().ok().filter(|_| !text.contains(':'));
+        let Some(age) = age else {
+            let time = zk_settings::time(text, now).map_err(|why| format!("{why}. {OTHER_FORMS}"))?;
+            return Ok(Self::At(At::Time(time.as_millisecond())));
+        };
+        let earlier = now.checked_sub(age.abs()).map_err(|error| error.to_string())?;
         Ok(Self::Ago(now.timestamp().as_millisecond() - earlier.timestamp().as_millisecond()))
     }
 }
@@ -77,6 +54,9 @@ impl FromStr for Moment {
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+    use jiff::tz::TimeZone;
+
     use super::*;
 
     #[test]
@@ -88,13 +68,6 @@ mod tests {
         };
         for (text, expected) in [
             ("14:00", time("2027-01-31T13:00:00Z")),
-            ("9:05:01.5", time("2027-01-31T08:05:01.5Z")),
-            ("13:10 UTC", time("2027-01-31T13:10:00Z")),
-            ("23:50", time("2027-01-30T22:50:00Z")),
-            ("2027-01-02 14:00:30.123", time("2027-01-02T13:00:30.123Z")),
-            ("2027-01-02 14:00:30,123", time("2027-01-02T13:00:30.123Z")),
-            ("2027-01-02 14:00 UTC", time("2027-01-02T14:00:00Z")),
-            ("2027-01-02T14:00:30-05:00", time("2027-01-02T19:00:30Z")),
             ("10m", Ok(Moment::Ago(600_000))),
             ("-1h30m", Ok(Moment::Ago(5_400_000))),
             ("2 days ago", Ok(Moment::Ago(172_800_000))),
@@ -102,18 +75,9 @@ mod tests {
         ] {
             assert_eq!(Moment::read(text, &now), expected, "{text}");
         }
-        for wrong in [
-            "",
-            "1400",
-            "20270102",
-            "25:00",
-            "14:00+05:00",
-            "2:00pm",
-            "0x",
-            "yesterday",
-            "2026-10-25 02:30",
-            "99999y",
-        ] {
+        for wrong in
+            ["", "1400", "20270102", "25:00", "2:00pm", "0x", "yesterday", "2026-10-25 02:30", "99999y"]
+        {
             assert!(Moment::read(wrong, &now).is_err(), "{wrong}");
         }
     }

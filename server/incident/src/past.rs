@@ -20,7 +20,7 @@ async fn recall<'a>(
     let (path, at) = (&args.path, args.at.at(now_ms));
     let when = match at {
         At::Zxid(zxid) => zxid.to_string(),
-        At::Time(ms) => show::time(ms),
+        At::Time(ms) => format!("{} {}", show::time(ms), show::zone(ms)),
     };
     let job = Job::Past(PastAsked { path: path.clone(), at, deep });
     let found = survey.job::<Past>(survey.workers().into_iter().chain(survey.backups()), &job).await;
@@ -121,7 +121,15 @@ pub(crate) async fn undelete(survey: &Survey<'_>, args: &PastArgs, apply: bool) 
     ensure!(!format!("{}/", args.path).starts_with("/zookeeper/"), "{} belongs to the server", args.path);
     survey.leader().context("undelete needs the leader, and no member that answers leads")?;
     let (done, _) = recall(survey, args, true).await?;
-    let (total, ephemerals) = put_back(survey, &done, &args.path, apply).await?;
+    let outcome = put_back(survey, &done, &args.path, apply).await;
+    if outcome.is_err() {
+        // No node follows this path. The empty last page ends the job, so that the next command need not wait.
+        let _ = done
+            .source
+            .ask::<Page>(&Question::Page { ticket: done.ticket, after: Some(String::new()) })
+            .await;
+    }
+    let (total, ephemerals) = outcome?;
     let mut report = Report::new(
         json!({ "source": done.name, "zxid": done.value.zxid, "applied": apply, "ephemerals": ephemerals, "nodes": total }),
     );

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use zk_member_api::insight::Client;
-use zk_plain::{Lines, Plain, table};
+use zk_plain::{Json, Lines, Plain, table};
 
 /// Moves the cursor to the start of its line, and clears that.
 const CLEAR_LINE: &str = "\r\x1b[K";
@@ -48,6 +48,14 @@ pub(crate) fn span(ms: u64) -> String {
 pub(crate) fn time(ms: i64) -> String {
     let zoned = Timestamp::from_millisecond(ms).map(|time| time.to_zoned(TimeZone::system()));
     zoned.map_or_else(|_| format!("{ms} ms since 1970"), |time| time.strftime("%F %T%.3f").to_string())
+}
+
+/// The name of the zone of [`time`].
+pub(crate) fn zone(ms: i64) -> String {
+    TimeZone::system()
+        .to_offset_info(Timestamp::from_millisecond(ms).unwrap_or_default())
+        .abbreviation()
+        .to_owned()
 }
 
 /// The heading of a column of times.
@@ -123,11 +131,7 @@ impl Report {
     pub(crate) fn print(mut self, warnings: &[String], as_json: bool) {
         if as_json {
             self.json["warnings"] = json!(warnings);
-            // JSON allows the control characters above ASCII, and terminals obey them.
-            let escaped = |c: char| {
-                if c.is_control() && c != '\n' { format!("\\u{:04x}", u32::from(c)) } else { c.into() }
-            };
-            self.text = format!("{:#}\n", self.json).chars().map(escaped).collect::<String>().into_bytes();
+            self.text = Json(&format!("{:#}\n", self.json)).to_string().into_bytes();
         }
         let _ = stdout().write_all(&self.text).and_then(|()| stdout().flush());
         warnings.iter().filter(|_| !as_json).for_each(|warning| note(&format!("warning: {warning}")));

@@ -36,8 +36,14 @@ struct Search {
     /// The last one up to the time, and the last one of all.
     found: Option<Zxid>,
     last: Option<Zxid>,
+    /// The first one of all, and its time.
+    first: Option<(Zxid, i64)>,
     /// A later transaction has been read.
     passed: bool,
+}
+
+fn utc(ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |time| time.to_string())
 }
 
 impl Search {
@@ -45,6 +51,7 @@ impl Search {
     fn take(&mut self, txn: &LoggedTxn, follows: impl Fn(Zxid) -> bool) -> Reply<()> {
         let (zxid, time_ms) = (txn.zxid(), txn.header.time);
         let before = self.last.replace(zxid);
+        self.first.get_or_insert((zxid, time_ms));
         match (self.found, before) {
             _ if !self.passed && time_ms <= self.time_ms => self.found = Some(zxid),
             (_, Some(before)) if !self.passed && !follows(before) && !Mutant::GapIsIgnored.is_on() => {
@@ -259,7 +266,8 @@ impl<'a, D: Disk> Files<'a, D> {
 
     fn zxid_at(&self, time_ms: i64, progress: &mut Progress<'_>) -> Reply<Zxid> {
         let first = self.first_log_for(time_ms);
-        let (mut search, mut outcome) = (Search { time_ms, found: None, last: None, passed: false }, Ok(()));
+        let (mut search, mut outcome) =
+            (Search { time_ms, found: None, last: None, first: None, passed: false }, Ok(()));
         for log in first..self.files.logs() {
             let read = self.files.read_log(log, &mut |txn| {
                 if txn.zxid() <= self.until && Some(txn.zxid()) > search.last {
@@ -280,7 +288,13 @@ impl<'a, D: Disk> Files<'a, D> {
             Some(found) if search.passed => Ok(found),
             Some(_) if is_whole => Ok(self.until),
             Some(_) => Err(not_here("its logs end before this time")),
-            None => Err(not_here("its logs begin after this time")),
+            None => Err(not_here(search.first.map_or_else(
+                || "it has no logs".to_owned(),
+                |(zxid, begin_ms)| {
+                    let (asked, begin) = (utc(time_ms), utc(begin_ms));
+                    format!("its logs begin after {asked}, with {zxid} at {begin}")
+                },
+            ))),
         }
     }
 }

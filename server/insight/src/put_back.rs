@@ -103,6 +103,17 @@ fn bytes(node: &PastNode) -> usize {
     parts * (PART + node.path.len()) + node.data.as_ref().map_or(0, |data| data.0.len()) + acl
 }
 
+/// True if the server would delete `node` while it lacks `next`.
+fn needs_child(node: &PastNode, next: &PastNode) -> bool {
+    node.lifetime != Lifetime::Persistent && parent(&next.path) == Some(&node.path)
+}
+
+/// Bytes of the first node, and of those that must be in its multi.
+fn bytes_with_first_children(nodes: &[PastNode]) -> usize {
+    let children = nodes.windows(2).take_while(|pair| needs_child(&pair[0], &pair[1])).count();
+    nodes[..=children].iter().map(bytes).sum()
+}
+
 fn check(tree: &DataTree, asked: &PutBackAsked) -> Result<(), String> {
     let root = asked.root.as_str();
     for path in asked.nodes.iter().map(|node| node.path.as_str()).chain([root]) {
@@ -124,13 +135,16 @@ fn check(tree: &DataTree, asked: &PutBackAsked) -> Result<(), String> {
 pub fn plan(tree: &DataTree, asked: &PutBackAsked, batch_bytes: usize) -> Result<Plan, String> {
     check(tree, asked)?;
     let (mut plan, mut batch) = (Plan::default(), Batch::default());
-    for node in &asked.nodes {
+    for (at, node) in asked.nodes.iter().enumerate() {
         let (path, now) = (node.path.as_str(), tree.node(&node.path));
         let nearest = successors(Some(path), |path| parent(path)).find_map(|path| tree.node(path));
         let is_blocked =
             nearest.is_some_and(|node| matches!(node.ephemeral_type(), EphemeralType::Session(_)));
-        if batch.bytes + bytes(node) > batch_bytes
-            || batch.creates.len() + batch.counters.len() >= BATCH_NODES
+        let follows_container = at > 0 && needs_child(&asked.nodes[at - 1], node);
+        let together =
+            if follows_container { bytes(node) } else { bytes_with_first_children(&asked.nodes[at..]) };
+        if batch.bytes + together > batch_bytes
+            || batch.creates.len() + batch.counters.len() >= BATCH_NODES && !follows_container
         {
             batch.end(&mut plan);
         }
@@ -164,4 +178,40 @@ pub fn plan(tree: &DataTree, asked: &PutBackAsked, batch_bytes: usize) -> Result
     }
     batch.end(&mut plan);
     Ok(plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_core::pipeline::auth::id;
+
+    use super::*;
+
+    /// Fault: a multi ended with a container, and the server deleted it before the next multi.
+    #[test]
+    fn a_container_comes_in_the_multi_of_its_first_child() {
+        let world = id("world", "anyone");
+        let acl = vec![zk_member_api::insight::AclItem {
+            scheme: world.scheme.to_string(),
+            id: world.id.to_string(),
+            perms: 31,
+        }];
+        let node =
+            |path: String, lifetime| PastNode { path, data: None, acl: acl.clone(), lifetime, counter: 5 };
+        let chain = |number| {
+            [("", Lifetime::Container), ("/b", Lifetime::Ttl(9)), ("/b/c", Lifetime::Persistent)]
+                .map(|(rest, lifetime)| node(format!("/a/{number}{rest}"), lifetime))
+        };
+        let nodes = [node("/a".to_owned(), Lifetime::Persistent)]
+            .into_iter()
+            .chain((0..700).flat_map(chain))
+            .collect();
+        let asked = PutBackAsked { root: "/a".to_owned(), parent_counter: 0, nodes, apply: true };
+        for batch_bytes in [1000, 1300, 1 << 20] {
+            let multis = plan(&DataTree::new(), &asked, batch_bytes).expect("a plan").multis;
+            assert!(
+                multis.len() > 1 && multis[1..].iter().all(|(_, counts)| counts.created % 3 == 0),
+                "{batch_bytes}"
+            );
+        }
+    }
 }

@@ -273,8 +273,10 @@ impl Recalled {
                 lifetime,
                 counter: node.cversion().max(self.counters.get(path).copied().unwrap_or(i32::MIN)),
             });
-            page.more_after =
-                (bytes >= PAGE_BYTES || page.nodes.len() >= PAGE_NODES).then(|| path.to_owned());
+            // The server deletes a container that comes back without a child. So a page goes on until it has one.
+            let times = if lifetime != Lifetime::Persistent && node.num_children() > 0 { 2 } else { 1 };
+            page.more_after = (bytes >= times * PAGE_BYTES || page.nodes.len() >= times * PAGE_NODES)
+                .then(|| path.to_owned());
             page.more_after.is_none()
         };
         match after {

@@ -138,7 +138,7 @@ fn packet_len(received: &[u8], limit: usize) -> Result<usize, DecodeError> {
     Ok(walk.position())
 }
 
-/// Data of FOLLOWERINFO and OBSERVERINFO. `protocol_version` is 0x10000 since 3.5.
+/// Data of FOLLOWERINFO and OBSERVERINFO. A learner of 3.4 sends no `config_version`, which then counts as 0.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LearnerInfo {
     pub server_id: ServerId,
@@ -148,7 +148,12 @@ pub struct LearnerInfo {
 
 impl LearnerInfo {
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self { server_id: ServerId(r.i64()?), protocol_version: r.i32()?, config_version: r.i64()? })
+        let (server_id, protocol_version) = (ServerId(r.i64()?), r.i32()?);
+        Ok(Self {
+            server_id,
+            protocol_version,
+            config_version: if r.remaining() == 0 { 0 } else { r.i64()? },
+        })
     }
 
     pub fn encode(&self, w: &mut Writer<'_>) {

@@ -108,6 +108,9 @@ pub struct MemberFacts<Id = i64> {
     pub reload: Option<ReloadFacts>,
     /// The availability zone that it gives to clients, or empty. None for a server that gives none.
     pub zone: Option<String>,
+    /// Why it serves without the flags of ClickHouse Keeper.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keeper_flags_off: Option<String>,
     /// The zxid of the last clean stop, if nothing was written since.
     pub clean_marker: Option<String>,
     /// Milliseconds since the process started.

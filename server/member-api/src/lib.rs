@@ -26,7 +26,7 @@ pub use chroot::{
 pub use facts::{Digest, MemberFacts, MemoryFacts, Promised, ResyncFacts, SelfCheck};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};
-pub use reload::{RELOADED_KEYS, ReloadFacts};
+pub use reload::ReloadFacts;
 pub use source::{Source, SourceServer, SourceSummary};
 pub use states::{DiskState, ResyncPhase, Role};
 pub use zxid::Zxid;

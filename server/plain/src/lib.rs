@@ -6,4 +6,4 @@ pub mod table;
 mod text;
 
 pub use log::LogFields;
-pub use text::{Lines, OneLine, Plain};
+pub use text::{Json, Lines, OneLine, Plain};

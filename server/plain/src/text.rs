@@ -11,12 +11,28 @@ pub struct Plain<'a>(pub &'a str);
 impl Display for Plain<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         self.0.chars().try_for_each(|c| {
-            // Unicode also has separators of lines, and marks that reverse the rest of a line.
-            if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            if needs_escape(c) {
                 c.escape_default().try_for_each(|c| f.write_char(c))
             } else {
                 f.write_char(c)
             }
+        })
+    }
+}
+
+/// Unicode also has separators of lines, and marks that reverse the rest of a line.
+fn needs_escape(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Shows JSON with the characters of [`Plain`] escaped. JSON allows those above ASCII, and terminals obey them.
+#[derive(Clone, Copy, Debug)]
+pub struct Json<'a>(pub &'a str);
+
+impl Display for Json<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        self.0.chars().try_for_each(|c| {
+            if c > '~' && needs_escape(c) { write!(f, "\\u{:04x}", u32::from(c)) } else { f.write_char(c) }
         })
     }
 }
@@ -81,6 +97,7 @@ mod tests {
             "/it's \\ \u{e9}\\n\\tuser=root\\u{1b}[2J\\u{9b}"
         );
         assert_eq!(Plain("/a\u{202e}b").to_string(), "/a\\u{202e}b");
+        assert_eq!(Json("[\n\"\u{e9}\u{202e}\u{9b}\"]").to_string(), "[\n\"\u{e9}\\u202e\\u009b\"]");
     }
 
     /// Fault: data that another client wrote could clear the screen.

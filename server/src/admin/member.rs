@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use zk_core::client::why_no_keeper_features;
 use zk_core::facts::{Facts, Resync, ResyncPhase, Role};
 use zk_core::input::{Promised, Room};
 use zk_member_api::{self as api, Digest, DiskState, MemberFacts, ResyncFacts, SelfCheck, Zxid};
@@ -42,15 +43,15 @@ fn resync_facts(resync: &Resync, wall_ms: i64) -> ResyncFacts {
 
 /// The answer, from data that [`Admin::picture_with_disk`] has just read.
 pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
-    let ids = |ids: Vec<zk_jute::ServerId>| ids.into_iter().map(|id| id.0).collect::<Vec<_>>();
     let my_id = admin.config.my_id;
     let members = admin.members.committed();
     let (voters, observers) = match &members {
-        Some(members) => (ids(members.voters().collect()), ids(members.observers().collect())),
+        Some(members) => (ids(members.voters()), ids(members.observers())),
         None => (vec![my_id.0], Vec::new()),
     };
     let disk = admin.disk.last();
     let (epochs, usage) = (disk.epochs, disk.usage);
+    let flags_off = why_no_keeper_features(&admin.shared, &admin.config.peer.rules).filter(|_| facts.serving);
     let member = MemberFacts {
         error: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -100,6 +101,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
         reload: Some(admin.config.live.get().facts.clone()),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
+        keeper_flags_off: flags_off.map(str::to_owned),
         clean_marker: disk.clean_marker,
         uptime_ms: admin.clock.uptime_ms(),
         client_port: admin.members.client_address().map_or(0, |address| address.port),
@@ -109,6 +111,10 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         absences: Some(admin.record.absences(ABSENCES_SHOWN)),
     };
     serde_json::to_value(member).unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
+}
+
+fn ids(servers: impl Iterator<Item = zk_jute::ServerId>) -> Vec<i64> {
+    servers.map(|id| id.0).collect()
 }
 
 const fn disk_state(room: Room) -> DiskState {

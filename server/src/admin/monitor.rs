@@ -82,12 +82,15 @@ pub(super) fn gauges(admin: &Admin, facts: &Facts) -> Vec<(&'static str, Number)
 }
 
 /// Gauges that upstream does not have. `mntr` leaves them out, because its readers expect the names of upstream.
-pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 16] {
+pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 18] {
     let resyncing = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Done);
     let faults = admin.storage.self_check().map_or(0, |check| check.faults.len());
     let memory = super::member::memory(admin, facts);
+    let counter = admin.tree().high_counters().map(|(_, counter)| counter).max().unwrap_or(0);
     let watches = admin.shared.watches.lock();
     [
+        ("member_serving", Number::Whole(admin.shared.is_serving().into())),
+        ("sequence_counter_max", Number::Whole(counter.into())),
         ("member_fenced", Number::Whole(facts.fence.is_some().into())),
         ("member_no_history", Number::Whole(facts.no_history.into())),
         ("member_resyncing", Number::Whole(resyncing.into())),

@@ -1,7 +1,7 @@
 //! What reports show to one caller: the [`SessionNames`], and which paths.
 //!
 //! A member with `admin.actsTokenFile`, as in a pod, shows a path only if a client without a login could find and read
-//! the node. Callers on this machine are no exception, because a proxy in the pod forwards requests from there. Other
+//! the node, and no session id. Callers on this machine are no exception, because a sidecar forwards requests from there. Other
 //! members show all paths, as upstream does.
 
 use std::iter::successors;
@@ -39,9 +39,9 @@ impl Viewer {
         let has_token = admin.config.admin.acts_token_file.is_some();
         let sees_all = matches!(authority, Some(Authority::Token | Authority::AllNodes(_)));
         // In a pod, any client may be able to add itself to the ACL of `/`.
-        let trusted = sees_all || authority.is_some() && !has_token;
+        let trusted = sees_all || !has_token && (authority.is_some() || caller.to_canonical().is_loopback());
         Self {
-            sessions: SessionNames::of(caller, trusted, &admin.names_secret),
+            sessions: SessionNames::of(trusted, &admin.names_secret),
             tree: (has_token && !sees_all).then(|| admin.tree()),
             config: admin.config.clone(),
         }

@@ -25,13 +25,11 @@ use super::reloadable::{Live, read_reloadable};
 use super::rules::{check_id, read_node_types, read_rules};
 use super::sasl::read_sasl;
 use super::settings::{AdminConfig, ClientPortConfig, Config, NetConfig, StorageConfig};
-use super::source::{ANY_NEGATIVE, Diagnostic, Settings, read_text};
+use super::source::{Diagnostic, Settings, read_text};
 use super::throttle::read_throttle;
 use super::tls::{admin_lacks_store, read_protection};
 use super::{follow, members};
 
-/// `tickTime` unless it is set (upstream `ZooKeeperServer.DEFAULT_TICK_TIME`), milliseconds.
-const DEFAULT_TICK_MS: i64 = 3000;
 /// `electionPortBindRetry` unless it is set.
 const DEFAULT_BIND_RETRIES: i64 = 3;
 /// Largest `jute.maxbuffer` that is used, bytes: lengths are added up below 2^31.
@@ -121,7 +119,7 @@ fn collect(sources: &Sources) -> Result<(Settings, String), Vec<Diagnostic>> {
     Ok((settings_of(sources, all), initial_text))
 }
 
-fn file_name(sources: &Sources) -> String {
+pub(super) fn file_name(sources: &Sources) -> String {
     sources.file.as_ref().map_or_else(|| "configuration".to_owned(), |file| file.display().to_string())
 }
 
@@ -147,11 +145,11 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
 
 /// `None` only together with an error in `settings`.
 fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Option<Config> {
-    let tick_ms = settings.number("tickTime", DEFAULT_TICK_MS, 1..=3_600_000).unsigned_abs();
+    let tick_ms = settings.number("tickTime").unsigned_abs();
     let mut storage = read_storage(settings)?;
     let written = read_members(settings);
     let mut members = written.clone().map(Configurations::only);
-    let files = sources.file.as_ref().filter(|_| settings.flag("reconfigEnabled", false));
+    let files = sources.file.as_ref().filter(|_| settings.flag("reconfigEnabled"));
     let files = files.map(|file| members::files(file, &storage.data_dir));
     let wait = read_on_unusable(settings) == OnUnusable::Wait;
     let given = sources.my_id.filter(|given| wait && belongs_to_another_server(&storage.data_dir, *given));
@@ -161,7 +159,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     }
     let committed = members.as_ref().map(|members| &*members.committed);
     let home = written.as_ref().and_then(Home::of);
-    let standalone_enabled = settings.flag("standaloneEnabled", true);
+    let standalone_enabled = settings.flag("standaloneEnabled");
     let distributed = is_distributed(settings, committed, standalone_enabled);
     let named = given.or_else(|| read_my_id(settings, &storage.data_dir, sources.my_id, distributed));
     let my_id = named.unwrap_or(ServerId(1));
@@ -191,7 +189,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
     check_id(settings, my_id, &peer.rules);
     storage.asks_voters = asks_voters(&peer, ensemble.as_ref(), my_id);
-    settings.choice("electionAlg", 3, &[("3", 3)]);
+    settings.choice("electionAlg", &[("3", 3)]);
     Some(Config {
         file: sources.file.clone(),
         my_id,
@@ -225,33 +223,30 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         settings.missing("dataDir", "a directory for snapshots and myid");
         return None;
     };
-    let log_limit_kib = settings.number_or_off("txnLogSizeLimitInKb", -1, 1 << 40);
-    let force_sync = !settings.disables_protection("forceSync", "no", "yes");
+    let log_limit_kib = settings.number_or_off("txnLogSizeLimitInKb");
+    let force_sync = !settings.disables_protection("forceSync", "no");
     if !force_sync {
         let text = "forceSync=no: acknowledged writes can be lost in a crash of the machine".to_owned();
         settings.warn(settings.place("forceSync"), text);
     }
     let max_buffer = read_max_buffer(settings);
-    let extra =
-        settings.number("jute.maxbuffer.extrasize", i64_of(max_buffer.max(1024)), 0..=i64::from(i32::MAX));
+    let extra = settings.number_if_set("jute.maxbuffer.extrasize").map_or(max_buffer.max(1024), size_of);
     let (disk_low, disk_critical) = read_disk_limits(settings);
-    let self_check_ms = settings.number_or_off("selfCheck.intervalMs", 60_000, i64::from(i32::MAX));
+    let self_check_ms = settings.number_or_off("selfCheck.intervalMs");
     Some(StorageConfig {
         data_log_dir: settings.text("dataLogDir").map_or_else(|| data_dir.clone(), PathBuf::from),
         data_dir,
-        create_dirs: settings.flag("datadir.autocreate", true),
-        db_autocreate: settings.flag("db.autocreate", true),
-        trust_empty_snapshot: settings.flag("snapshot.trust.empty", false),
-        prealloc_bytes: settings.number_or_off("preAllocSize", 65_536, 1 << 22) * 1024,
+        create_dirs: settings.flag("datadir.autocreate"),
+        db_autocreate: settings.flag("db.autocreate"),
+        trust_empty_snapshot: settings.flag("snapshot.trust.empty"),
+        prealloc_bytes: settings.number_or_off("preAllocSize") * 1024,
         log_size_limit: (log_limit_kib > 0).then(|| log_limit_kib * 1024),
         force_sync,
-        fsync_warning: Duration::from_millis(
-            settings.number("fsync.warningthresholdms", 1000, 0..=i64::from(i32::MAX)).unsigned_abs(),
-        ),
-        max_record: max_buffer.saturating_add(size_of(extra)),
-        digest_enabled: settings.flag("digest.enabled", true),
+        fsync_warning: Duration::from_millis(settings.number("fsync.warningthresholdms").unsigned_abs()),
+        max_record: max_buffer.saturating_add(extra),
+        digest_enabled: settings.flag("digest.enabled"),
         compression: read_compression(settings),
-        last_processed: settings.flag("serializeLastProcessedZxid.enabled", true),
+        last_processed: settings.flag("serializeLastProcessedZxid.enabled"),
         my_id: None,
         in_ensemble: false,
         asks_voters: false,
@@ -279,12 +274,12 @@ fn read_compression(settings: &mut Settings) -> Compression {
 
 fn read_on_unusable(settings: &mut Settings) -> OnUnusable {
     let choices = [("resync", OnUnusable::Resync), ("wait", OnUnusable::Wait), ("exit", OnUnusable::Exit)];
-    settings.choice("data.unusable", OnUnusable::Resync, &choices)
+    settings.choice("data.unusable", &choices)
 }
 
 /// The limits for low and for critical free space; 0 disables a limit.
 fn read_disk_limits(settings: &mut Settings) -> (Option<u64>, Option<u64>) {
-    let mut bytes = |key: &str| settings.number_if_set(key, 0..=1 << 60).map(i64::unsigned_abs);
+    let mut bytes = |key: &str| settings.number_if_set(key).map(i64::unsigned_abs);
     let (low, critical) = (bytes("disk.lowBytes"), bytes("disk.criticalBytes"));
     if let (Some(low), Some(critical)) = (low, critical)
         && low < critical
@@ -296,8 +291,7 @@ fn read_disk_limits(settings: &mut Settings) -> (Option<u64>, Option<u64>) {
 }
 
 fn read_max_buffer(settings: &mut Settings) -> usize {
-    let default = i64_of(zk_jute::consts::JUTE_MAX_BUFFER);
-    let asked = settings.number("jute.maxbuffer", default, 1024..=i64::from(i32::MAX));
+    let asked = settings.number("jute.maxbuffer");
     if asked > BUFFER_MAX {
         let place = settings.place("jute.maxbuffer");
         settings.warn(place, format!("jute.maxbuffer={asked} is too high: {BUFFER_MAX} is used"));
@@ -307,7 +301,7 @@ fn read_max_buffer(settings: &mut Settings) -> usize {
 
 fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bool) -> ClientPortConfig {
     // As upstream, port 0 means that the port is not set.
-    let given = settings.number_if_set("clientPort", 0..=65_535);
+    let given = settings.number_if_set("clientPort");
     let port = given.filter(|port| *port > 0);
     let host = settings.text("clientPortAddress");
     if host.is_some() && (given == Some(0) || settings.raw("clientPort").is_none()) {
@@ -316,7 +310,7 @@ fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bo
     }
     let file = port
         .and_then(|port| u16::try_from(port).ok())
-        .map(|port| HostPort { host: host.unwrap_or_else(|| "0.0.0.0".to_owned()), port });
+        .map(|port| HostPort { host: settings.text_or_default("clientPortAddress"), port });
     let line = own_line.and_then(|line| line.client.clone());
     if let (Some(file), Some(line)) = (&file, &line)
         && (file.port != line.port || !(file.is_wildcard() || is_same_address(file, line)))
@@ -330,22 +324,16 @@ fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bo
         }
     }
     let address = line.or(file);
-    let backlog = settings.number("clientPortListenBacklog", -1, ANY_NEGATIVE..=i64::from(i32::MAX));
+    let backlog = settings.number("clientPortListenBacklog");
     ClientPortConfig {
         address,
         backlog: u32::try_from(backlog).ok(),
         max_buffer: read_max_buffer(settings),
         zone: settings.text("keeper.availabilityZone").unwrap_or_default(),
-        outstanding_limit: size_of(settings.at_least(
-            "globalOutstandingLimit",
-            1000,
-            1..=i64::from(i32::MAX),
-        )),
-        sessionless_timeout: settings
-            .number("nio.sessionlessCnxnTimeout", 10_000, 1..=i64::from(i32::MAX))
-            .unsigned_abs(),
+        outstanding_limit: size_of(settings.number("globalOutstandingLimit")),
+        sessionless_timeout: settings.number("nio.sessionlessCnxnTimeout").unsigned_abs(),
         throttle: read_throttle(settings),
-        keep_alive: settings.flag("clientTcpKeepAlive", false),
+        keep_alive: settings.flag("clientTcpKeepAlive"),
     }
 }
 
@@ -376,40 +364,39 @@ fn check_client_ports(settings: &mut Settings, plain: Option<&HostPort>, secure:
 }
 
 fn read_limits(settings: &mut Settings, distributed: bool) -> (u64, u64) {
-    if !distributed {
-        let init = settings.number("initLimit", 10, 0..=1_000_000);
-        return (init.unsigned_abs(), settings.number("syncLimit", 5, 0..=1_000_000).unsigned_abs());
-    }
-    let init = settings.required("initLimit", 1..=1_000_000).unsigned_abs();
-    (init, settings.required("syncLimit", 1..=1_000_000).unsigned_abs())
+    let mut limit = |key, standalone| {
+        if distributed {
+            settings.required(key)
+        } else {
+            settings.number_if_set(key).map_or(standalone, i64::unsigned_abs)
+        }
+    };
+    (limit("initLimit", 10), limit("syncLimit", 5))
 }
 
 fn read_net(settings: &mut Settings, tick_ms: u64, init_limit: u64) -> NetConfig {
     let retries = read_bind_retries(settings);
-    let connect_ticks = settings.number_or_off("connectToLearnerMasterLimit", 0, 1_000_000);
+    let connect_ticks = settings.number_or_off("connectToLearnerMasterLimit");
     let connect_ticks = if connect_ticks == 0 { init_limit } else { connect_ticks };
     NetConfig {
-        listen_on_all_ips: settings.flag("quorumListenOnAllIPs", false),
+        listen_on_all_ips: settings.flag("quorumListenOnAllIPs"),
         bind_retries: u32::try_from(retries).ok().filter(|retries| *retries > 0),
-        election_connect_timeout: Duration::from_millis(
-            settings.number("cnxTimeout", 5000, 1..=i64::from(i32::MAX)).unsigned_abs(),
-        ),
+        election_connect_timeout: Duration::from_millis(settings.number("cnxTimeout").unsigned_abs()),
         learner_connect_limit: Duration::from_millis(connect_ticks.saturating_mul(tick_ms)),
         observer_master_port: read_observer_master_port(settings),
-        multi_address: settings.flag("multiAddress.enabled", false),
-        keep_alive: settings.flag("tcpKeepAlive", false),
+        multi_address: settings.flag("multiAddress.enabled"),
+        keep_alive: settings.flag("tcpKeepAlive"),
     }
 }
 
 fn read_observer_master_port(settings: &mut Settings) -> Option<u16> {
-    let port = settings.number_or_off("observerMasterPort", 0, 65_535);
+    let port = settings.number_or_off("observerMasterPort");
     u16::try_from(port).ok().filter(|port| *port > 0)
 }
 
 /// As upstream, 0 means no limit, and a negative number means the default.
 fn read_bind_retries(settings: &mut Settings) -> i64 {
-    let retries =
-        settings.number("electionPortBindRetry", DEFAULT_BIND_RETRIES, ANY_NEGATIVE..=i64::from(i32::MAX));
+    let retries = settings.number("electionPortBindRetry");
     if retries >= 0 {
         return retries;
     }
@@ -428,7 +415,7 @@ fn read_peer(
     client: &ClientPortConfig,
     memory: MemorySettings,
 ) -> PeerConfig {
-    let snap_kib = settings.number("snapSizeLimitInKb", 4_194_304, ANY_NEGATIVE..=1 << 40);
+    let snap_kib = settings.number("snapSizeLimitInKb");
     // Voters tell only each other about a new leader, so an observer has to ask. Upstream's interval grows to a minute,
     // and an ensemble may wait that long after an outage.
     let observes = membership.as_ref().is_some_and(|members| !members.committed.is_voter(my_id));
@@ -440,26 +427,19 @@ fn read_peer(
         init_limit,
         sync_limit,
         timing: Timing::of(tick_ms, sync_limit),
-        commit_log_count: size_of(settings.at_least("commitLogCount", 500, 500..=10_000_000)),
-        log_sync_factor: settings.decimal("snapshotSizeFactor", 0.33),
+        commit_log_count: size_of(settings.number("commitLogCount")),
+        log_sync_factor: settings.decimal("snapshotSizeFactor"),
         sync_limits: read_sync_limits(settings),
-        snap_count: settings.at_least("snapCount", 100_000, 2..=i64::from(i32::MAX)).unsigned_abs(),
+        snap_count: settings.number("snapCount").unsigned_abs(),
         snap_size_limit: if snap_kib > 0 { snap_kib.unsigned_abs() * 1024 } else { u64::MAX },
-        election_min_ms: settings
-            .number("fastleader.minNotificationInterval", 200, 1..=3_600_000)
-            .unsigned_abs(),
+        election_min_ms: settings.number("fastleader.minNotificationInterval").unsigned_abs(),
         election_max_ms: settings
-            .number("fastleader.maxNotificationInterval", longest_interval, 1..=3_600_000)
-            .unsigned_abs(),
+            .number_if_set("fastleader.maxNotificationInterval")
+            .map_or(longest_interval, i64::unsigned_abs),
         election_finalize_ms: 200,
-        epoch_wait_ms: u64::try_from(settings.number(
-            "leader.maxTimeToWaitForEpoch",
-            -1,
-            -1..=i64::from(i32::MAX),
-        ))
-        .ok(),
-        leader_serves: !settings.disables_protection("leaderServes", "no", "yes"),
-        hold_connections: settings.flag("holdConnections", true),
+        epoch_wait_ms: u64::try_from(settings.number("leader.maxTimeToWaitForEpoch")).ok(),
+        leader_serves: !settings.disables_protection("leaderServes", "no"),
+        hold_connections: settings.flag("holdConnections"),
         observer_master: read_observer_master_port(settings).is_some(),
         on_unusable: read_on_unusable(settings),
         epoch_span: EpochSpan::default(),
@@ -471,11 +451,10 @@ fn read_peer(
 }
 
 fn read_sync_limits(settings: &mut Settings) -> SyncLimits {
-    let default = SyncLimits::default();
-    let mut read = |key, default| size_of(settings.number(key, i64_of(default), 1..=i64::from(i32::MAX)));
+    let mut read = |key| size_of(settings.number(key));
     SyncLimits {
-        snapshots: read("leader.maxConcurrentSnapSyncs", default.snapshots),
-        diffs: read("leader.maxConcurrentDiffSyncs", default.diffs),
+        snapshots: read("leader.maxConcurrentSnapSyncs"),
+        diffs: read("leader.maxConcurrentDiffSyncs"),
     }
 }
 
@@ -486,36 +465,26 @@ fn rand_seed(my_id: ServerId) -> u64 {
 }
 
 fn read_admin(settings: &mut Settings) -> AdminConfig {
-    let port = settings.number("admin.serverPort", 8080, 0..=65_535);
+    let port = settings.number("admin.serverPort");
     AdminConfig {
-        enabled: settings.flag("admin.enableServer", true) && !admin_lacks_store(settings),
-        forwarded_for: settings.flag("IPAuthenticationProvider.usexforwardedfor", false),
+        enabled: settings.flag("admin.enableServer") && !admin_lacks_store(settings),
+        forwarded_for: settings.flag("IPAuthenticationProvider.usexforwardedfor"),
         address: HostPort {
-            host: settings.text("admin.serverAddress").unwrap_or_else(|| "0.0.0.0".to_owned()),
+            host: settings.text_or_default("admin.serverAddress"),
             port: u16::try_from(port).unwrap_or(8080),
         },
-        command_url: settings.text("admin.commandURL").unwrap_or_else(|| "/commands".to_owned()),
+        command_url: settings.text_or_default("admin.commandURL"),
         acts_token_file: settings.text("admin.actsTokenFile").map(PathBuf::from),
-        idle_timeout: Duration::from_millis(
-            settings.number("admin.idleTimeout", 30_000, 1..=3_600_000).unsigned_abs(),
-        ),
+        idle_timeout: Duration::from_millis(settings.number("admin.idleTimeout").unsigned_abs()),
         snapshot_enabled: settings.flag_if_set("admin.snapshot.enabled"),
         restore_enabled: settings.flag_if_set("admin.restore.enabled"),
-        restore_keeps_sessions: settings.choice(
-            "admin.restore.sessions",
-            false,
-            &[("end", false), ("keep", true)],
-        ),
+        restore_keeps_sessions: settings.choice("admin.restore.sessions", &[("end", false), ("keep", true)]),
         transfer_interval: Duration::from_millis(
-            settings.number("admin.rateLimiterIntervalInMS", 300_000, 0..=i64::from(i32::MAX)).unsigned_abs(),
+            settings.number("admin.rateLimiterIntervalInMS").unsigned_abs(),
         ),
     }
 }
 
 fn size_of(value: i64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)
-}
-
-fn i64_of(value: usize) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }

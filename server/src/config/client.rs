@@ -47,11 +47,13 @@ pub struct ClientTlsConfig {
 /// All errors, each with its place.
 pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurity, Vec<Diagnostic>> {
     let mut settings = collect(file, defines)?;
-    let tls = if settings.flag("client.secure", false) { read_tls(&mut settings) } else { None };
+    let tls = if settings.flag("client.secure") { read_tls(&mut settings) } else { None };
     let login = read_client_login(&mut settings);
     let krb5_config = other_krb5_config(&mut settings);
-    let max_buffer =
-        usize::try_from(settings.number("jute.maxbuffer", 0, 0..=i64::from(i32::MAX))).unwrap_or(0);
+    let max_buffer = settings
+        .number_within("jute.maxbuffer", 0..=i64::from(i32::MAX))
+        .and_then(|most| most.try_into().ok())
+        .unwrap_or(0);
     if settings.errors.is_empty() {
         Ok(ClientSecurity { tls, login, krb5_config, max_buffer })
     } else {
@@ -69,7 +71,7 @@ pub fn load_for_proxy(
 ) -> Result<(Option<ClientTlsConfig>, Vec<Diagnostic>), Vec<Diagnostic>> {
     let mut settings = collect(file, defines)?;
     let secure = settings.flag_if_set("client.secure");
-    for key in settings.all().into_keys().filter(|key| key != "client.secure") {
+    for (key, _) in settings.family("").into_iter().filter(|(key, _)| key != "client.secure") {
         let place = settings.place(&key);
         if !key.starts_with("ssl.") {
             settings.warn(place, format!("{key} has no effect: the proxy reads client.secure and ssl.*"));
@@ -109,7 +111,7 @@ fn read_tls(settings: &mut Settings) -> Option<ClientTlsConfig> {
         key_store: read_key_store(settings, "ssl.keyStore"),
         versions: read_versions(settings, "ssl.enabledProtocols", "ssl.protocol"),
         cipher_suites: read_cipher_suites(settings, "ssl.ciphersuites"),
-        verify_servers: settings.flag("ssl.hostnameVerification", true),
+        verify_servers: settings.flag("ssl.hostnameVerification"),
         revocation: read_revocation(settings, "ssl."),
         trust_store: trust_store?,
     })

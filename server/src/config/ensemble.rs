@@ -204,8 +204,7 @@ pub(super) fn check_membership(
         return settings.error(place, text);
     };
     let voter = mine.voter;
-    let declared =
-        settings.choice("peerType", None, &[("participant", Some(true)), ("observer", Some(false))]);
+    let declared = settings.choice_if_set("peerType", &[("participant", true), ("observer", false)]);
     if let Some(declared) = declared
         && declared != voter
     {

@@ -1,5 +1,6 @@
-//! Every key of upstream 3.9, and how this server treats it. A key that is in no table is unknown and gives a
-//! warning.
+//! How this server treats each key of upstream 3.9. Those with an effect are in the table of `zk_settings`. Any other key gives a warning.
+
+use zk_settings::Topic;
 
 use super::tls_side::Side;
 
@@ -21,158 +22,6 @@ pub enum Treatment {
 }
 
 use Treatment::{NoEffect, Protection, Provider, Refused, TlsDetail, Used};
-
-const USED: &[&str] = &[
-    "4lw.commands.whitelist",
-    "admin.actsTokenFile",
-    "admin.commandURL",
-    "admin.enableServer",
-    "admin.forceHttps",
-    "admin.idleTimeout",
-    "admin.needClientAuth",
-    "admin.portUnification",
-    "admin.rateLimiterIntervalInMS",
-    "admin.restore.enabled",
-    "admin.restore.sessions",
-    "admin.serverAddress",
-    "admin.serverPort",
-    "admin.snapshot.enabled",
-    "announceClientAddresses",
-    "audit.enable",
-    "allowSaslFailedClients",
-    "autopurge.purgeInterval",
-    "autopurge.snapRetainCount",
-    "client.forceTls",
-    "client.portUnification",
-    "clientPort",
-    "clientPortAddress",
-    "clientPortListenBacklog",
-    "clientTcpKeepAlive",
-    "closeSessionTxn.enabled",
-    "cnxTimeout",
-    "commitLogCount",
-    "connectToLearnerMasterLimit",
-    "connection_throttle_decrease_ratio",
-    "connection_throttle_drop_decrease",
-    "connection_throttle_drop_increase",
-    "connection_throttle_fill_count",
-    "connection_throttle_fill_time",
-    "connection_throttle_freeze_time",
-    "connection_throttle_global_session_weight",
-    "connection_throttle_local_session_weight",
-    "connection_throttle_renew_session_weight",
-    "connection_throttle_tokens",
-    "connection_throttle_weight_enabled",
-    "dataDir",
-    "data.unusable",
-    "dataLogDir",
-    "datadir.autocreate",
-    "db.autocreate",
-    "DigestAuthenticationProvider.digestAlg",
-    "DigestAuthenticationProvider.enabled",
-    "DigestAuthenticationProvider.superDigest",
-    "digest.enabled",
-    "disk.criticalBytes",
-    "disk.lowBytes",
-    "dynamicConfigFile",
-    "electionAlg",
-    "electionPortBindRetry",
-    "emulate353TTLNodes",
-    "enableEagerACLCheck",
-    "enforce.auth.enabled",
-    "enforce.auth.schemes",
-    "enforceQuota",
-    "ensemble.id",
-    "ensembleAuthName",
-    "extendedTypesEnabled",
-    "fastleader.maxNotificationInterval",
-    "fastleader.minNotificationInterval",
-    "fips-mode",
-    "forceSync",
-    "fsync.warningthresholdms",
-    "globalOutstandingLimit",
-    "holdConnections",
-    "initLimit",
-    "IPAuthenticationProvider.usexforwardedfor",
-    "java.security.auth.login.config",
-    "java.security.krb5.conf",
-    "jute.maxbuffer",
-    "jute.maxbuffer.extrasize",
-    "jvm.pause.info-threshold.ms",
-    "jvm.pause.monitor",
-    "jvm.pause.sleep.time.ms",
-    "jvm.pause.warn-threshold.ms",
-    "keeper.availabilityZone",
-    "keeper.extensions",
-    "kerberos.removeHostFromPrincipal",
-    "kerberos.removeRealmFromPrincipal",
-    "largeRequestMaxBytes",
-    "largeRequestThreshold",
-    "leader.maxConcurrentDiffSyncs",
-    "leader.maxConcurrentSnapSyncs",
-    "leader.maxTimeToWaitForEpoch",
-    "leaderServes",
-    "letAnySaslUserDoX",
-    "localSessionsEnabled",
-    "localSessionsUpgradingEnabled",
-    "maxClientCnxns",
-    "maxCnxns",
-    "maxSessionTimeout",
-    "memory.dataMaxBytes",
-    "memory.limitBytes",
-    "metricsProvider.className",
-    "metricsProvider.httpHost",
-    "metricsProvider.httpPort",
-    "metricsProvider.httpsPort",
-    "minSessionTimeout",
-    "multiAddress.enabled",
-    "netty.server.outstandingHandshake.limit",
-    "nio.sessionlessCnxnTimeout",
-    "observerMasterPort",
-    "peerType",
-    "portUnification",
-    "preAllocSize",
-    "quorum.auth.enableSasl",
-    "quorum.auth.kerberos.servicePrincipal",
-    "quorum.auth.learner.saslLoginContext",
-    "quorum.auth.learnerRequireSasl",
-    "quorum.auth.loginConfig",
-    "quorum.auth.server.saslLoginContext",
-    "quorum.auth.serverRequireSasl",
-    "quorumListenOnAllIPs",
-    "readonlymode.enabled",
-    "reconfigEnabled",
-    "SASLAuthenticationProvider.superPassword",
-    "sasl.serverconfig",
-    "request_stale_latency_check",
-    "request_throttle_drop_stale",
-    "request_throttle_max_requests",
-    "secureClientPort",
-    "secureClientPortAddress",
-    "security.auth_to_local",
-    "selfCheck.intervalMs",
-    "serializeLastProcessedZxid.enabled",
-    "sessionRequireClientSASLAuth",
-    "sessionSecretFile",
-    "skipACL",
-    "snapCount",
-    "snapSizeLimitInKb",
-    "snapshot.compression.method",
-    "snapshot.trust.empty",
-    "snapshotSizeFactor",
-    "sslQuorum",
-    "standaloneEnabled",
-    "superUser",
-    "syncLimit",
-    "tcpKeepAlive",
-    "throttled_op_wait_time",
-    "tickTime",
-    "txnLogSizeLimitInKb",
-    "version",
-    "znode.container.checkIntervalMs",
-    "znode.container.maxNeverUsedIntervalMs",
-    "znode.container.maxPerMinute",
-];
 
 /// Why keys have no effect. A key that ends with a dot stands for all that begin with it.
 pub(super) const NO_EFFECT: &[(&str, &[&str])] = &[
@@ -286,16 +135,6 @@ const HEADINGS: &[(&str, &str)] = &[
     ("throttledOpWaitTime", "throttled_op_wait_time"),
 ];
 
-/// Keys with an effect that are in no other table: those of clients, and some details of TLS.
-const OTHERS: &[&str] = &[
-    "client.certReload",
-    "client.secure",
-    "sasl.client",
-    "sasl.clientconfig",
-    "sslQuorumReloadCertFiles",
-    "X509AuthenticationProvider.superUser",
-];
-
 /// Keys that are followed by a number.
 const FAMILIES: &[&str] = &["server.", "group.", "weight.", "superUser."];
 
@@ -310,30 +149,6 @@ const PROTECTION: &[(&str, &str)] = &[
     ("ssl.quorum.context.supplier.class", ""),
 ];
 
-/// Keys of [`Treatment::TlsDetail`] that exist for clients (`ssl.`), for members (`ssl.quorum.`) and, some of them,
-/// for metrics.
-const TLS_DETAILS: &[&str] = &[
-    "allowReverseDnsLookup",
-    "ciphersuites",
-    "clientAuth",
-    "clientHostnameVerification",
-    "crl",
-    "enabledProtocols",
-    "handshakeDetectionTimeoutMillis",
-    "hostnameVerification",
-    "keyStore.keyLocation",
-    "keyStore.location",
-    "keyStore.password",
-    "keyStore.passwordPath",
-    "keyStore.type",
-    "ocsp",
-    "protocol",
-    "trustStore.location",
-    "trustStore.password",
-    "trustStore.passwordPath",
-    "trustStore.type",
-];
-
 /// The side of a key that is a detail of TLS.
 fn tls_detail(key: &str) -> Option<Side> {
     match key {
@@ -344,14 +159,24 @@ fn tls_detail(key: &str) -> Option<Side> {
         }
         _ => [Side::Quorum, Side::Metrics, Side::Client]
             .into_iter()
-            .find(|side| key.strip_prefix(side.prefix()).is_some_and(|detail| TLS_DETAILS.contains(&detail))),
+            .find(|side| key.starts_with(side.prefix()) && entry(key).is_some()),
     }
+}
+
+/// The row of `key` in the table. The details of TLS for metrics have those of the client port.
+pub(super) fn entry(key: &str) -> Option<&'static zk_settings::Key> {
+    let for_clients = || {
+        key.strip_prefix(Side::Metrics.prefix())
+            .and_then(|detail| zk_settings::find(&format!("ssl.{detail}")))
+    };
+    zk_settings::find(key).or_else(for_clients).map(|(_, key)| key)
 }
 
 /// The keys that have an effect, without numbered families and the details of TLS for metrics.
 pub fn with_effect() -> impl Iterator<Item = String> {
-    let details = |side: Side| TLS_DETAILS.iter().map(move |detail| format!("{}{detail}", side.prefix()));
-    USED.iter().map(|key| (*key).to_owned()).chain([Side::Client, Side::Quorum].into_iter().flat_map(details))
+    zk_settings::keys()
+        .filter(|(topic, _)| *topic != Topic::ClientPrograms)
+        .map(|(_, key)| key.name.to_owned())
 }
 
 /// How this server treats `key` (without the prefix `zookeeper.`), or `None` if upstream 3.9 does not know it either.
@@ -359,7 +184,10 @@ pub fn treatment(key: &str) -> Option<Treatment> {
     let value_of = |table: &[(&'static str, &'static str)]| {
         table.iter().find(|(known, _)| *known == key).map(|(_, default)| *default)
     };
-    if USED.contains(&key) || is_listed(FAMILIES, key) {
+    let is_used = zk_settings::find(key).is_some_and(|(topic, _)| topic != Topic::ClientPrograms);
+    if let Some(side) = tls_detail(key) {
+        Some(TlsDetail(side))
+    } else if is_used || is_listed(FAMILIES, key) {
         Some(Used)
     } else if let Some(why) = value_of(REFUSED) {
         Some(Refused { why })
@@ -367,8 +195,6 @@ pub fn treatment(key: &str) -> Option<Treatment> {
         Some(Protection { harmless })
     } else if key.starts_with("authProvider.") {
         Some(Provider)
-    } else if let Some(side) = tls_detail(key) {
-        Some(TlsDetail(side))
     } else {
         NO_EFFECT.iter().find(|(_, keys)| is_listed(keys, key)).map(|(why, _)| NoEffect { why })
     }
@@ -389,8 +215,7 @@ pub(super) fn intended(written: &str) -> Option<String> {
         Some(format!("{family}{number}"))
     });
     let heading = HEADINGS.iter().find(|(heading, _)| heading.eq_ignore_ascii_case(bare));
-    let others = OTHERS.iter().chain(PROTECTION.iter().map(|(key, _)| key));
-    let known =
-        with_effect().chain(others.map(|key| (*key).to_owned())).find(|key| key.eq_ignore_ascii_case(bare));
+    let mut all = zk_settings::keys().map(|(_, key)| key.name).chain(PROTECTION.iter().map(|(key, _)| *key));
+    let known = all.find(|key| key.eq_ignore_ascii_case(bare)).map(str::to_owned);
     known.or(heading.map(|(_, key)| (*key).to_owned())).or(numbered).filter(|key| key != written)
 }

@@ -17,7 +17,7 @@ use super::source::Settings;
 /// Reads the members from `settings`. `None` if the file has none. `named` is the version in the name of the file.
 pub(super) fn read(settings: &mut Settings, named: Option<i64>) -> Option<Membership> {
     let version = read_version(settings, named);
-    let multi_address = settings.flag("multiAddress.enabled", false);
+    let multi_address = settings.flag("multiAddress.enabled");
     let mut members = Membership { version, members: BTreeMap::new() };
     for (id, Property { key, value, origin }) in settings.family("server.") {
         let line = ServerLine::parse(&value, multi_address);

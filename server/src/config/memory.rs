@@ -6,10 +6,6 @@ use zk_core::config::MemoryBudget;
 
 use super::source::Settings;
 
-/// The program cannot run with less.
-const LIMIT_LEAST: i64 = 16 << 20;
-const BYTES_MAX: i64 = 1 << 50;
-
 /// `memory.limitBytes` and `memory.dataMaxBytes`.
 #[derive(Clone, Copy, Debug)]
 pub struct MemorySettings {
@@ -33,7 +29,7 @@ impl MemorySettings {
 pub(super) fn read_memory(settings: &mut Settings) -> MemorySettings {
     let found = of_system();
     let bytes = |value: Option<i64>| usize::try_from(value?).ok();
-    let limit = bytes(settings.number_if_set("memory.limitBytes", LIMIT_LEAST..=BYTES_MAX));
+    let limit = bytes(settings.number_if_set("memory.limitBytes"));
     if let Some((set, found)) = limit.zip(found).filter(|(set, found)| set > found) {
         let text = format!(
             "memory.limitBytes={set} is more than the {found} bytes that the system gives this process: that is used"
@@ -41,7 +37,7 @@ pub(super) fn read_memory(settings: &mut Settings) -> MemorySettings {
         settings.warn(settings.place("memory.limitBytes"), text);
     }
     let safe = MemorySettings { limit, data: None }.budget_within(found);
-    let data = bytes(settings.number_if_set("memory.dataMaxBytes", 1..=BYTES_MAX));
+    let data = bytes(settings.number_if_set("memory.dataMaxBytes"));
     if let Some(data) = data.filter(|data| *data > safe.data) {
         let text = format!(
             "memory.dataMaxBytes={data} is more than the {} bytes that are safe with a limit of {}: load can get this server killed",

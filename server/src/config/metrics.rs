@@ -35,13 +35,13 @@ pub(super) fn read_metrics(settings: &mut Settings) -> Option<MetricsConfig> {
         return None;
     }
     let mut port = |key: &str| {
-        let port = settings.number_if_set(key, -1..=65_535);
+        let port = settings.number_if_set(key);
         port.map(|port| u16::try_from(port).ok())
     };
     let secure = port("metricsProvider.httpsPort").flatten();
     // As in 3.9, the port is 7000 if neither port is set.
     let plain = port("metricsProvider.httpPort").unwrap_or(if secure.is_none() { Some(7000) } else { None });
-    let host = settings.text("metricsProvider.httpHost").unwrap_or_else(|| "0.0.0.0".to_owned());
+    let host = settings.text_or_default("metricsProvider.httpHost");
     let at = |port: u16, protocol| (HostPort { host: host.clone(), port }, protocol);
     let ports = match (plain, secure) {
         (Some(plain), Some(secure)) if plain == secure => vec![at(plain, Protocol::Both)],

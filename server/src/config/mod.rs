@@ -34,6 +34,7 @@ mod tests;
 mod throttle;
 pub mod tls;
 mod tls_side;
+mod typed;
 
 pub use build::{Loaded, knows_old_ttls, load, load_for_client_port, written_value};
 pub use environment::Sources;
@@ -46,4 +47,5 @@ pub use secrets::{text_without_secrets, without_secrets};
 pub use settings::{AdminConfig, ClientPortConfig, Config, Following, NetConfig, StorageConfig};
 pub use source::Diagnostic;
 pub use throttle::ThrottleConfig;
+pub use tls_side::Side;
 pub use zk_core::config::{HostPort, Membership, ServerLine, properties, server_line};

@@ -17,12 +17,11 @@ pub struct PauseConfig {
 
 /// `None` if the monitor is off. Unlike upstream's, it is on by default, because there is no GC log to show pauses.
 pub(super) fn read_pauses(settings: &mut Settings) -> Option<PauseConfig> {
-    let mut time =
-        |key, default| Duration::from_millis(settings.at_least(key, default, 1..=i64::MAX).unsigned_abs());
+    let mut time = |key| Duration::from_millis(settings.number(key).unsigned_abs());
     let config = PauseConfig {
-        sleep: time("jvm.pause.sleep.time.ms", 500),
-        info: time("jvm.pause.info-threshold.ms", 1000),
-        warn: time("jvm.pause.warn-threshold.ms", 10_000),
+        sleep: time("jvm.pause.sleep.time.ms"),
+        info: time("jvm.pause.info-threshold.ms"),
+        warn: time("jvm.pause.warn-threshold.ms"),
     };
-    settings.flag("jvm.pause.monitor", true).then_some(config)
+    settings.flag("jvm.pause.monitor").then_some(config)
 }

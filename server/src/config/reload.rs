@@ -1,19 +1,20 @@
 //! Reads the configuration again while the server runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use zk_member_api::RELOADED_KEYS;
+use zk_core::session::{Derivation, SessionPasswords};
 
-use super::build::{load_text, properties_with, settings_of, text_of};
+use super::build::{file_name, load_text, properties_with, settings_of, text_of};
 use super::environment::Sources;
 use super::follow;
-use super::properties::Property;
+use super::properties::{self, Origin, Property};
 use super::reloadable::Reloadable;
 use super::reloadable::{read_reloadable, values};
 use super::settings::Config;
 use super::source::{Diagnostic, canonical};
 
 const SECRET_FILE: &str = "sessionSecretFile";
+const RETAIN: &str = "autopurge.snapRetainCount";
 
 /// The files as they were at one moment.
 #[derive(Clone, PartialEq, Eq)]
@@ -41,15 +42,22 @@ impl Reading {
         config: &Config,
     ) -> Result<(Reloadable, Vec<Diagnostic>), Vec<Diagnostic>> {
         let text = self.text.as_ref().map_err(Clone::clone)?;
-        let (changed, needs_restart): (BTreeSet<String>, BTreeSet<String>) =
-            changed_keys(config, text).into_iter().partition(|key| RELOADED_KEYS.contains(&key.as_str()));
+        if let Some(sign) = sign_of_damage(config, text) {
+            let origin = Origin::whole(&file_name(sources));
+            return Err(vec![Diagnostic {
+                origin,
+                message: format!("the file seems to be cut off: {sign}"),
+            }]);
+        }
+        let (changed, mut needs_restart): (BTreeSet<String>, BTreeSet<String>) =
+            changed_keys(config, text).into_iter().partition(|key| zk_settings::reloads(key));
         let mut warnings = Vec::new();
         if !changed.is_empty() || !needs_restart.is_empty() {
             warnings = load_text(sources, text)?.warnings;
         }
         let is_about = |warning: &Diagnostic, key: &String| warning.message.contains(key.as_str());
         warnings.retain(|warning| changed.union(&needs_restart).any(|key| is_about(warning, key)));
-        let reloads = |property: &Property| RELOADED_KEYS.contains(&canonical(&property.key).as_str());
+        let reloads = |property: &Property| zk_settings::reloads(&canonical(&property.key));
         let mut all = properties_with(sources, &config.initial_text);
         let overlay = follow::split_off(&mut all);
         all.retain(|property| !reloads(property));
@@ -68,9 +76,64 @@ impl Reading {
             let text = "this change would end all sessions. Keep the present secret as a line of the file, or restart";
             settings.error(settings.place(SECRET_FILE), format!("{SECRET_FILE}: {text}"));
         }
+        if is_cut_off(passwords, &old.session_passwords) {
+            let text = format!(
+                "{SECRET_FILE}: the file seems to be cut off: it has only the beginning of a present secret"
+            );
+            settings.error(settings.place(SECRET_FILE), text);
+        }
+        // A purge cannot be undone, so only a value lowers this.
+        if settings.raw(RETAIN).is_none() && new.snap_retain_count < old.snap_retain_count {
+            new.snap_retain_count = old.snap_retain_count;
+            needs_restart.insert(RETAIN.to_owned());
+        }
         new.facts.needs_restart = needs_restart.into_iter().collect();
         if settings.errors.is_empty() { Ok((new, warnings)) } else { Err(settings.errors) }
     }
+}
+
+/// Why `text` is probably only a part of what was written, as after a full disk or a crash.
+fn sign_of_damage(config: &Config, text: &str) -> Option<&'static str> {
+    let (started, new) = (values(&config.initial_text), values(text));
+    let has_members = |keys: &BTreeMap<String, String>| {
+        keys.keys().any(|key| key.starts_with("server.") || key == "dynamicConfigFile")
+    };
+    let ends_line = |text: &str| text.ends_with(['\n', '\r']);
+    let (live, changed) = (config.live.get(), changed_keys(config, text));
+    let in_force = &live.facts.settings;
+    let mut known = in_force.iter().chain(started.iter().filter(|(key, _)| !in_force.contains_key(*key)));
+    let is_shorter = |(key, old): (&String, &String)| match new.get(key) {
+        Some(new) => new != old && old.starts_with(new) && text.ends_with(new),
+        None => !old.is_empty() && (in_force.contains_key(key) || changed.contains(key)),
+    };
+    // A cut brings no new key.
+    let is_new = |last: &Property| {
+        !last.value.is_empty()
+            && known.clone().all(|(key, old)| *key != canonical(&last.key) || old.is_empty())
+    };
+    let ends_in_new_key = properties::parse("", text).last().is_some_and(is_new);
+    if text.contains('\0') && !config.initial_text.contains('\0') {
+        Some("it has zero bytes")
+    } else if has_members(&started) && !has_members(&new) {
+        Some("it has lost its members. If you meant that, restart the server")
+    } else if ends_line(&config.initial_text) && !ends_line(text) && !ends_in_new_key && known.any(is_shorter)
+    {
+        Some("a setting is missing or shorter, and the last line has no end. If you meant that, end the line")
+    } else {
+        None
+    }
+}
+
+fn is_cut_off(new: &SessionPasswords, old: &SessionPasswords) -> bool {
+    let secrets = |passwords: &SessionPasswords| -> Vec<Vec<u8>> {
+        let all = passwords.also_accepted.iter().chain([&passwords.given]);
+        all.filter_map(|one| if let Derivation::Secret(secret) = one { Some(secret.clone()) } else { None })
+            .collect()
+    };
+    let (new, old) = (secrets(new), secrets(old));
+    new.iter().any(|part| {
+        !old.contains(part) && old.iter().any(|whole| whole.starts_with(part) && !new.contains(whole))
+    })
 }
 
 /// The keys of `text` that have changed since the start, without those that a reconfiguration edits.

@@ -1,4 +1,4 @@
-//! The settings that change while the server runs: those of [`RELOADED_KEYS`].
+//! The settings that change while the server runs: those of [`zk_settings::reloaded`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use zk_core::client::ConnectionRules;
 use zk_core::session::SessionPasswords;
-use zk_member_api::{RELOADED_KEYS, ReloadFacts};
+use zk_member_api::ReloadFacts;
 
 use super::properties;
 use super::session_secret::read_session_passwords;
@@ -63,10 +63,8 @@ pub struct Reloadable {
 /// Reads these settings. `text` is that of the file.
 pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str) -> Reloadable {
     let tick = i64::try_from(tick_ms).unwrap_or(i64::MAX);
-    let mut timeout = |key, ticks: i64| match settings.number(key, -1, -1..=i64::from(i32::MAX)) {
-        -1 => tick * ticks,
-        set => set,
-    };
+    let mut timeout =
+        |key, ticks: i64| settings.number_if_set(key).filter(|set| *set != -1).unwrap_or(tick * ticks);
     let (min, max) = (timeout("minSessionTimeout", 2), timeout("maxSessionTimeout", 20));
     if min > max {
         let text = format!("minSessionTimeout {min} is larger than maxSessionTimeout {max}");
@@ -77,36 +75,39 @@ pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str)
         };
         settings.error(settings.place(key), text);
     }
-    let retain = settings.at_least("autopurge.snapRetainCount", 3, 3..=i64::from(i32::MAX));
-    let purge_hours = settings.number_or_off("autopurge.purgeInterval", 0, i64::from(i32::MAX)).min(100_000);
+    let retain = settings.number("autopurge.snapRetainCount");
+    let purge_hours = settings.number_or_off("autopurge.purgeInterval").min(100_000);
     let mut written = values(text);
-    let value = |key: &&str| ((*key).to_owned(), written.remove(*key).unwrap_or_default());
+    let value = |key: &zk_settings::Key| (key.name.to_owned(), written.remove(key.name).unwrap_or_default());
     Reloadable {
-        max_per_ip: read_limit(settings, "maxClientCnxns", 60),
-        max_total: read_limit(settings, "maxCnxns", 0),
+        max_per_ip: read_limit(settings, "maxClientCnxns"),
+        max_total: read_limit(settings, "maxCnxns"),
         min_session_timeout: i32::try_from(min).unwrap_or(i32::MAX),
         max_session_timeout: i32::try_from(max).unwrap_or(i32::MAX),
         connection_throttle: read_connections(settings),
-        handshakes_max: read_limit(settings, "netty.server.outstandingHandshake.limit", 0),
+        handshakes_max: read_limit(settings, "netty.server.outstandingHandshake.limit"),
         session_passwords: read_session_passwords(settings),
         words: read_words(settings),
         snap_retain_count: usize::try_from(retain).unwrap_or(usize::MAX),
         purge_interval: (purge_hours > 0).then(|| Duration::from_secs(purge_hours * 3600)),
         properties: settings.all(),
-        facts: ReloadFacts { settings: RELOADED_KEYS.iter().map(value).collect(), ..ReloadFacts::default() },
+        facts: ReloadFacts {
+            settings: zk_settings::reloaded().map(value).collect(),
+            ..ReloadFacts::default()
+        },
     }
 }
 
 /// A limit of connections; 0 means no limit.
-fn read_limit(settings: &mut Settings, key: &str, default: i64) -> usize {
-    usize::try_from(settings.number_or_off(key, default, i64::from(i32::MAX))).unwrap_or(usize::MAX)
+fn read_limit(settings: &mut Settings, key: &str) -> usize {
+    usize::try_from(settings.number_or_off(key)).unwrap_or(usize::MAX)
 }
 
 /// The allowed four-letter words. Read-only mode allows `isro`, because clients use it to find a member that accepts
 /// writes (upstream `FourLetterCommands`).
 fn read_words(settings: &mut Settings) -> WordList {
     let mut list = settings.text("4lw.commands.whitelist").unwrap_or_default();
-    if settings.flag("readonlymode.enabled", false) {
+    if settings.flag("readonlymode.enabled") {
         list.push_str(",isro");
     }
     WordList::parse(&list)

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use zk_core::config::{DigestAlgorithm, Rules};
+use zk_core::pipeline::auth::CHROOT_SCHEME;
 use zk_core::tree::{MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID};
 use zk_jute::ServerId;
 
@@ -11,27 +12,26 @@ use super::source::{ENSEMBLE_PROVIDER, KEY_PROVIDER, SASL_PROVIDER, Settings, X5
 use super::tls_side::Side;
 
 pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> Rules {
-    let millis = 0..=i64::from(i32::MAX);
     let digest_algorithm = read_digest_algorithm(settings);
     let ensemble_names = read_ensemble_names(settings);
     let (extended_types, old_ttls) = read_node_types(settings);
     Rules {
-        skip_acl: settings.disables_protection("skipACL", "yes", "no"),
-        eager_acl_check: settings.flag("enableEagerACLCheck", false),
+        skip_acl: settings.disables_protection("skipACL", "yes"),
+        eager_acl_check: settings.flag("enableEagerACLCheck"),
         extended_types,
         old_ttls,
-        announce_client_addresses: settings.flag("announceClientAddresses", true),
-        keeper_extensions: settings.flag("keeper.extensions", true),
-        enforce_quota: settings.flag("enforceQuota", false),
-        reconfig_enabled: settings.flag("reconfigEnabled", false),
-        standalone_enabled: settings.flag("standaloneEnabled", true),
-        multi_address: settings.flag("multiAddress.enabled", false),
-        read_only_mode: settings.flag("readonlymode.enabled", false),
-        local_sessions: settings.flag("localSessionsEnabled", false),
-        local_sessions_upgrading: settings.flag("localSessionsUpgradingEnabled", true),
-        audit: settings.flag("audit.enable", false),
-        digest_enabled: settings.flag("digest.enabled", true),
-        close_session_txn: settings.flag("closeSessionTxn.enabled", true),
+        announce_client_addresses: settings.flag("announceClientAddresses"),
+        keeper_extensions: settings.flag("keeper.extensions"),
+        enforce_quota: settings.flag("enforceQuota"),
+        reconfig_enabled: settings.flag("reconfigEnabled"),
+        standalone_enabled: settings.flag("standaloneEnabled"),
+        multi_address: settings.flag("multiAddress.enabled"),
+        read_only_mode: settings.flag("readonlymode.enabled"),
+        local_sessions: settings.flag("localSessionsEnabled"),
+        local_sessions_upgrading: settings.flag("localSessionsUpgradingEnabled"),
+        audit: settings.flag("audit.enable"),
+        digest_enabled: settings.flag("digest.enabled"),
+        close_session_txn: settings.flag("closeSessionTxn.enabled"),
         step_nodes: Rules::default().step_nodes,
         digest_algorithm,
         super_digest: settings.text("DigestAuthenticationProvider.superDigest").map(Into::into),
@@ -41,26 +41,20 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         sasl: has_provider(settings, SASL_PROVIDER),
         sasl_super_users: read_super_users(settings),
         any_sasl_user: settings.text("letAnySaslUserDoX").map(Into::into),
-        allow_sasl_failed: settings.flag("allowSaslFailedClients", false),
+        allow_sasl_failed: settings.flag("allowSaslFailedClients"),
         required_schemes: read_required_schemes(settings, digest_algorithm.is_some()),
         ensemble_names,
         max_buffer: client.max_buffer,
-        container_check_ms: settings
-            .number("znode.container.checkIntervalMs", 60_000, 1..=86_400_000)
-            .unsigned_abs(),
-        container_max_per_minute: settings
-            .number("znode.container.maxPerMinute", 10_000, 1..=60_000_000)
-            .unsigned_abs(),
-        container_max_never_used_ms: settings
-            .number("znode.container.maxNeverUsedIntervalMs", 0, millis)
-            .unsigned_abs(),
+        container_check_ms: settings.number("znode.container.checkIntervalMs").unsigned_abs(),
+        container_max_per_minute: settings.number("znode.container.maxPerMinute").unsigned_abs(),
+        container_max_never_used_ms: settings.number("znode.container.maxNeverUsedIntervalMs").unsigned_abs(),
     }
 }
 
 /// Whether clients may create TTL nodes, and whether the server recognizes those of version 3.5.3.
 pub(super) fn read_node_types(settings: &mut Settings) -> (bool, bool) {
-    let extended = settings.flag("extendedTypesEnabled", false);
-    (extended, settings.flag("emulate353TTLNodes", false) && extended)
+    let extended = settings.flag("extendedTypesEnabled");
+    (extended, settings.flag("emulate353TTLNodes") && extended)
 }
 
 /// Session ids begin with the id of their server, and must not look like the owner of a TTL node (upstream
@@ -79,29 +73,33 @@ pub(super) fn check_id(settings: &mut Settings, my_id: ServerId, rules: &Rules) 
 }
 
 fn read_digest_algorithm(settings: &mut Settings) -> Option<DigestAlgorithm> {
-    let algorithm = settings.choice(
-        "DigestAuthenticationProvider.digestAlg",
-        DigestAlgorithm::default(),
-        &DigestAlgorithm::NAMES,
-    );
-    settings.flag("DigestAuthenticationProvider.enabled", true).then_some(algorithm)
+    let algorithm = settings.choice("DigestAuthenticationProvider.digestAlg", &DigestAlgorithm::NAMES);
+    settings.flag("DigestAuthenticationProvider.enabled").then_some(algorithm)
 }
 
 /// The schemes that clients must use. As upstream, a scheme that no client can use is an error.
 fn read_required_schemes(settings: &mut Settings, digest: bool) -> Vec<Arc<str>> {
-    let schemes = match settings.flag("sessionRequireClientSASLAuth", false) {
+    let schemes = match settings.flag("sessionRequireClientSASLAuth") {
         true => vec!["sasl".into()],
-        false if settings.flag("enforce.auth.enabled", false) => list(settings, "enforce.auth.schemes"),
+        false if settings.flag("enforce.auth.enabled") => list(settings, "enforce.auth.schemes"),
         false => return Vec::new(),
     };
     if schemes.is_empty() {
-        let text = "enforce.auth.enabled=true needs enforce.auth.schemes: some of digest, ip, sasl, x509";
+        let text =
+            "enforce.auth.enabled=true needs enforce.auth.schemes: some of chroot, digest, ip, sasl, x509";
         settings.error(settings.place("enforce.auth.enabled"), text.to_owned());
     }
     let x509 = has_provider(settings, X509_PROVIDER) || settings.asks_for_tls(Side::Client);
     let sasl = has_provider(settings, SASL_PROVIDER);
     let key = has_provider(settings, KEY_PROVIDER);
-    let available = [("ip", true), ("digest", digest), ("key", key), ("sasl", sasl), ("x509", x509)];
+    let available = [
+        ("ip", true),
+        ("digest", digest),
+        (CHROOT_SCHEME, digest),
+        ("key", key),
+        ("sasl", sasl),
+        ("x509", x509),
+    ];
     for scheme in &schemes {
         if !available.contains(&(&**scheme, true)) {
             let text = format!("enforce.auth.schemes: the scheme {scheme:?} is not available here");

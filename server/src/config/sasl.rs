@@ -92,7 +92,7 @@ pub fn nonce() -> String {
 pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfig {
     let mut sections = read_sections(settings, LOGIN_CONFIG);
     let named = settings.text("sasl.serverconfig");
-    let name = named.clone().unwrap_or_else(|| "Server".to_owned());
+    let name = settings.text_or_default("sasl.serverconfig");
     let clients = match sections.get(&name) {
         Some(modules) => {
             let names = read_names(settings);
@@ -104,7 +104,7 @@ pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfi
         }
         None => None,
     };
-    let required = settings.flag("sessionRequireClientSASLAuth", false);
+    let required = settings.flag("sessionRequireClientSASLAuth");
     if required && clients.is_none() {
         // As upstream, a warning and no error: clients get the error.
         let why = lacks(settings, &[LOGIN_CONFIG], &name);
@@ -141,15 +141,15 @@ fn is_kerberos(module: &Module) -> bool {
 
 fn read_names(settings: &mut Settings) -> PrincipalNames {
     const RULES: &str = "security.auth_to_local";
-    let rules = settings.text(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
+    let rules = settings.text_or_default(RULES);
     let rules = parse_rules(&rules).unwrap_or_else(|error| {
         settings.error(settings.place(RULES), format!("{RULES}: {error:#}"));
         Vec::new()
     });
     PrincipalNames {
         rules,
-        remove_host: settings.flag("kerberos.removeHostFromPrincipal", false),
-        remove_realm: settings.flag("kerberos.removeRealmFromPrincipal", false),
+        remove_host: settings.flag("kerberos.removeHostFromPrincipal"),
+        remove_realm: settings.flag("kerberos.removeRealmFromPrincipal"),
     }
 }
 
@@ -238,9 +238,9 @@ fn read_quorum(
     distributed: bool,
 ) -> Option<QuorumSasl> {
     const ENABLE: &str = "quorum.auth.enableSasl";
-    let enabled = settings.flag(ENABLE, false);
-    let server_required = settings.flag("quorum.auth.serverRequireSasl", false);
-    let learner_required = settings.flag("quorum.auth.learnerRequireSasl", false);
+    let enabled = settings.flag(ENABLE);
+    let server_required = settings.flag("quorum.auth.serverRequireSasl");
+    let learner_required = settings.flag("quorum.auth.learnerRequireSasl");
     for (key, set, other, needed) in [
         ("quorum.auth.serverRequireSasl", server_required, ENABLE, enabled),
         ("quorum.auth.learnerRequireSasl", learner_required, ENABLE, enabled),
@@ -262,16 +262,16 @@ fn read_quorum(
         settings.warn(settings.place(ENABLE), format!("{ENABLE} has no effect: the server runs standalone"));
         return None;
     }
-    let mut section = |key: &str, default: &str| {
-        let name = settings.text(key).unwrap_or_else(|| default.to_owned());
+    let mut section = |key: &str| {
+        let name = settings.text_or_default(key);
         let found = sections.get(&name);
         if found.is_none() {
             missing(settings, key, &[QUORUM_LOGIN_CONFIG, LOGIN_CONFIG], &name);
         }
         found.map(|modules| (name, modules))
     };
-    let server = section("quorum.auth.server.saslLoginContext", "QuorumServer");
-    let learner = section("quorum.auth.learner.saslLoginContext", "QuorumLearner");
+    let server = section("quorum.auth.server.saslLoginContext");
+    let learner = section("quorum.auth.learner.saslLoginContext");
     let (server, (name, modules)) = (server?, learner?);
     let learner = read_learner(settings, &name, modules, learner_required);
     Some(QuorumSasl {
@@ -289,8 +289,7 @@ fn read_learner(
 ) -> Option<ClientLoginMethod> {
     if let Some(module) = modules.iter().find(|module| is_kerberos(module)) {
         let (principal, keytab) = read_kerberos(settings, section, module)?;
-        let service = settings.text("quorum.auth.kerberos.servicePrincipal");
-        let service = service.unwrap_or_else(|| "zkquorum/localhost".to_owned());
+        let service = settings.text_or_default("quorum.auth.kerberos.servicePrincipal");
         let account = Account { principal: Some(principal), tickets: vec![Tickets::Keytab(keytab)] };
         return Some(ClientLoginMethod::Kerberos { account, service });
     }
@@ -317,26 +316,49 @@ fn read_password(
 /// The login of a client: section `Client`, or the one that `sasl.clientconfig` names. `None` without that section,
 /// and with `sasl.client=false`.
 pub(super) fn read_client_login(settings: &mut Settings) -> Option<ClientLoginConfig> {
-    if !settings.flag("sasl.client", true) {
+    if !settings.flag("sasl.client") {
         return None;
     }
     let sections = read_sections(settings, LOGIN_CONFIG);
     let named = settings.text("sasl.clientconfig");
-    let name = named.clone().unwrap_or_else(|| "Client".to_owned());
+    let name = settings.text_or_default("sasl.clientconfig");
     let Some(modules) = sections.get(&name) else {
         if named.is_some() {
             missing(settings, "sasl.clientconfig", &[LOGIN_CONFIG], &name);
         }
-        return None;
+        return read_servers_user(settings);
     };
     if let Some(module) = modules.iter().find(|module| is_kerberos(module)) {
         let account = read_account(settings, &name, module)?;
         let proof = ClientLoginMethod::Kerberos { account, service: read_service(settings) };
-        let canonicalize = settings.flag("sasl.client.canonicalize.hostname", true);
+        let canonicalize = settings.flag("sasl.client.canonicalize.hostname");
         return Some(ClientLoginConfig { proof, canonicalize });
     }
     let credentials = read_password(settings, &name, modules, true)?;
     Some(ClientLoginConfig { proof: ClientLoginMethod::Digest(credentials), canonicalize: false })
+}
+
+/// The login as a user of the section `Server` in the file `sasl.users`: `sasl.user` if it is there, or else the first by name.
+fn read_servers_user(settings: &mut Settings) -> Option<ClientLoginConfig> {
+    const USERS: &str = "sasl.users";
+    let modules = read_sections(settings, USERS).remove("Server")?;
+    let options = modules.iter().flat_map(|module| &module.options);
+    let mut users: BTreeMap<_, _> = options
+        .filter_map(|(key, value)| Some((key.strip_prefix("user_")?.to_owned(), value.clone())))
+        .collect();
+    let Some(login) =
+        settings.text("sasl.user").and_then(|name| users.remove_entry(&name)).or_else(|| users.pop_first())
+    else {
+        settings.error(
+            settings.place(USERS),
+            format!("the members have no user with a password: name your own login in -D{LOGIN_CONFIG}"),
+        );
+        return None;
+    };
+    Some(ClientLoginConfig {
+        proof: ClientLoginMethod::Digest(Arc::new(Credentials([login].into()))),
+        canonicalize: false,
+    })
 }
 
 /// The Kerberos account of a user. As in Java, existing tickets take precedence over a keytab.

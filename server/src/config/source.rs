@@ -1,19 +1,14 @@
-//! The properties of all sources under their canonical names. Typed reading collects every bad value, so that one run
-//! reports all errors of a file.
+//! The properties of all sources under their canonical names, and all errors and warnings about them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::path::Path;
 
 use super::keys::{self, Treatment};
 use super::properties::{Origin, Property};
 use super::secrets::shown;
-use super::strictness::{Strictness, asks_for_protection, bare, meaning, system_name};
+use super::strictness::{asks_for_protection, meaning, system_name};
 use super::tls_side::Side;
-
-/// The lowest value of keys that upstream reads as an `int` and where it takes any negative number for "off".
-pub(super) const ANY_NEGATIVE: i64 = i32::MIN as i64;
 
 /// The class that registers the scheme `ensemble`, without its package.
 pub(super) const ENSEMBLE_PROVIDER: &str = "EnsembleAuthenticationProvider";
@@ -196,22 +191,6 @@ impl Settings {
         }
     }
 
-    /// Reports a bad value: as a warning if the server uses something `instead`, otherwise as an error.
-    fn bad_value(&mut self, property: Property, allowed: &str, instead: Option<&str>) {
-        let Property { key, value, origin } = property;
-        let hint = if value.contains(" #") { " (a comment needs a line of its own)" } else { "" };
-        let text = format!("{key}: {value:?} is not allowed: {allowed}{hint}");
-        match instead.filter(|_| !self.strict.contains(&key)) {
-            Some(instead) => self.warn(origin, format!("{text}; {instead} is used")),
-            None => self.error(origin, text),
-        }
-    }
-
-    fn bad_number(&mut self, property: Property, allowed: &str) {
-        let tolerated = Strictness::of(&property.key) != Strictness::Strict;
-        self.bad_value(property, allowed, tolerated.then_some("the default"));
-    }
-
     /// True if the configuration enables TLS for a port of this side.
     pub(super) fn asks_for_tls(&self, side: Side) -> bool {
         let keys: &[&str] = match side {
@@ -260,134 +239,11 @@ impl Settings {
     pub fn text(&self, key: &str) -> Option<String> {
         self.raw(key).map(|property| property.value.clone())
     }
-
-    /// A whole number in `allowed`; `default` if absent, or bad (then with an error or a warning).
-    pub fn number(&mut self, key: &str, default: i64, allowed: RangeInclusive<i64>) -> i64 {
-        self.number_if_set(key, allowed).unwrap_or(default)
-    }
-
-    /// As [`Self::number`], but `None` if the key is absent.
-    pub fn number_if_set(&mut self, key: &str, allowed: RangeInclusive<i64>) -> Option<i64> {
-        let property = self.raw(key)?.clone();
-        match integer(&property.value) {
-            Some(value) if allowed.contains(&value) => Some(value),
-            _ => {
-                let range = format!("a whole number from {} to {}", allowed.start(), allowed.end());
-                self.bad_number(property, &range);
-                None
-            }
-        }
-    }
-
-    /// As [`Self::number`], for keys where upstream takes 0 and all negative numbers for "off" or "unlimited".
-    /// Returns 0 for them.
-    pub fn number_or_off(&mut self, key: &str, default: i64, highest: i64) -> u64 {
-        self.number(key, default, ANY_NEGATIVE..=highest).max(0).unsigned_abs()
-    }
-
-    /// As [`Self::number`], for keys where upstream raises a lower number to the start of `allowed`.
-    pub fn at_least(&mut self, key: &str, default: i64, allowed: RangeInclusive<i64>) -> i64 {
-        let least = *allowed.start();
-        let Some(low) = self.text(key).and_then(|text| integer(&text)).filter(|value| *value < least) else {
-            return self.number(key, default, allowed);
-        };
-        self.warn(self.place(key), format!("{key}={low} is too low: {least} is used"));
-        least
-    }
-
-    /// As [`Self::number`], for keys that must be set.
-    pub fn required(&mut self, key: &str, allowed: RangeInclusive<i64>) -> i64 {
-        let lowest = *allowed.start();
-        if self.raw(key).is_none() {
-            self.missing(key, &format!("a whole number from {lowest}"));
-        }
-        self.number(key, lowest, allowed)
-    }
-
-    /// Any decimal number.
-    pub fn decimal(&mut self, key: &str, default: f64) -> f64 {
-        let Some(property) = self.raw(key).cloned() else { return default };
-        property.value.parse().ok().filter(|value: &f64| value.is_finite()).unwrap_or_else(|| {
-            self.bad_number(property, "a number");
-            default
-        })
-    }
-
-    /// A number from 0 to 1.
-    pub fn fraction(&mut self, key: &str, default: f64) -> f64 {
-        let Some(property) = self.raw(key).cloned() else { return default };
-        match property.value.parse::<f64>() {
-            Ok(value) if (0.0..=1.0).contains(&value) => value,
-            _ => {
-                self.bad_number(property, "a number from 0 to 1");
-                default
-            }
-        }
-    }
-
-    /// `true` or `false`, in any case.
-    pub fn flag(&mut self, key: &str, default: bool) -> bool {
-        let Some(property) = self.raw(key).cloned() else { return default };
-        if let Ok(value) = property.value.to_ascii_lowercase().parse() {
-            return value;
-        }
-        let instead = match Strictness::of(key) {
-            Strictness::Strict => None,
-            Strictness::Protection => meaning(&property.value).filter(|on| !on),
-            Strictness::AsMeant => meaning(&property.value).or(Some(default)),
-            Strictness::Lenient => Some(false),
-        };
-        self.bad_value(property, "true or false", instead.map(|on| if on { "true" } else { "false" }));
-        instead.unwrap_or(default)
-    }
-
-    /// As [`Self::flag`]; `None` if the key is not set.
-    pub fn flag_if_set(&mut self, key: &str) -> Option<bool> {
-        self.raw(key).is_some().then(|| self.flag(key, false))
-    }
-
-    /// For keys that disable a protection. Returns true only for the exact `word` that upstream accepts, in lower
-    /// case. Any other value leaves the protection on, and gives a warning unless it is the value `usual`.
-    pub fn disables_protection(&mut self, key: &str, word: &str, usual: &str) -> bool {
-        let Some(property) = self.raw(key).cloned() else { return false };
-        if property.value != word && property.value != usual {
-            let text = format!("{key}={} has no effect: only {key}={word} has", property.value);
-            self.warn(property.origin, text);
-        }
-        property.value == word
-    }
-
-    /// One of a few words, in any case.
-    pub fn choice<T: Copy>(&mut self, key: &str, default: T, words: &[(&str, T)]) -> T {
-        let Some(property) = self.raw(key).cloned() else { return default };
-        let find = |text: &str| words.iter().find(|(word, _)| text.eq_ignore_ascii_case(word));
-        if let Some((_, value)) = find(&property.value) {
-            return *value;
-        }
-        let meant = find(bare(&property.value)).filter(|_| Strictness::of(key) != Strictness::Strict);
-        let allowed: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-        self.bad_value(property, &allowed.join(" or "), meant.map(|(word, _)| *word));
-        meant.map_or(default, |(_, value)| *value)
-    }
 }
 
 fn add(all: &mut Vec<Diagnostic>, one: Diagnostic) {
     if !all.contains(&one) {
         all.push(one);
-    }
-}
-
-/// Parses a whole number as Java's `Integer.decode` does, which upstream uses for system properties: decimal, or
-/// hexadecimal after `0x` or `#`. Octal numbers are not accepted, because upstream reads the keys of the file as
-/// decimal.
-fn integer(text: &str) -> Option<i64> {
-    let hex = ["0x", "0X", "#"].iter().find_map(|prefix| text.strip_prefix(prefix));
-    match hex {
-        Some(digits) if digits.starts_with(|c: char| c.is_ascii_hexdigit()) => {
-            i64::from_str_radix(digits, 16).ok()
-        }
-        Some(_) => None,
-        None => text.parse().ok(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use zk_core::client::{ConnectionRules, RequestRules, Weights};
 
-use super::source::{ANY_NEGATIVE, Settings};
+use super::source::Settings;
 
 /// The limits; `None`: no limit.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
@@ -12,24 +12,20 @@ pub struct ThrottleConfig {
     pub large_requests: Option<(usize, usize)>,
 }
 
-const INT_MAX: i64 = i32::MAX as i64;
-
 pub(super) fn read_throttle(settings: &mut Settings) -> ThrottleConfig {
     ThrottleConfig { requests: read_requests(settings), large_requests: read_large_requests(settings) }
 }
 
 pub(super) fn read_connections(settings: &mut Settings) -> Option<ConnectionRules> {
-    let mut number = |name: &str, default, least| {
-        settings.number(&format!("connection_throttle_{name}"), default, least..=INT_MAX)
-    };
-    let tokens = number("tokens", 0, 0).unsigned_abs();
-    let fill_ms = number("fill_time", 1, 1).unsigned_abs();
-    let fill_count = number("fill_count", 1, 1).unsigned_abs();
-    let freeze_ms = u64::try_from(number("freeze_time", -1, -1)).ok();
-    let global = number("global_session_weight", 3, 1).unsigned_abs();
-    let local = number("local_session_weight", 1, 1).unsigned_abs();
-    let renew = number("renew_session_weight", 2, 1).unsigned_abs();
-    let weighted = settings.flag("connection_throttle_weight_enabled", false);
+    let mut number = |name: &str| settings.number(&format!("connection_throttle_{name}"));
+    let tokens = number("tokens").unsigned_abs();
+    let fill_ms = number("fill_time").unsigned_abs();
+    let fill_count = number("fill_count").unsigned_abs();
+    let freeze_ms = u64::try_from(number("freeze_time")).ok();
+    let global = number("global_session_weight").unsigned_abs();
+    let local = number("local_session_weight").unsigned_abs();
+    let renew = number("renew_session_weight").unsigned_abs();
+    let weighted = settings.flag("connection_throttle_weight_enabled");
     // The tokens of the configuration count global sessions, which cost the most.
     let (weights, scale) = if weighted {
         let global = global.max(local);
@@ -42,22 +38,22 @@ pub(super) fn read_connections(settings: &mut Settings) -> Option<ConnectionRule
         fill_ms,
         fill_count: fill_count * scale,
         freeze_ms,
-        drop_increase: settings.fraction("connection_throttle_drop_increase", 0.02),
-        drop_decrease: settings.fraction("connection_throttle_drop_decrease", 0.002),
-        decrease_ratio: settings.fraction("connection_throttle_decrease_ratio", 0.0),
+        drop_increase: settings.decimal("connection_throttle_drop_increase"),
+        drop_decrease: settings.decimal("connection_throttle_drop_decrease"),
+        decrease_ratio: settings.decimal("connection_throttle_decrease_ratio"),
         weights,
     };
     (tokens > 0).then_some(rules)
 }
 
 fn read_requests(settings: &mut Settings) -> Option<RequestRules> {
-    let max = settings.number_or_off("request_throttle_max_requests", 0, INT_MAX);
-    let op_wait_ms = settings.number_or_off("throttled_op_wait_time", 0, INT_MAX);
+    let max = settings.number_or_off("request_throttle_max_requests");
+    let op_wait_ms = settings.number_or_off("throttled_op_wait_time");
     let rules = RequestRules {
         max: usize::try_from(max).unwrap_or(usize::MAX),
         op_wait_ms: (op_wait_ms > 0).then_some(op_wait_ms),
-        drop_late: settings.flag("request_stale_latency_check", false)
-            && settings.flag("request_throttle_drop_stale", true),
+        drop_late: settings.flag("request_stale_latency_check")
+            && settings.flag("request_throttle_drop_stale"),
     };
     if max == 0 && op_wait_ms > 0 {
         let text =
@@ -68,8 +64,8 @@ fn read_requests(settings: &mut Settings) -> Option<RequestRules> {
 }
 
 fn read_large_requests(settings: &mut Settings) -> Option<(usize, usize)> {
-    let threshold = settings.number("largeRequestThreshold", -1, ANY_NEGATIVE..=INT_MAX);
-    let max = settings.number("largeRequestMaxBytes", 100 << 20, 1..=INT_MAX);
+    let threshold = settings.number("largeRequestThreshold");
+    let max = settings.number("largeRequestMaxBytes");
     // As upstream, 0 disables this too.
     let threshold = usize::try_from(threshold).ok().filter(|threshold| *threshold > 0)?;
     Some((threshold, usize::try_from(max).unwrap_or(usize::MAX)))

@@ -9,10 +9,10 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion, version};
 
 use super::HostPort;
-use super::source::{ANY_NEGATIVE, Settings};
+use super::source::Settings;
 use super::tls_side::Side;
 
-/// `ssl.handshakeDetectionTimeoutMillis` if it is not set, or not above 0.
+/// `ssl.handshakeDetectionTimeoutMillis` if it is not above 0.
 const DETECTION_MS: i64 = 5000;
 
 /// The ports that use TLS, and their certificates. By default none does.
@@ -43,19 +43,18 @@ pub struct Protection {
 /// Reads all of it; `distributed` is false for a standalone server, which has no quorum ports.
 pub(super) fn read_protection(settings: &mut Settings, distributed: bool) -> Protection {
     let secure_client_port = read_secure_port(settings);
-    let client_unified = settings.flag("client.portUnification", false);
-    let client_forced = settings.flag("client.forceTls", false);
+    let client_unified = settings.flag("client.portUnification");
+    let client_forced = settings.flag("client.forceTls");
     let client = (secure_client_port.is_some() || client_unified || client_forced)
         .then(|| read(settings, Side::Client));
-    let quorum_dials = settings.flag("sslQuorum", false);
-    let quorum_unified = settings.flag("portUnification", false);
+    let quorum_dials = settings.flag("sslQuorum");
+    let quorum_unified = settings.flag("portUnification");
     let quorum = (distributed && (quorum_dials || quorum_unified)).then(|| read(settings, Side::Quorum));
-    let (https, admin_unified) =
-        (settings.flag("admin.forceHttps", false), settings.flag("admin.portUnification", false));
+    let (https, admin_unified) = (settings.flag("admin.forceHttps"), settings.flag("admin.portUnification"));
     let admin = ((https || admin_unified) && !admin_lacks_store(settings))
         .then(|| read(settings, Side::Quorum))
         .flatten();
-    let asked = settings.flag("admin.needClientAuth", false);
+    let asked = settings.flag("admin.needClientAuth");
     let client_auth = if asked { ClientAuth::Need } else { ClientAuth::None };
     Protection {
         secure_client_port,
@@ -79,22 +78,21 @@ pub(super) fn read_protection(settings: &mut Settings, distributed: bool) -> Pro
 /// True if the admin port should use TLS and has no key. As upstream, the server then runs without that port.
 pub(super) fn admin_lacks_store(settings: &mut Settings) -> bool {
     const STORE: &str = "ssl.quorum.keyStore.location";
-    let asked =
-        ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| settings.flag(key, false));
+    let asked = ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| settings.flag(key));
     let Some(key) = asked.filter(|_| settings.raw(STORE).is_none()) else { return false };
     settings.warn(settings.place(key), format!("{key}=true needs {STORE}: the admin port stays closed"));
     true
 }
 
 fn read_secure_port(settings: &mut Settings) -> Option<HostPort> {
-    let port = settings.number_if_set("secureClientPort", 0..=65_535).filter(|port| *port > 0);
+    let port = settings.number_if_set("secureClientPort").filter(|port| *port > 0);
     let host = settings.text("secureClientPortAddress");
     if host.is_some() && port.is_none() {
         let text = "secureClientPortAddress is set but secureClientPort is not: 1 to 65535".to_owned();
         settings.error(settings.place("secureClientPortAddress"), text);
     }
     let port = u16::try_from(port?).ok()?;
-    Some(HostPort { host: host.unwrap_or_else(|| "0.0.0.0".to_owned()), port })
+    Some(HostPort { host: settings.text_or_default("secureClientPortAddress"), port })
 }
 
 /// The TLS settings of one side.
@@ -204,15 +202,11 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
         settings.missing(&key(name), what);
     }
     let (verify_servers, verify_clients) = read_verification(settings, side);
-    let detection = settings.number(
-        &key("handshakeDetectionTimeoutMillis"),
-        DETECTION_MS,
-        ANY_NEGATIVE..=i64::from(i32::MAX),
-    );
+    let detection = settings.number(&key("handshakeDetectionTimeoutMillis"));
     let detection = if detection < 1 { DETECTION_MS } else { detection };
     let reload = match side {
-        Side::Client => settings.flag("client.certReload", false),
-        Side::Quorum => settings.flag("sslQuorumReloadCertFiles", false),
+        Side::Client => settings.flag("client.certReload"),
+        Side::Quorum => settings.flag("sslQuorumReloadCertFiles"),
         Side::Metrics => true,
     };
     Some(TlsConfig {
@@ -223,7 +217,7 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
         client_auth,
         verify_servers,
         verify_clients,
-        reverse_lookup: settings.flag(&key("allowReverseDnsLookup"), side == Side::Quorum),
+        reverse_lookup: settings.flag(&key("allowReverseDnsLookup")),
         revocation: read_revocation(settings, side.prefix()),
         detection_limit: Duration::from_millis(detection.unsigned_abs()),
         reload,
@@ -233,13 +227,13 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
 
 fn read_client_auth(settings: &mut Settings, key: &str) -> ClientAuth {
     let words = [("need", ClientAuth::Need), ("want", ClientAuth::Want), ("none", ClientAuth::None)];
-    settings.choice(key, ClientAuth::Need, &words)
+    settings.choice(key, &words)
 }
 
 /// The client authentication of the metrics port. `need` takes precedence over `want`.
 fn read_scraper_auth(settings: &mut Settings) -> ClientAuth {
-    let need = settings.flag("metricsProvider.ssl.need.client.auth", true);
-    let want = settings.flag("metricsProvider.ssl.want.client.auth", true);
+    let need = settings.flag("metricsProvider.ssl.need.client.auth");
+    let want = settings.flag("metricsProvider.ssl.want.client.auth");
     match (need, want) {
         (true, _) => ClientAuth::Need,
         (false, true) => ClientAuth::Want,
@@ -254,17 +248,16 @@ fn read_verification(settings: &mut Settings, side: Side) -> (bool, bool) {
     if side == Side::Metrics {
         return (false, false);
     }
-    let by_default = side == Side::Client || !settings.flag("fips-mode", true);
-    let servers = settings.flag(&format!("{}hostnameVerification", side.prefix()), by_default);
-    let clients =
-        settings.flag(&format!("{}clientHostnameVerification", side.prefix()), side == Side::Quorum);
+    let by_default = side == Side::Client || !settings.flag("fips-mode");
+    let servers = settings.flag_or(&format!("{}hostnameVerification", side.prefix()), by_default);
+    let clients = settings.flag(&format!("{}clientHostnameVerification", side.prefix()));
     (servers, servers && clients)
 }
 
 /// Reads the revocation settings of the side with this `prefix`.
 pub(super) fn read_revocation(settings: &mut Settings, prefix: &str) -> RevocationCheck {
-    let lists = settings.flag(&format!("{prefix}crl"), false);
-    match settings.flag(&format!("{prefix}ocsp"), false) {
+    let lists = settings.flag(&format!("{prefix}crl"));
+    match settings.flag(&format!("{prefix}ocsp")) {
         true => RevocationCheck::RespondersThenLists,
         false if lists => RevocationCheck::Lists,
         false => RevocationCheck::None,
@@ -274,9 +267,11 @@ pub(super) fn read_revocation(settings: &mut Settings, prefix: &str) -> Revocati
 pub(super) fn read_store(settings: &mut Settings, name: &str) -> Option<StoreConfig> {
     let key = format!("{name}.location");
     let path = PathBuf::from(settings.text(&key)?);
-    let kinds = [("PEM", StoreKind::Pem), ("PKCS12", StoreKind::Java), ("JKS", StoreKind::Java)]
-        .map(|(word, kind)| (word, Some(kind)));
-    let kind = settings.choice(&format!("{name}.type"), kind_by_name(&path), &kinds);
+    let kinds = [("PEM", StoreKind::Pem), ("PKCS12", StoreKind::Java), ("JKS", StoreKind::Java)];
+    let kind = settings
+        .choice_if_set(&format!("{name}.type"), &kinds)
+        .or_else(|| kind_by_name(&path))
+        .or_else(|| kind_by_content(&path));
     if kind.is_none() {
         let text = format!(
             "{key}: the type of {} is not known by its name (.pem, .p12, .jks): set {name}.type to PEM, PKCS12 or JKS",
@@ -311,6 +306,11 @@ fn kind_by_name(path: &Path) -> Option<StoreKind> {
     }
 }
 
+/// Kubernetes calls its PEM files `tls.crt` and `ca.crt`.
+fn kind_by_content(path: &Path) -> Option<StoreKind> {
+    zk_text::read(path).ok()?.contains("-----BEGIN ").then_some(StoreKind::Pem)
+}
+
 /// The versions that `enabledProtocols` lists. Without that key, those that upstream enables for `protocol`: the
 /// named version, and 1.2 with 1.3.
 pub(super) fn read_versions(
@@ -335,7 +335,7 @@ pub(super) fn read_versions(
     }
     // The names of `SSLContext.getInstance`, and whether such a context has TLS 1.3.
     let contexts = [("TLSv1.3", true), ("TLSv1.2", false), ("TLS", true), ("SSL", true), ("Default", true)];
-    match settings.choice(protocol, true, &contexts) {
+    match settings.choice(protocol, &contexts) {
         true => vec![&version::TLS13, &version::TLS12],
         false => vec![&version::TLS12],
     }

@@ -26,6 +26,7 @@ use crate::mailbox::Mailbox;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::link::{Link, Pushed};
+use crate::net::log_limit::LogLimit;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
@@ -296,7 +297,10 @@ impl DriverSink {
                 info!(after_epoch = epoch.get(), "the leader has handed over")
             }
             Observation::LinkFault { peer, why } => {
-                warn!(peer = peer.0, error = why, after_epoch, "link failed")
+                static LINES: LogLimit = LogLimit::new(std::time::Duration::from_secs(1));
+                if let Some(since_last_line) = LINES.admit([0; 4].into(), &format!("{peer}: {why}")) {
+                    warn!(peer = peer.0, error = why, after_epoch, since_last_line, "link failed");
+                }
             }
             Observation::DigestMismatch { zxid, expected, actual } => {
                 error!(

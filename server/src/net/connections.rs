@@ -177,8 +177,13 @@ impl Connections {
         (state.max_per_ip, state.max_total) = (max_per_ip, max_total);
     }
 
-    /// Admits a connection. The error names the limit that is reached.
-    pub fn admit(self: &Arc<Self>, remote: SocketAddr, secure: bool) -> Result<Admission, String> {
+    /// Admits a connection. Its address may have `least` connections in any case. The error names the limit that is reached.
+    pub fn admit(
+        self: &Arc<Self>,
+        remote: SocketAddr,
+        secure: bool,
+        least: usize,
+    ) -> Result<Admission, String> {
         let mut state = self.state.lock();
         let State { max_per_ip, max_total, .. } = *state;
         if max_total > 0 && state.open.len() >= max_total {
@@ -188,7 +193,7 @@ impl Connections {
             ));
         }
         let count = state.per_ip.entry(remote.ip()).or_default();
-        if max_per_ip > 0 && *count >= max_per_ip {
+        if max_per_ip > 0 && *count >= max_per_ip.max(least) {
             return Err(format!(
                 "too many connections from this address, the limit is maxClientCnxns={}",
                 max_per_ip
@@ -256,21 +261,23 @@ mod tests {
     fn limits_per_address_and_in_all_are_kept_and_places_are_given_back() {
         let connections = Connections::new(2, 3);
         let at = |text: &str| text.parse::<SocketAddr>().expect("address");
-        let mut first = connections.admit(at("1.1.1.1:1"), false).expect("first");
-        let _second = connections.admit(at("1.1.1.1:2"), false).expect("second");
+        let mut first = connections.admit(at("1.1.1.1:1"), false, 0).expect("first");
+        let _second = connections.admit(at("1.1.1.1:2"), false, 0).expect("second");
         assert!(
             connections
-                .admit(at("1.1.1.1:3"), false)
+                .admit(at("1.1.1.1:3"), false, 0)
                 .expect_err("third of one address")
                 .contains("maxClientCnxns=2")
         );
-        let _other = connections.admit(at("2.2.2.2:1"), false).expect("another address");
-        assert!(connections.admit(at("3.3.3.3:1"), false).expect_err("fourth in all").contains("maxCnxns=3"));
+        let _other = connections.admit(at("2.2.2.2:1"), false, 0).expect("another address");
+        assert!(
+            connections.admit(at("3.3.3.3:1"), false, 0).expect_err("fourth in all").contains("maxCnxns=3")
+        );
         first.set_outstanding(5);
         first.set_outstanding(3);
         assert_eq!(connections.outstanding(), 3);
         drop(first);
-        let again = connections.admit(at("1.1.1.1:4"), false).expect("a place is free again");
+        let again = connections.admit(at("1.1.1.1:4"), false, 0).expect("a place is free again");
         assert_eq!((connections.count(), connections.outstanding(), again.conn), (3, 0, ConnId(4)));
     }
 }

@@ -6,6 +6,7 @@ pub mod link;
 pub mod listen;
 pub mod log_limit;
 mod pacing;
+pub mod sidecar;
 pub mod stream;
 
 use self::dial::MemberDialer;

@@ -96,7 +96,13 @@ impl ClientPort {
         let mut beyond_limit = BeyondLimit::default();
         loop {
             let (stream, remote) = dial::accept(&listener, "client port").await;
-            match self.connections.admit(canonical(remote), matches!(acceptor, Acceptor::Tls(_))) {
+            // Only a member in a pod has a token.
+            let local =
+                stream.local_addr().ok().filter(|_| self.admin.config.admin.acts_token_file.is_some());
+            let memory = self.admin.shared.memory.read().limit;
+            let least =
+                local.map_or(0, |local| crate::net::sidecar::allowance(remote.ip(), local.ip(), memory));
+            match self.connections.admit(canonical(remote), matches!(acceptor, Acceptor::Tls(_)), least) {
                 Ok(admission) => {
                     tokio::spawn(self.clone().connection(stream, acceptor.clone(), admission));
                 }

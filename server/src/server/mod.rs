@@ -2,6 +2,7 @@
 //! `main` imports this one.
 
 mod adoption;
+mod counters;
 mod descriptors;
 mod directories;
 mod identity;
@@ -394,6 +395,7 @@ impl Server {
         self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.unresolved(host)));
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
+        self.admin_thread.spawn(counters::watch(self.admin.shared.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);
         for (listener, protocol) in ports.metrics {
             let listener = self.admin_thread.take_listener(listener)?;
@@ -462,6 +464,7 @@ fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
         sessionless_timeout_ms: config.client.sessionless_timeout,
         limits,
         passwords: live.session_passwords.clone(),
+        is_chroot_login: crate::admin::is_chroot_login,
         outstanding_max: config.client.outstanding_limit,
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
         request_allowance: request_budget::ALLOWANCE,

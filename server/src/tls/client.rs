@@ -10,7 +10,6 @@ use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection};
 use tokio_rustls::{TlsConnector, TlsStream};
-use webpki::KeyUsage;
 
 use super::names;
 use super::provider::provider;
@@ -98,9 +97,7 @@ impl TlsClient {
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
         }
         match &self.revocation {
-            Some(revocation) => {
-                revocation.check(&self.trust, chain, KeyUsage::server_auth(), "zookeeper.ssl.").await
-            }
+            Some(revocation) => revocation.check(&self.trust, chain, "zookeeper.ssl.").await,
             None => Ok(()),
         }
     }

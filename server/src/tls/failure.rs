@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
+use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, OtherError};
 
 /// The cause of `error`. `prefix` is that of the settings, such as `ssl.`. A cause has the same text at each attempt,
 /// because the limit of the log compares texts.
@@ -40,7 +40,7 @@ pub(super) fn cause(error: &io::Error, prefix: &str) -> String {
     }
 }
 
-fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
+pub(super) fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
     match fault {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "its certificate has expired: renew it".to_owned()
@@ -52,8 +52,21 @@ fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
             format!("no authority in {prefix}trustStore.location signed its certificate")
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "its certificate is for another purpose: it needs the extended key usage clientAuth".to_owned()
+            "its certificate is for another purpose: it needs the extended key usage clientAuth, and that of a member serverAuth too".to_owned()
         }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. } | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!("a certificate of its chain has a signature that this server cannot verify, such as SHA-1, or RSA-PSS with another salt length than that of its digest: have it signed with SHA-256, {}", or_trust(prefix))
+        }
+        CertificateError::Other(OtherError(error)) => match error.downcast_ref() {
+            Some(webpki::Error::CaUsedAsEndEntity) => format!("its certificate has CA:TRUE: issue it with CA:FALSE, {}", or_trust(prefix)),
+            Some(webpki::Error::UnsupportedCriticalExtension) => format!("a certificate of its chain has a critical extension that this server does not know, such as certificatePolicies or inhibitAnyPolicy: issue it without `critical`, {}", or_trust(prefix)),
+            Some(webpki::Error::UnsupportedCertVersion) => format!("its certificate is of X.509 version 1, and {prefix}trustStore.location lacks the authority that signed it: add that authority, or issue a certificate with extensions"),
+            _ => format!("its certificate is not valid ({error}): issue another, {}", or_trust(prefix)),
+        },
         other => format!("its certificate is not valid: {other}"),
     }
+}
+
+fn or_trust(prefix: &str) -> String {
+    format!("or put that certificate itself into {prefix}trustStore.location")
 }

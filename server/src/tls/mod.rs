@@ -14,6 +14,7 @@ mod keys;
 pub mod names;
 mod pem;
 mod provider;
+mod purpose;
 pub mod reverse_dns;
 mod revocation;
 mod signature;
@@ -35,19 +36,20 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier as _;
-use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tracing::{error, info, warn};
-use webpki::KeyUsage;
 
 pub use self::client::TlsClient;
 use self::provider::provider;
 use self::revocation::{HANDSHAKE_PATIENCE, Revocation};
 use self::stores::{Identity, read_identity, read_trusted};
 use self::trust::Trust;
+use crate::config::Side;
 use crate::config::tls::{ClientAuth, StoreConfig, TlsConfig};
 
 /// Pause between two checks for changed files, and for expired certificates.
@@ -108,7 +110,7 @@ impl Tls {
             Some(shown) if self.config.verify_clients => self.check_client(shown, from, hosts).await?,
             _ => {}
         }
-        self.check_revocation(trust, shown, KeyUsage::client_auth()).await?;
+        self.check_revocation(trust, shown).await?;
         Ok(stream)
     }
 
@@ -128,7 +130,7 @@ impl Tls {
             shown.split_first().ok_or_else(|| io::Error::other("no certificate was shown"))?;
         let believer = trust.as_ref().ok_or_else(|| io::Error::other("there is no trust store"))?;
         believer.verify_client_cert(own, others, UnixTime::now()).map_err(io::Error::other)?;
-        self.check_revocation(trust, shown, KeyUsage::client_auth()).await
+        self.check_revocation(trust, shown).await
     }
 
     async fn check_client(
@@ -162,7 +164,7 @@ impl Tls {
                 return Err(self.misnamed(shown, &format!("for {host} ({address})"), "hostnameVerification"));
             }
         }
-        self.check_revocation(trust, peer_certificates(&stream), KeyUsage::server_auth()).await?;
+        self.check_revocation(trust, peer_certificates(&stream)).await?;
         Ok(stream)
     }
 
@@ -170,11 +172,10 @@ impl Tls {
         &self,
         trust: Option<Arc<Trust>>,
         shown: &[CertificateDer<'_>],
-        purpose: KeyUsage,
     ) -> io::Result<()> {
         match (&self.revocation, trust) {
             (Some(revocation), Some(trust)) => {
-                revocation.check(&trust, shown, purpose, self.config.side.prefix()).await
+                revocation.check(&trust, shown, self.config.side.prefix()).await
             }
             _ => Ok(()),
         }
@@ -264,6 +265,29 @@ pub fn peer_certificates(stream: &TlsStream<TcpStream>) -> &[CertificateDer<'sta
     stream.get_ref().1.peer_certificates().unwrap_or_default()
 }
 
+/// Warns if a peer with the same trust store would refuse this server. So the first member with such a certificate tells the user.
+fn check_own_chain(trust: &Trust, chain: &[CertificateDer<'_>], side: Side) {
+    let Some((own, others)) = chain.split_first() else { return };
+    let (now, any_name) = (UnixTime::now(), ServerName::from(IpAddr::from([0; 4])));
+    let as_server = trust.verify_server_cert(own, others, &any_name, &[], now).err();
+    let as_client = || trust.verify_client_cert(own, others, now).err().filter(|_| side == Side::Quorum);
+    match as_server.or_else(as_client) {
+        // Clients may trust another authority, and an expiry has its own warning.
+        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) if side != Side::Quorum => {}
+        Some(Error::InvalidCertificate(
+            CertificateError::Expired | CertificateError::ExpiredContext { .. },
+        )) => {}
+        Some(Error::InvalidCertificate(fault)) => {
+            let (store, cause) = (
+                format!("{}keyStore.location", side.prefix()),
+                failure::of_certificate(&fault, side.prefix()),
+            );
+            warn!(store, cause, "the programs of ZkEnsemble will refuse the certificate of this server");
+        }
+        _ => {}
+    }
+}
+
 impl Contexts {
     fn load(config: &TlsConfig) -> anyhow::Result<Self> {
         let suites = config.cipher_suites.clone();
@@ -273,12 +297,13 @@ impl Contexts {
         };
         let versions: Vec<_> = config.versions.iter().filter(usable).copied().collect();
         let provider = provider(suites.clone());
-        let Identity { resolver: identity, expires } = read_identity(&config.key_store, &provider)?;
+        let Identity { resolver: identity, chain, expires } = read_identity(&config.key_store, &provider)?;
         let mandatory = config.client_auth == ClientAuth::Need;
         let trust = match &config.trust_store {
             Some(store) => Some(Trust::new(read_trusted(store)?, provider.clone(), mandatory)?),
             None => None,
         };
+        trust.iter().for_each(|trust| check_own_chain(trust, &chain, config.side));
         let client =
             ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions)?;
         let server = ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions)?;

@@ -24,6 +24,7 @@ const ENCRYPTED_END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
 /// What this side shows to others.
 pub(super) struct Identity {
     pub(super) resolver: Arc<SingleCertAndKey>,
+    pub(super) chain: Vec<CertificateDer<'static>>,
     /// When the first of its certificates expires, in seconds since 1970.
     pub(super) expires: Option<u64>,
 }
@@ -52,7 +53,11 @@ impl OwnKey {
             bail!("its first certificate is for another key");
         }
         let expires = earliest(&self.chain);
-        Ok(Identity { resolver: Arc::new(CertifiedKey::new(self.chain, key).into()), expires })
+        Ok(Identity {
+            chain: self.chain.clone(),
+            resolver: Arc::new(CertifiedKey::new(self.chain, key).into()),
+            expires,
+        })
     }
 }
 

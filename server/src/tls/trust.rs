@@ -10,13 +10,16 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
+    SignatureScheme,
 };
-use webpki::{EndEntityCert, KeyUsage as Purpose};
+use webpki::EndEntityCert;
 use x509_cert::certificate::{CertificateInner, Raw, Version};
 use x509_cert::der::Decode as _;
+use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage};
 
+use super::purpose::{self, Unchecked};
 use super::revocation::chain::{ChainLink, Issuer};
 use super::version1::Version1;
 
@@ -66,17 +69,13 @@ impl Trust {
     ///
     /// # Errors
     /// No chain leads to the trust store. This can happen only if the trust store was reloaded since the handshake.
-    pub(super) fn links(
-        &self,
-        chain: &[CertificateDer<'_>],
-        purpose: Purpose,
-    ) -> anyhow::Result<Vec<ChainLink>> {
+    pub(super) fn links(&self, chain: &[CertificateDer<'_>]) -> anyhow::Result<Vec<ChainLink>> {
         let Some((own, others)) = chain.split_first().filter(|(own, _)| !self.exact.contains(own)) else {
             return Ok(Vec::new());
         };
         let own = EndEntityCert::try_from(own)?;
         let (algorithms, now) = (self.provider.signature_verification_algorithms.all, UnixTime::now());
-        let path = own.verify_for_usage(algorithms, &self.roots.roots, others, now, purpose, None, None)?;
+        let path = own.verify_for_usage(algorithms, &self.roots.roots, others, now, Unchecked, None, None)?;
         let anchor = path.anchor();
         let mut issuer = Issuer::trusted(&anchor.subject, &anchor.subject_public_key_info);
         let mut links = Vec::new();
@@ -93,19 +92,37 @@ impl Trust {
     /// verifies all others.
     fn believes(
         &self,
-        certificate: &CertificateDer<'_>,
-        now: UnixTime,
+        (certificate, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        (now, purpose): (UnixTime, ObjectIdentifier),
         issued: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         if self.exact.iter().any(|known| known == certificate) {
             return Ok(());
         }
-        match Version1::parse(certificate) {
-            Some(old) => {
-                old.verify(&self.roots.roots, self.provider.signature_verification_algorithms.all, now)
-            }
-            None => issued(),
+        let (roots, algorithms) = (&self.roots.roots, self.provider.signature_verification_algorithms.all);
+        if let Some(old) = Version1::parse(certificate) {
+            return old.verify(roots, algorithms, now).map_err(|error| match error {
+                Error::InvalidCertificate(CertificateError::UnknownIssuer) if !others.is_empty() => {
+                    CertificateError::Other(OtherError(Arc::new(webpki::Error::UnsupportedCertVersion)))
+                        .into()
+                }
+                error => error,
+            });
         }
+        // rustls asks each certificate of the chain for the purpose.
+        let has_chain = || {
+            EndEntityCert::try_from(certificate).is_ok_and(|own| {
+                own.verify_for_usage(algorithms, roots, others, now, Unchecked, None, None).is_ok()
+            })
+        };
+        issued().or_else(|error| match error {
+            Error::InvalidCertificate(CertificateError::InvalidPurposeContext { .. })
+                if purpose::allows(certificate, purpose) && has_chain() =>
+            {
+                Ok(())
+            }
+            error => Err(error),
+        })
     }
 }
 
@@ -145,7 +162,8 @@ impl ClientCertVerifier for Trust {
             Some(clients) => clients.verify_client_cert(end_entity, intermediates, now).map(|_| ()),
             None => Err(CertificateError::UnknownIssuer.into()),
         };
-        self.believes(end_entity, now, issued).map(|()| ClientCertVerified::assertion())
+        self.believes((end_entity, intermediates), (now, purpose::CLIENT), issued)
+            .map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -185,7 +203,8 @@ impl ServerCertVerifier for Trust {
             let parsed = ParsedCertificate::try_from(end_entity)?;
             verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)
         };
-        self.believes(end_entity, now, issued).map(|()| ServerCertVerified::assertion())
+        self.believes((end_entity, intermediates), (now, purpose::SERVER), issued)
+            .map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -199,7 +199,7 @@ fn a_volume_of_the_advised_size_takes_a_flood_beside_a_quarantine() {
     let asked = server(&["resync", "--config"]).arg(&ensemble.members[resynced].config).output();
     assert!(asked.is_ok_and(|output| output.status.success()));
     let member = &ensemble.members[resynced];
-    eventually("the resync ends", || member.facts().is_some_and(|facts| facts["resync"]["phase"] == "done"));
+    eventually("the resync ends", || member.facts().is_some_and(|facts| facts["resync"]["phase"] == "Done"));
     assert_eq!(ensemble.members[down].terminate(), Some(0));
     flood();
     assert!(ensemble.members.iter().all(|member| !member.log().contains("no space left")));

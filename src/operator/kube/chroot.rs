@@ -186,7 +186,8 @@ impl Cluster {
             maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;
         }
         let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
-        Ok(Applied { connection, secret_version, fingerprint, state, limits_refused })
+        let login_refusal = chroot::login_refusal(node, &ensemble);
+        Ok(Applied { connection, secret_version, fingerprint, state, limits_refused, login_refusal })
     }
 
     /// Returns `None`, and changes nothing, if the server keeps no records of chroots, or does not know `limits`.

@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
-use super::{lost_writes, memory, spread};
+use super::{lost_writes, memory, settings, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
@@ -48,7 +48,15 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
         unrestored.map(|text| (ConditionType::Restored, Some(false), Reason::OldDataFound, text));
     let refused =
         refused(scene).map(|(reason, text)| (ConditionType::PodsAdmitted, Some(false), reason, text));
-    let optional = [unrestored, spread::verdict(scene), refused].into_iter().flatten();
+    let optional = [
+        unrestored,
+        spread::verdict(scene),
+        refused,
+        settings::conflicts(&scene.ensemble.spec),
+        settings::keeper_flags(view),
+    ]
+    .into_iter()
+    .flatten();
     for (kind, holds, reason, message) in verdicts.into_iter().chain(optional) {
         status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
     }

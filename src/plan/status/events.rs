@@ -17,7 +17,7 @@ const START: i64 = 300;
 const RECENT: i64 = 120;
 
 /// The conditions that have events. The others only repeat these.
-const TOLD: [ConditionType; 12] = [
+const TOLD: [ConditionType; 14] = [
     ConditionType::Restored,
     ConditionType::BackupHealthy,
     ConditionType::Available,
@@ -30,6 +30,8 @@ const TOLD: [ConditionType; 12] = [
     ConditionType::MembersReachable,
     ConditionType::VotersSpread,
     ConditionType::PodsAdmitted,
+    ConditionType::SettingsEffective,
+    ConditionType::KeeperFlags,
 ];
 
 /// The content of an event.

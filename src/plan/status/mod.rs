@@ -10,6 +10,7 @@ mod lost_writes;
 mod memory;
 mod migration_status;
 mod requests;
+mod settings;
 mod spread;
 pub mod summary;
 

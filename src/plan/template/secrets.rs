@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use zk_crd::{ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, OldEnsembleSpec, ZkEnsemble};
+use zk_crd::{ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, Login, OldEnsembleSpec, ZkEnsemble};
 
 use super::stage::{self, Level, Stage};
 use crate::layout::{Purpose, pod_secret};
@@ -164,15 +164,25 @@ fn stores(prefix: &str, directory: &str, trust: bool) -> Vec<(String, String)> {
 }
 
 fn login(auth: &AuthSpec, directory: &str) -> Vec<(String, String)> {
-    let required = if auth.required { "true" } else { "false" };
-    vec![
+    let required = if auth.required && auth.also_accept.is_empty() { "true" } else { "false" };
+    let mut all = vec![
         pair("authProvider.sasl", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
         ("java.security.auth.login.config".to_owned(), format!("{directory}/{LOGIN}")),
         // This is the default. But a section that is named explicitly must exist, so a file without users stops the
         // rollout at the first member.
         pair("sasl.serverconfig", "Server"),
         pair("sessionRequireClientSASLAuth", required),
-    ]
+    ];
+    if !auth.also_accept.is_empty() {
+        let more = [(Login::ZkNode, ",chroot"), (Login::Certificate, ",x509")].into_iter();
+        let more: String =
+            more.filter(|(login, _)| auth.also_accept.contains(login)).map(|(_, scheme)| scheme).collect();
+        all.extend([
+            pair("enforce.auth.enabled", "true"),
+            pair("enforce.auth.schemes", &format!("sasl{more}")),
+        ]);
+    }
+    all
 }
 
 fn pair(key: &str, value: &str) -> (String, String) {

@@ -7,11 +7,13 @@ import org.apache.curator.framework.recipes.leader.LeaderSelector;
 import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
 import org.apache.curator.retry.ExponentialBackoffRetry;
 
-/** Stands for both kinds of election, and writes with versions. Arguments: connect string, name. */
+/** Stands for both kinds of election, and writes with versions. Arguments: connect string, name. The property `login` is for `digest`. */
 public class Candidate {
     public static void main(String[] arguments) throws Exception {
         Report.begin();
-        var curator = CuratorFrameworkFactory.newClient(arguments[0], new ExponentialBackoffRetry(1000, 3));
+        var builder = CuratorFrameworkFactory.builder().connectString(arguments[0]).retryPolicy(new ExponentialBackoffRetry(1000, 3));
+        String login = System.getProperty("login");
+        var curator = (login == null ? builder : builder.authorization("digest", login.getBytes())).build();
         curator.start();
 
         var latch = new LeaderLatch(curator, "/latch");

@@ -25,6 +25,7 @@ database.close()
 """
 CONFIG = """<clickhouse>
   <zookeeper>{nodes}{settings}</zookeeper>
+  <allow_experimental_transactions>1</allow_experimental_transactions>
   <keeper_map_path_prefix>/maps</keeper_map_path_prefix>
   <logger><level>debug</level><log>{log}</log></logger>
 </clickhouse>

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 use zk_plain::Plain;
+use zk_settings::Letters;
 
 use super::call::{Call, Done, number};
 use super::scan::{Node, Scan};
@@ -186,11 +187,9 @@ fn size(text: &str) -> Result<(Ordering, i64), Failure> {
         Some(("-", rest)) => (Ordering::Less, rest),
         _ => (Ordering::Equal, text),
     };
-    let units = [("c", 0), ("k", 10), ("K", 10), ("M", 20)];
-    let with_unit = units.into_iter().find_map(|(unit, shift)| Some((rest.strip_suffix(unit)?, shift)));
-    let (digits, shift) = with_unit.unwrap_or((rest, 0));
-    let count: u32 = number(Some(digits), 0, "-size argument must be bytes such as 0, -512, +100k or +1M")?;
-    Ok((side, i64::from(count) << shift))
+    let bytes = zk_settings::size(rest, Letters::Binary, 1).and_then(|bytes| bytes.try_into().ok());
+    let wrong = || Failure::Usage("-size argument must be bytes such as 0, -512, +100k or +1M".to_owned());
+    Ok((side, bytes.ok_or_else(wrong)?))
 }
 
 #[cfg(test)]
@@ -217,6 +216,6 @@ mod tests {
         assert_eq!(size("+2k").expect("a size"), (Ordering::Greater, 2048));
         assert_eq!(size("-1M").expect("a size"), (Ordering::Less, 1 << 20));
         assert_eq!(size("0").expect("a size"), (Ordering::Equal, 0));
-        assert!(["", "k", "\u{e9}", "1G", "--1"].iter().all(|text| size(text).is_err()));
+        assert!(["", "k", "\u{e9}", "1X", "--1"].iter().all(|text| size(text).is_err()));
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zk_jute::OpCode;
 
-use super::limits::Arrival;
-use super::meter::{Meter, Metered};
+use super::limits::{Arrival, Guest};
+use super::meter::{Meter, Metered, first_path};
 use super::{ClientConn, CloseReason};
 use crate::time::Now;
 
@@ -38,7 +38,20 @@ impl ClientConn {
     pub(super) fn take_seat(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
         let version = tenants.version();
-        let tenant = tenants.of(&self.ids).filter(|_| self.closing().is_none() && self.refusal.is_none());
+        let hosting = |path: &Arc<str>| tenants.host(&self.ids, |chroot| chroot == &**path);
+        let tenant = tenants
+            .of(&self.ids)
+            .or_else(|| if let Guest::At(path) = &self.guest { hosting(path) } else { None });
+        match &tenant {
+            Some(_) if matches!(self.guest, Guest::At(_)) => {}
+            None if tenants.host(&self.ids, |_| true).is_some() => {
+                self.guest = Guest::Listed {
+                    since_login: has_logged_in || self.guest == Guest::Listed { since_login: true },
+                };
+            }
+            _ => self.guest = Guest::No,
+        }
+        let tenant = tenant.filter(|_| self.closing().is_none() && self.refusal.is_none());
         if tenant.is_some() || self.flow.has_seat() {
             let limit = |tenant: &Arc<super::Tenant>| {
                 tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
@@ -53,6 +66,21 @@ impl ClientConn {
         if !self.flow.take_seat((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
             self.refuse_session(CloseReason::TooManySessions(name.to_string()));
         }
+    }
+
+    /// Makes a guest count for the application whose chroot this request names. False if that ends the session.
+    pub(super) fn visit(&mut self, op: i32, body: &[u8]) -> bool {
+        let Guest::Listed { since_login } = self.guest else { return true };
+        let path = OpCode::from_i32(op).and_then(|op| first_path(op, body)).unwrap_or_default();
+        let is_inside = |chroot: &str| {
+            path.strip_prefix(chroot.as_bytes())
+                .is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
+        };
+        if let Some(host) = self.config.limits.tenants.host(&self.ids, is_inside) {
+            self.guest = Guest::At(host.name.clone());
+            self.take_seat(since_login);
+        }
+        self.closing().is_none() && self.refusal.is_none()
     }
 
     /// Begins or ends to count for [`Self::take_metered`].

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::Limits;
 use crate::config::{Rules, Timing};
 use crate::session::SessionPasswords;
+use crate::tree::DataTree;
 
 /// Bytes of the requests of one connection that may wait: four of the largest size by default, so that a pipeline of large
 /// writes keeps moving.
@@ -35,6 +36,8 @@ pub struct ClientConfig {
     pub timing: Option<Timing>,
     pub limits: Arc<Limits>,
     pub passwords: SessionPasswords,
+    /// Whether the record of a chroot has this `digest` identity. The adapter knows their format.
+    pub is_chroot_login: fn(&DataTree, &str) -> bool,
     /// `jute.maxbuffer` is in here, with the switches for reads.
     pub rules: Rules,
 }
@@ -55,6 +58,7 @@ impl ClientConfig {
             timing: None,
             limits: Arc::default(),
             passwords: SessionPasswords::default(),
+            is_chroot_login: |_, _| false,
             rules,
         }
     }

@@ -71,6 +71,9 @@ pub struct ClientConn {
     pub(super) timeout_ms: i32,
     /// The address first, then what `auth` packets proved.
     pub(super) ids: Arc<[Id]>,
+    /// One of `ids` is that of a chroot's password, and the rules take that as a login.
+    pub(super) has_chroot_login: bool,
+    pub(super) guest: super::limits::Guest,
     /// The client may log in with this.
     pub(super) sasl: Option<SaslServer>,
     pub(super) fifo: Fifo,
@@ -125,6 +128,8 @@ impl ClientConn {
             session: SessionId(0),
             timeout_ms: 0,
             ids: Arc::from([ip_id(peer_ip)]),
+            has_chroot_login: false,
+            guest: super::limits::Guest::No,
             sasl: None,
             fifo: Fifo::default(),
             commands: Vec::new(),
@@ -159,6 +164,7 @@ impl ClientConn {
         self.connect_if_due(now);
         self.flow.begin_round(now.mono);
         if self.flow.tenants_version() != self.config.limits.tenants.version() {
+            self.check_chroot_login();
             self.take_seat(false);
         }
         let before = input.len();

@@ -18,6 +18,21 @@ pub fn keeper_features(shared: &Shared, rules: &Rules) -> impl Iterator<Item = (
         .map(move |name| (name, announced && (has_ttls || name != keeper::CREATE_TTL)))
 }
 
+/// Why a member that serves announces no feature, and the remedy.
+pub fn why_no_keeper_features(shared: &Shared, rules: &Rules) -> Option<&'static str> {
+    match shared.extensions() {
+        _ if !rules.keeper_extensions => Some("keeper.extensions is false"),
+        Extensions::Absent => {
+            Some("the leader is a Java server or of release 0.1.0, or has keeper.extensions=false")
+        }
+        Extensions::Served => Some(
+            "a voter is or was a Java server or of release 0.1.0, or has keeper.extensions=false: let each voter join",
+        ),
+        Extensions::Announced => is_shadowed(shared)
+            .then_some("the tree has a znode /keeper, which hides the flags: move its data to another path"),
+    }
+}
+
 fn announces(shared: &Shared) -> bool {
     shared.extensions() == Extensions::Announced && !is_shadowed(shared)
 }

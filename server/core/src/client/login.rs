@@ -10,8 +10,9 @@ use super::fifo::{Ready, Received};
 use super::frame::decode;
 use super::requests::ready;
 use super::{ClientConn, CloseReason};
-use crate::pipeline::auth::{Refusal, sasl_ids};
+use crate::pipeline::auth::{CHROOT_SCHEME, Refusal, sasl_ids, suffices};
 use crate::sasl::{Answer, SaslServer};
+use crate::shared::Service;
 
 impl ClientConn {
     /// The connection proves who its client is. To be called before anything is read from it.
@@ -20,6 +21,21 @@ impl ClientConn {
     /// There are too many identities, or they are too long.
     pub fn introduce(&mut self, ids: Vec<Id>) -> Result<(), Refusal> {
         self.add_ids(ids)
+    }
+
+    /// True if the client has a login that the rules require.
+    pub(super) fn is_admitted(&self) -> bool {
+        self.has_chroot_login || suffices(&self.ids, &self.config.rules)
+    }
+
+    /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login or a change of the records.
+    pub(super) fn check_chroot_login(&mut self) {
+        let counts = self.config.rules.required_schemes.iter().any(|scheme| &**scheme == CHROOT_SCHEME);
+        let mut digests = self.ids.iter().filter(|id| &*id.scheme == "digest").peekable();
+        if counts && digests.peek().is_some() && self.shared.service() != Service::Nothing {
+            let tree = self.shared.tree.read().clone();
+            self.has_chroot_login = digests.any(|id| (self.config.is_chroot_login)(&tree, &id.id));
+        }
     }
 
     /// The client may log in with SASL, once. Without this call its tokens get empty answers.

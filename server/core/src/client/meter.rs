@@ -41,7 +41,9 @@ impl Meter {
         self.random =
             self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         if (self.random >> 33).is_multiple_of(round.reads + round.writes) {
-            round.sample = OpCode::from_i32(op).map(|op| (op, first_path(op, body).unwrap_or_default()));
+            let shown = |path: &[u8]| String::from_utf8_lossy(&path[..path.len().min(PATH_MAX)]).into_owned();
+            round.sample =
+                OpCode::from_i32(op).map(|op| (op, first_path(op, body).map(shown).unwrap_or_default()));
         }
     }
 
@@ -51,7 +53,7 @@ impl Meter {
     }
 }
 
-fn first_path(op: OpCode, body: &[u8]) -> Option<String> {
+pub(super) fn first_path(op: OpCode, body: &[u8]) -> Option<&[u8]> {
     let record = match op {
         // They have passwords.
         OpCode::Auth | OpCode::Sasl => return None,
@@ -59,6 +61,5 @@ fn first_path(op: OpCode, body: &[u8]) -> Option<String> {
         _ => body,
     };
     let (len, rest) = record.split_first_chunk()?;
-    let path = rest.get(..(u32::from_be_bytes(*len) as usize).min(PATH_MAX))?;
-    path.starts_with(b"/").then(|| String::from_utf8_lossy(path).into_owned())
+    rest.get(..u32::from_be_bytes(*len) as usize).filter(|path| path.starts_with(b"/"))
 }

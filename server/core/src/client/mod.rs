@@ -39,13 +39,13 @@ mod xids;
 pub use close::CloseReason;
 pub use config::{ClientConfig, OUTSTANDING_BYTES_MAX};
 pub use conn::{ClientConn, Outstanding};
-pub use dialect::keeper_features;
+pub use dialect::{keeper_features, why_no_keeper_features};
 pub use flow::CREDIT_LEAST;
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{
     ConnectionRules, ConnectionThrottle, LargeRequests, Limits, RequestRules, RequestThrottle, Tenant,
-    TenantCounts, TenantLimits, Tenants, Weights,
+    TenantCounts, TenantLimits, TenantSpec, Tenants, Weights,
 };
 pub use meter::Metered;
 pub use stats::{ConnInfo, EnsembleClaims, Latencies, Sizes, Tally};

@@ -131,6 +131,14 @@ impl ClientConn {
             }
             // The member may have released its tree since the handshake.
             Ok((left_at, _)) if left_at > zxid => Err(ErrorCode::DataInconsistency),
+            // A session gets only events that it could have got. A local session has no beginning in the log.
+            Ok((left_at, _))
+                if left_at < zxid
+                    && (tree.session_timeout(self.session).is_none()
+                        || self.shared.watches.lock().recent.began_after(self.session, left_at)) =>
+            {
+                Err(ErrorCode::NoAuth)
+            }
             Ok((left_at, arriving)) => {
                 self.shared.watches.lock().take_in(arriving, left_at, |zxid, event| {
                     self.inbox.push(ClientMessage::Event { zxid, event });

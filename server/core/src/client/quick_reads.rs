@@ -6,7 +6,7 @@ use zk_jute::keeper::Xids;
 
 use super::ClientConn;
 use super::conn::Phase;
-use crate::pipeline::auth::suffices;
+use super::limits::Guest;
 use crate::shared::Service;
 use crate::time::Now;
 use crate::tree::PlainRead;
@@ -31,7 +31,8 @@ impl ClientConn {
         if !is_idle
             || self.xids.width == Xids::Wide
             || self.first_read(input).is_none()
-            || !suffices(&self.ids, &self.config.rules)
+            || !self.is_admitted()
+            || matches!(self.guest, Guest::Listed { .. })
         {
             return false;
         }

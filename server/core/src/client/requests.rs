@@ -11,7 +11,7 @@ use super::fifo::{Read, Ready, Received, Step};
 use super::frame::decode;
 use super::{ClientConn, CloseReason, eager};
 use crate::input::{ClientCommand, ClientRequest};
-use crate::pipeline::auth::{Refusal, authenticate, authenticate_by_key, suffices};
+use crate::pipeline::auth::{Refusal, authenticate, authenticate_by_key};
 use crate::shared::Service;
 use crate::time::Now;
 
@@ -115,14 +115,15 @@ impl ClientConn {
         }
         let received =
             Received { at: now.mono, bytes: frame.len(), large: self.flow.large_bytes(frame.len()) };
-        if !suffices(&self.ids, &self.config.rules)
-            && ![OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op)
-        {
+        if !self.is_admitted() && ![OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op) {
             self.input_ended = true;
             let reply = ready(xid, op, 0, ErrorCode::SessionClosedRequireAuth);
             return self.answer(received, Ready { then_close: Some(CloseReason::AuthRequired), ..reply });
         }
         let (body, known) = (reader.rest(), self.operation(op));
+        if !self.visit(op, &body) {
+            return;
+        }
         self.count_request(op, &body, frame.len());
         // Only the dialect of ClickHouse Keeper lets such a packet come this far.
         if frame.len() > self.config.rules.max_buffer && known != Some(OpCode::KeeperMultiRead) {
@@ -257,6 +258,7 @@ impl ClientConn {
         }
         self.ids = ids.into();
         self.shared.watches.lock().set_auth(self.conn, self.session, &self.ids);
+        self.check_chroot_login();
         self.take_seat(true);
         Ok(())
     }

@@ -17,6 +17,9 @@ use super::distinguished_name::is_distinguished_name;
 use crate::config::Rules;
 use crate::znode::is_valid_ip;
 
+/// Among the required schemes, this stands for the password of a chroot. No identity has it.
+pub const CHROOT_SCHEME: &str = "chroot";
+
 /// Why a claim is not accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {

@@ -10,6 +10,7 @@ use zk_jute::records::StatPersisted;
 use zk_jute::snapshot::SnapshotNode;
 
 use super::acl_table::AclId;
+use super::counters::is_high;
 use super::digest::content_checksum;
 use super::meta::Meta;
 use super::nodes::{Leaf, Run, fits_page, split};
@@ -99,7 +100,8 @@ impl NodeBatch {
     /// The parent, the name and the ACL of a node that may be in a run.
     pub(super) fn place(&self, at: usize) -> Option<(&str, &str, AclId)> {
         let (Entry { acl, stat, .. }, (path, data)) = (&self.entries[at], self.content(at));
-        let (parent, name) = split(path).filter(|_| stat.ephemeral_owner == 0 && fits_page(path, data))?;
+        let (parent, name) = split(path)
+            .filter(|_| stat.ephemeral_owner == 0 && !is_high(stat.cversion) && fits_page(path, data))?;
         Some((parent, name, if *acl == AclId::OPEN.to_image() { AclId::OPEN } else { *self.acls.get(acl)? }))
     }
 

@@ -7,6 +7,7 @@ use zk_jute::records::{Acl, Stat};
 use zk_jute::{ErrorCode, Zxid};
 
 use super::acl_table::AclId;
+use super::counters::is_high;
 use super::ephemeral::EphemeralType;
 use super::meta::{Meta, client_stat};
 use super::{DataTree, ROOT, key};
@@ -48,6 +49,9 @@ impl DataTree {
         };
         let data_len = data.map_or(0, <[u8]>::len);
         self.note_owner(|| path.clone(), EphemeralType::of(owner));
+        if is_high(parent_cversion) {
+            self.note_counter(crate::znode::path::parent(path).unwrap_or(ROOT), parent_cversion);
+        }
         self.add_record(path);
         self.note_acl(path, AclId::OPEN, acl);
         self.quota_after_create(path, data_len);

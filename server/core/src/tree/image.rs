@@ -185,7 +185,10 @@ impl SnapshotSink for TreeBuilder {
         let number = self.tree.nodes.sums().nodes + 1;
         // The counters of the parent come from the image.
         match self.tree.nodes.insert(path, (node.stat, acl), node.data.as_deref(), |_| {}) {
-            Ok(_) => self.tree.note_owner(|| path.into(), EphemeralType::of(node.stat.ephemeral_owner)),
+            Ok(_) => {
+                self.tree.note_owner(|| path.into(), EphemeralType::of(node.stat.ephemeral_owner));
+                self.tree.note_counter(path, node.stat.cversion);
+            }
             Err(ErrorCode::NodeExists) => return Err(format!("node number {number} is in the image twice")),
             Err(_) if path.contains('/') => {
                 return Err(format!("node number {number} comes before its parent"));

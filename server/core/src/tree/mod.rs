@@ -14,6 +14,7 @@ mod apply;
 mod batch;
 mod change;
 mod closing;
+mod counters;
 mod digest;
 mod ephemeral;
 mod fingerprint;
@@ -100,6 +101,8 @@ pub struct DataTree {
     ephemerals: OrdMap<SessionId, PathSet>,
     containers: PathSet,
     ttls: PathSet,
+    /// Some may no longer exist.
+    high_counters: PathSet,
     quotas: QuotaRoots,
     digest_log: Arc<DigestLog>,
     last_processed: Zxid,
@@ -344,6 +347,7 @@ impl DataTree {
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),
+            high_counters: PathSet::default(),
             quotas: QuotaRoots::default(),
             digest_log: Arc::default(),
             last_processed: Zxid::ZERO,

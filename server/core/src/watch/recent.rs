@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use zk_jute::Zxid;
+use zk_jute::{SessionId, Zxid};
 
 use super::events::EventKind;
 use crate::mutants::mutant;
@@ -11,6 +11,9 @@ use crate::znode::SharedAcl;
 
 /// So many changes show what the rings will need at the limit.
 const SAMPLE: usize = 2048;
+
+/// The ring remembers the beginning of one session for so many of its bytes.
+const BYTES_PER_SESSION: usize = 256;
 
 /// One node was created, deleted or set. The ACLs are those of that moment.
 #[derive(Debug)]
@@ -37,7 +40,9 @@ pub(crate) struct RecentChanges {
     changes: VecDeque<(Change, usize)>,
     /// One ring has all paths. With an allocation for each, every write would free memory that no cache holds.
     paths: VecDeque<u8>,
-    /// `changes` has all changes after this.
+    /// When sessions began. None of them may learn of earlier changes.
+    sessions: VecDeque<(Zxid, SessionId)>,
+    /// `changes` and `sessions` have all after this.
     after: Zxid,
     bytes: usize,
     limit: usize,
@@ -63,8 +68,22 @@ impl RecentChanges {
             && let Some((oldest, path_len)) = self.changes.pop_front()
         {
             self.paths.drain(..path_len);
-            (self.bytes, self.after) = (self.bytes - oldest.bytes(path_len), oldest.zxid);
+            (self.bytes, self.after) = (self.bytes - oldest.bytes(path_len), self.after.max(oldest.zxid));
         }
+    }
+
+    pub(crate) fn session_began(&mut self, zxid: Zxid, session: SessionId) {
+        if self.sessions.len() > self.limit / BYTES_PER_SESSION
+            && let Some((oldest, _)) = self.sessions.pop_front()
+        {
+            self.after = self.after.max(oldest);
+        }
+        self.sessions.push_back((zxid, session));
+    }
+
+    /// The answer counts only if [`Self::since`] has all changes after `zxid`.
+    pub(crate) fn began_after(&self, session: SessionId, zxid: Zxid) -> bool {
+        self.sessions.iter().rev().take_while(|(began, _)| *began > zxid).any(|(_, other)| *other == session)
     }
 
     /// All changes after `zxid` with their paths, or `None` if some of them are no longer here.

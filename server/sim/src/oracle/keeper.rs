@@ -22,15 +22,15 @@ const REFUSALS: [ErrorCode; 5] = [
     ErrorCode::EphemeralOnLocalSession,
 ];
 
-/// Checks the answer to a read of the flags.
-pub fn check_flags(answer: &Answer<'_>, plain_voter: Option<i64>) -> Result<(), Violation> {
-    match plain_voter.filter(|_| answer.header.err == 0) {
-        Some(voter) => {
-            let text = format!("client {} was told of extensions that {voter} lacks", answer.client);
-            Err(Violation::new("AnnouncedByAll", text))
-        }
-        None => Ok(()),
+/// Where all members have the extensions, each connection gets the flags.
+pub fn check_flags(answer: &Answer<'_>) -> Result<(), Violation> {
+    if answer.header.err != ErrorCode::NoNode as i32 {
+        return Ok(());
     }
+    Err(Violation::new(
+        "FlagsStay",
+        format!("client {} got no flags, although no member lacks the extensions", answer.client),
+    ))
 }
 
 fn wrong(oracle: &'static str, answer: &Answer<'_>, truth: impl std::fmt::Debug) -> Violation {

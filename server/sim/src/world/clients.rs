@@ -1,6 +1,7 @@
 //! The clients of the world: their connections and requests, and the checks of their answers.
 
 use bytes::Bytes;
+use zk_core::shared::Extensions;
 use zk_core::time::Instant;
 use zk_jute::keeper::{FEATURE_FLAGS, Xids};
 use zk_jute::request::{ConnectResponse, ReplyHeader, Request, Response, WatcherEvent, xid};
@@ -16,6 +17,24 @@ use crate::oracle::watches::Watched;
 use crate::oracle::{Violation, keeper};
 
 impl World {
+    /// A leader announces nothing once a voter without the extensions has joined it.
+    fn check_plain_voter(&self, plain: i64) -> Result<(), Violation> {
+        let serving = |id| self.facts(id).filter(|facts| facts.serving);
+        // A reconfiguration may take the plain member out of the voters.
+        let joined = serving(plain).filter(|_| !self.options.rules.reconfig_enabled);
+        let leader = joined.and_then(|own| {
+            own.leader.filter(|id| serving(id.0).is_some_and(|its| its.current_epoch == own.current_epoch))
+        });
+        let process = leader.and_then(|id| self.node(id.0).proc.as_ref());
+        if process.is_some_and(|leader| leader.shared.extensions() == Extensions::Announced) {
+            return Err(Violation::new(
+                "AnnouncedByAll",
+                format!("the leader of {plain} announces extensions that {plain} lacks"),
+            ));
+        }
+        Ok(())
+    }
+
     /// Adds a client; it acts once [`Event::Client`] comes.
     pub(crate) fn add_client(&mut self) -> usize {
         let id = self.clients.len();
@@ -322,9 +341,10 @@ impl World {
             Answer { client: id, session, request: &pending.request, header, response, floor: pending.floor };
         if matches!(&pending.request, Request::GetData { path, .. } if **path == *FEATURE_FLAGS) {
             self.clients[id].speaks_keeper = header.err == 0;
-            // A reconfiguration may take the plain member out of the voters.
-            let plain_voter = self.options.plain_member.filter(|_| !self.options.rules.reconfig_enabled);
-            return keeper::check_flags(&answer, plain_voter);
+            return self
+                .options
+                .plain_member
+                .map_or_else(|| keeper::check_flags(&answer), |plain| self.check_plain_voter(plain));
         }
         self.oracles.answered(&answer)?;
         if pending.request == Request::CloseSession && header.err == 0 {

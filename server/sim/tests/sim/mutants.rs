@@ -112,6 +112,7 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("damaged_member_forgets_its_commits", None),
     ("empty_member_denies_a_commit", None),
     ("fold_drops_transactions", None),
+    ("unheard_voter_lacks_extensions", Some(10)),
     ("own_backlog_counts_as_silence", Some(31_055_474)),
     ("configuration_releases_backlog", Some(31_033_129)),
     ("end_of_role_releases_backlog", Some(31_033_129)),

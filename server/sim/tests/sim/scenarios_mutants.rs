@@ -147,8 +147,12 @@ const PAIRS: &[(&str, &str, &str)] = &[
 
 /// Mutants that need short epochs, small limits or every kind of node or request. Scenarios have none of these, so a
 /// sweep catches them.
-const SWEEP_ONLY: [&str; 12] = [
+const SWEEP_ONLY: [&str; 16] = [
     "announces_beside_plain_voters",
+    "unheard_voter_lacks_extensions",
+    "own_backlog_counts_as_silence",
+    "configuration_releases_backlog",
+    "end_of_role_releases_backlog",
     "removal_ignores_outstanding",
     "multi_read_without_watches",
     "dialect_stays_behind",

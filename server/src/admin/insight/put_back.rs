@@ -9,6 +9,7 @@ use zk_jute::{ErrorCode, OpCode};
 use zk_member_api::insight::{PutBack, PutBackAsked, Reply, Unanswered};
 
 use crate::admin::context::Admin;
+use crate::admin::operator::chroot_record::replace_expired;
 use crate::admin::operator::refusal::require_serving;
 use crate::admin::operator::session::Session;
 use crate::audit::{self, Outcome};
@@ -26,11 +27,12 @@ pub(super) struct Asker {
 }
 
 /// Only a leader takes it. Its tree has all writes, and it knows how to raise a counter.
-pub(super) async fn run(admin: &Arc<Admin>, asker: &Asker, asked: PutBackAsked) -> Reply<PutBack> {
+pub(super) async fn run(admin: &Arc<Admin>, asker: &Asker, mut asked: PutBackAsked) -> Reply<PutBack> {
     require_serving(admin).await.map_err(|refusal| Unanswered::NotHere(refusal.1))?;
     if !matches!(admin.picture().await.facts.role, Role::Leading | Role::Standalone) {
         return Err(Unanswered::NotHere("it does not lead".to_owned()));
     }
+    replace_expired(&admin.tree(), &mut asked.nodes);
     let mut wrote = false;
     let done = timeout(LIMIT, write(admin, &asked, &mut wrote)).await;
     let done =

@@ -5,10 +5,13 @@ use std::time::Duration;
 use axum::Json;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use tracing::warn;
+use zk_core::tree::CHROOTS_NODE;
 use zk_jute::ErrorCode;
 use zk_member_api::{ChrootAnswer, ChrootRequest};
 
-use super::chroot_writes::{Writes, writes};
+use super::chroot_record::are_planted;
+use super::chroot_writes::{Writes, planted, writes};
 use super::refusal::{Authorized, Refusal, require_serving};
 use super::session::Session;
 use crate::admin::context::Admin;
@@ -21,6 +24,7 @@ pub(super) async fn change(
     Json(request): Json<ChrootRequest>,
 ) -> Result<Json<ChrootAnswer>, Refusal> {
     require_serving(&admin).await?;
+    remove_planted(&admin).await?;
     let from_earlier_operator =
         matches!(&request, ChrootRequest::Ensure(chroot) if chroot.identity.is_none());
     let (tree, rules) = (admin.tree(), admin.config.peer.rules.clone());
@@ -37,6 +41,23 @@ pub(super) async fn change(
         return Err(Refusal::invalid(why));
     }
     Ok(Json(ChrootAnswer { changes, state: Some(writes.state) }))
+}
+
+async fn remove_planted(admin: &Admin) -> Result<(), Refusal> {
+    let deletions = Writes { rest: planted(&admin.tree()), ..Writes::default() };
+    if deletions.rest.is_empty() {
+        return Ok(());
+    }
+    warn!(
+        nodes = deletions.rest.len(),
+        "a client may have written {CHROOTS_NODE}, so the server deletes it and writes the records again"
+    );
+    let _ = timeout(LIMIT, carry_out(admin, &deletions)).await;
+    if are_planted(&admin.tree()) {
+        Err(Refusal::unavailable(format!("{CHROOTS_NODE} is not deleted yet")))
+    } else {
+        Ok(())
+    }
 }
 
 async fn carry_out(admin: &Admin, writes: &Writes) -> Result<(), Refusal> {

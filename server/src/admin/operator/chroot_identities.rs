@@ -17,12 +17,6 @@ pub(super) struct Identities<'a> {
 }
 
 impl Identities<'_> {
-    /// The identities that share their permissions.
-    fn valid(&self) -> impl Iterator<Item = &str> {
-        let previous = self.record.previous.iter().filter(|previous| !previous.expired && !previous.foreign);
-        [self.record.owner.as_str()].into_iter().chain(previous.map(|previous| previous.id.as_str()))
-    }
-
     /// The first `most` nodes below `root` that need another ACL, with their ACL versions.
     pub(super) fn changes(&self, tree: &DataTree, root: &str, most: usize) -> Vec<(String, Vec<Acl>, i32)> {
         let mut found = Vec::new();
@@ -46,7 +40,7 @@ impl Identities<'_> {
         };
         let perms = granted(&|entry| self.is_of_application(entry))?;
         let mut wanted: Vec<Acl> = acl.iter().filter(|entry| !self.is_expired(entry)).cloned().collect();
-        for valid in self.valid() {
+        for valid in self.record.logins() {
             if granted(&|entry| &*entry.id.id == valid) != Some(perms) {
                 let id = id("digest", valid);
                 wanted.retain(|entry| entry.id != id);

@@ -3,8 +3,11 @@
 //! The record is a znode, so that a restore brings it back when the resource and its Secret are lost.
 
 use serde::{Deserialize, Serialize};
-use zk_core::tree::{CHROOTS_NODE, DataTree, Node, chroot_record};
+use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, Node, chroot_record};
+use zk_core::znode::path::is_under;
 use zk_jute::consts::perms;
+use zk_jute::records::Acl;
+use zk_member_api::insight::PastNode;
 use zk_member_api::{Claimant, Limits};
 
 /// Earlier identities that a record holds.
@@ -31,6 +34,9 @@ pub(super) struct Record {
     began_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) limits: Option<Limits>,
+    /// Scheme and id of the other logins in the ACL. The limits apply to them once they use the chroot.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) guests: Vec<(String, String)>,
 }
 
 /// An identity that the owner has replaced.
@@ -48,17 +54,36 @@ impl Record {
     /// The record of the node at `path`. A record that is older than the node belongs to a node that was deleted.
     pub(super) fn stored(tree: &DataTree, path: &str) -> Option<Self> {
         let (node, record) = (tree.node(path)?, tree.node(&chroot_record(path))?);
-        serde_json::from_slice(record.data().filter(|_| record.mzxid() >= node.stat().czxid)?).ok()
+        Self::of_path(tree, path).filter(|_| record.mzxid() >= node.stat().czxid)
+    }
+
+    /// The record of `path`, whatever became of the node.
+    pub(super) fn of_path(tree: &DataTree, path: &str) -> Option<Self> {
+        directory(tree)?;
+        serde_json::from_slice(tree.node(&chroot_record(path))?.data()?).ok()
+    }
+
+    /// What the record of a deleted node still says: `undelete` can bring back an ACL with those identities.
+    /// The resource `name` also keeps the passwords that it had itself.
+    fn inherited(tree: &DataTree, path: &str, name: &str, owner: &str) -> Vec<Previous> {
+        let Some(Self { creator, mut previous, .. }) = Self::of_path(tree, path) else { return Vec::new() };
+        previous
+            .retain(|previous| previous.expired || previous.id == owner || creator.as_deref() == Some(name));
+        previous
     }
 
     /// The record as `claimant` would have it: for a node that exists, or that the request creates.
     pub(super) fn claimed(tree: &DataTree, path: &str, claimant: Option<&Claimant>, now_ms: i64) -> Self {
         let name = claimant.map_or(UNNAMED, |claimant| &claimant.name);
         let Some(node) = tree.node(path) else {
-            return Self { creator: Some(name.to_owned()), ..Self::default() };
+            return Self {
+                creator: Some(name.to_owned()),
+                previous: Self::inherited(tree, path, name, ""),
+                ..Self::default()
+            };
         };
         let mut record =
-            Self::stored(tree, path).unwrap_or_else(|| Self::reconstructed(tree, path, node, now_ms));
+            Self::stored(tree, path).unwrap_or_else(|| Self::reconstructed(tree, path, name, node, now_ms));
         if let Some(Claimant { set_up_since_ms, .. }) = claimant {
             record.owner_is_foreign &= set_up_since_ms.is_none();
             let in_its_time = set_up_since_ms.is_some_and(|since| node.stat().ctime >= since);
@@ -71,18 +96,19 @@ impl Record {
 
     /// A server without records gave a new chroot its ACL at once, and changed the ACL of a node that it took over. The
     /// first entry was the owner.
-    fn reconstructed(tree: &DataTree, path: &str, node: Node<'_>, now_ms: i64) -> Self {
+    fn reconstructed(tree: &DataTree, path: &str, name: &str, node: Node<'_>, now_ms: i64) -> Self {
         let first = tree.acl(node).first();
         let owner = first.filter(|entry| &*entry.id.scheme == "digest" && entry.perms == perms::ALL);
         let created =
             owner.is_some() && node.stat().aversion == 0 && tree.node(&chroot_record(path)).is_none();
+        let owner = owner.map(|entry| entry.id.id.to_string()).unwrap_or_default();
         Self {
             creator: created.then(|| UNNAMED.to_owned()),
-            owner: owner.map(|entry| entry.id.id.to_string()).unwrap_or_default(),
+            previous: Self::inherited(tree, path, name, &owner),
+            owner,
             owner_is_foreign: true,
-            previous: Vec::new(),
             began_ms: Some(now_ms),
-            limits: None,
+            ..Self::default()
         }
     }
 
@@ -95,7 +121,7 @@ impl Record {
     pub(super) fn hand_to(&mut self, owner: String, now_ms: i64, period_ms: i64) {
         let before = std::mem::replace(&mut self.owner, owner);
         let foreign = std::mem::take(&mut self.owner_is_foreign);
-        if !before.is_empty() {
+        if !before.is_empty() && self.previous.iter().all(|previous| previous.id != before) {
             self.previous.insert(0, Previous { id: before, since_ms: now_ms, expired: false, foreign });
         }
         self.previous.retain(|previous| previous.id != self.owner);
@@ -108,6 +134,12 @@ impl Record {
     /// True if the time is over for the passwords from before the record.
     pub(super) fn unrecorded_expired(&self, now_ms: i64, period_ms: i64) -> bool {
         self.began_ms.is_some_and(|began| began.saturating_add(period_ms) <= now_ms)
+    }
+
+    /// The identities of the passwords that work. One that came from no Secret may be that of another application.
+    pub(super) fn logins(&self) -> impl Iterator<Item = &str> {
+        let previous = self.previous.iter().filter(|previous| !previous.expired && !previous.foreign);
+        [self.owner.as_str()].into_iter().chain(previous.map(|previous| previous.id.as_str()))
     }
 
     /// The owner and all previous identities.
@@ -127,4 +159,59 @@ pub(super) fn records_below(tree: &DataTree, path: &str) -> impl Iterator<Item =
     let prefix = chroot_record(&format!("{path}/"));
     let names = tree.node(CHROOTS_NODE).into_iter().flat_map(|records| records.child_names());
     names.map(|name| format!("{CHROOTS_NODE}/{name}")).filter(move |record| record.starts_with(&prefix))
+}
+
+/// The ACL of the records and of their directory. A record has the hashes of passwords.
+pub(super) fn closed() -> Vec<Acl> {
+    vec![Acl { perms: 0, ..Acl::open() }]
+}
+
+/// The directory of the records, if it has been closed since its creation: then only super users have created its children. Under a
+/// Java leader or an earlier release, any client could create that directory.
+fn directory(tree: &DataTree) -> Option<Node<'_>> {
+    let is_closed = |node: &Node<'_>| node.stat().aversion == 0 && tree.acl(*node)[..] == closed()[..];
+    tree.node(CHROOTS_NODE)
+        .filter(|node| is_closed(node) && matches!(node.ephemeral_type(), EphemeralType::Void))
+}
+
+/// True if a client may have written what stands in the place of the records.
+pub(super) fn are_planted(tree: &DataTree) -> bool {
+    tree.node(CHROOTS_NODE).is_some() && directory(tree).is_none()
+}
+
+/// The path of each chroot, and the node of its record.
+pub(super) fn records(tree: &DataTree) -> impl Iterator<Item = (String, Node<'_>)> {
+    let names = directory(tree).into_iter().flat_map(|records| records.child_names());
+    let path = |name: &str| name.replace("%2F", "/").replace("%25", "%");
+    names.filter_map(move |name| Some((path(name), tree.node(&format!("{CHROOTS_NODE}/{name}"))?)))
+}
+
+/// True if `identity` is the `digest` identity of a password that a chroot has now.
+pub(crate) fn is_login(tree: &DataTree, identity: &str) -> bool {
+    // JSON escapes no character of a hash, and most records need no parser then.
+    let hash = identity.rsplit(':').next().unwrap_or_default();
+    let texts = records(tree)
+        .filter_map(|(_, node)| str::from_utf8(node.data()?).ok())
+        .filter(|text| text.contains(hash));
+    texts
+        .filter_map(|text| serde_json::from_str::<Record>(text).ok())
+        .any(|record| record.logins().any(|login| login == identity))
+}
+
+/// Gives the permissions of each expired password to the present one, before `undelete` brings these nodes back.
+pub(in crate::admin) fn replace_expired(tree: &DataTree, nodes: &mut [PastNode]) {
+    let parsed = records(tree)
+        .filter_map(|(path, node)| Some((path, serde_json::from_slice::<Record>(node.data()?).ok()?)));
+    for (root, record) in parsed.filter(|(_, record)| record.previous.iter().any(|previous| previous.expired))
+    {
+        let inside = nodes.iter_mut().filter(|node| node.path == root || is_under(&node.path, &root));
+        let is_expired =
+            |id: &str| record.previous.iter().any(|previous| previous.expired && previous.id == id);
+        for entry in inside
+            .flat_map(|node| &mut node.acl)
+            .filter(|entry| entry.scheme == "digest" && is_expired(&entry.id))
+        {
+            entry.id.clone_from(&record.owner);
+        }
+    }
 }

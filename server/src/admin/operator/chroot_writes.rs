@@ -14,7 +14,7 @@ use zk_member_api::{Chroot, ChrootRequest, ChrootState, PREVIOUS_PASSWORD_SECOND
 
 use super::chroot_identities::Identities;
 use super::chroot_quota::{self, QUOTAS};
-use super::chroot_record::{Record, records_below};
+use super::chroot_record::{Record, are_planted, closed, records_below};
 use super::session::Write;
 use super::tree_writes::{BATCH, create, create_with_parents, delete, set_acl, set_acl_if_other, subtree};
 
@@ -64,6 +64,12 @@ pub(super) fn writes(
     }
 }
 
+/// The deletion of what a client may have written in the place of the records.
+pub(super) fn planted(tree: &DataTree) -> Vec<Write> {
+    let nodes = if are_planted(tree) { subtree(tree, CHROOTS_NODE) } else { Vec::new() };
+    nodes.iter().map(|path| delete(path)).collect()
+}
+
 /// The records go last, because each request for a further batch needs their proof.
 fn erase(tree: &DataTree, path: &str) -> Vec<Write> {
     if tree.node(path).is_some() {
@@ -82,6 +88,10 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     let mut record = Record::claimed(tree, path, chroot.claimant.as_ref(), now_ms);
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
     record.limits = chroot.limits;
+    let guests = acl[1..]
+        .iter()
+        .filter(|entry| chroot.limits.is_some() && ["digest", "sasl", "x509"].contains(&&*entry.id.scheme));
+    record.guests = guests.map(|entry| (entry.id.scheme.to_string(), entry.id.id.to_string())).collect();
     let namesakes_expired = record.unrecorded_expired(now_ms, period_ms);
     let identities = Identities { record: &record, listed: &acl[1..], namesakes_expired };
     let below = identities.changes(tree, path, BATCH);
@@ -126,12 +136,10 @@ fn check_lifetime(tree: &DataTree, chroot: &Chroot) -> Result<(), String> {
 
 /// One transaction creates the chroot and writes its record, so a record never names a creator that lost a race.
 fn write_record(tree: &DataTree, path: &str, record: &Record, acl: &[Acl]) -> Result<Vec<Write>, String> {
-    // A record has the hashes of passwords.
-    let closed = vec![Acl { perms: 0, ..Acl::open() }];
+    let closed = closed();
     // Applications may share the parents. The record of a chroot protects it from a deletion, whatever their ACL is.
     let open = [Acl::open()];
     let mut writes = create_with_parents(tree, CHROOTS_NODE, &closed, &open);
-    writes.extend(set_acl_if_other(tree, CHROOTS_NODE, &closed));
     if Record::stored(tree, path).as_ref() == Some(record) {
         return Ok(writes);
     }

@@ -4,7 +4,7 @@
 mod chroot;
 mod chroot_identities;
 mod chroot_quota;
-mod chroot_record;
+pub(crate) mod chroot_record;
 mod chroot_writes;
 mod log;
 pub(super) mod refusal;

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use zk_core::client::TenantLimits;
-use zk_core::tree::{CHROOTS_NODE, DataTree};
+use zk_core::client::{TenantLimits, TenantSpec};
+use zk_core::pipeline::auth::id;
 use zk_member_api::Limits;
 
-use super::chroot_record::Record;
+use super::chroot_record::{Record, records};
 use crate::admin::context::Admin;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Does not return. On a member without a token, only a client can have written records, so they do not count.
 pub(crate) async fn follow(admin: Arc<Admin>) {
-    let (mut seen, mut in_force) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
     while admin.config.admin.acts_token_file.is_some() {
         tokio::time::sleep(LOOK_EVERY).await;
         if !admin.shared.is_serving() {
@@ -25,25 +25,18 @@ pub(crate) async fn follow(admin: Arc<Admin>) {
         if std::mem::replace(&mut seen, versions) == seen {
             continue;
         }
-        let wanted: Vec<_> = records(&tree).filter_map(|(name, node)| tenant(name, node.data()?)).collect();
-        if wanted != in_force {
-            admin.limits.tenants.set(wanted.clone());
-            in_force = wanted;
-        }
+        // Each connection checks its login and its limits again.
+        admin.limits.tenants.set(records(&tree).filter_map(|(path, node)| tenant(path, node.data()?)));
     }
 }
 
-fn records(tree: &DataTree) -> impl Iterator<Item = (&str, zk_core::tree::Node<'_>)> {
-    let names = tree.node(CHROOTS_NODE).into_iter().flat_map(|records| records.child_names());
-    names.filter_map(|name| Some((name, tree.node(&format!("{CHROOTS_NODE}/{name}"))?)))
-}
-
-/// An identity that came from no Secret may be that of another application, so it gets no limits.
-fn tenant(name: &str, data: &[u8]) -> Option<(String, Vec<String>, TenantLimits)> {
+fn tenant(path: String, data: &[u8]) -> Option<TenantSpec> {
     let record: Record = serde_json::from_slice(data).ok()?;
     let Limits { requests_per_second, bytes_per_second, watches, sessions } = record.limits?;
-    let previous = record.previous.into_iter().filter(|previous| !previous.expired && !previous.foreign);
-    let identities = previous.map(|previous| previous.id).chain([record.owner]).collect();
-    let path = name.replace("%2F", "/").replace("%25", "%");
-    Some((path, identities, TenantLimits { requests_per_second, bytes_per_second, watches, sessions }))
+    Some(TenantSpec {
+        path,
+        logins: record.logins().map(str::to_owned).collect(),
+        guests: record.guests.iter().map(|(scheme, name)| id(scheme, name)).collect(),
+        limits: TenantLimits { requests_per_second, bytes_per_second, watches, sessions },
+    })
 }

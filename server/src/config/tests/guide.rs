@@ -26,10 +26,37 @@ fn a_key_without_effect_gives_the_reason_that_the_manual_has() {
     }
 }
 
+/// With `UPDATE_MANUAL=1`, it writes the tables.
 #[test]
-fn the_manual_lists_every_key_with_an_effect() {
-    let listed = |key: &String| MANUAL.contains(&format!("`{}`", key.replace("ssl.quorum.", "ssl.")));
-    assert_eq!(with_effect().filter(|key| !listed(key)).collect::<Vec<_>>(), [""; 0]);
+fn the_manual_has_the_table_of_keys() {
+    let (start, end) = (
+        MANUAL.find("### Ensemble").expect("the first table"),
+        MANUAL.find("## Keys without effect").expect("the next section"),
+    );
+    let wanted = [&MANUAL[..start], &zk_settings::manual(), &MANUAL[end..]].concat();
+    if std::env::var_os("UPDATE_MANUAL").is_some() {
+        return std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/settings.md"), wanted)
+            .expect("written");
+    }
+    assert!(wanted == MANUAL, "docs/settings.md is outdated: run this test with UPDATE_MANUAL=1");
+}
+
+/// Faults: `memory.limitBytes=512Mi` ran without a limit, and `announceClientAddresses=yes` meant `false`.
+#[test]
+fn our_own_keys_take_units_and_words() {
+    let lines = "clientPort=1\nmemory.limitBytes=512Mi\ndisk.lowBytes=2G\nselfCheck.intervalMs=90s\nannounceClientAddresses=yes\nholdConnections=off";
+    let (config, warnings) =
+        Files::new().load(lines).map(|loaded| (loaded.config, loaded.warnings)).expect("valid");
+    assert_eq!(
+        (config.peer.memory.limit, config.storage.disk_low, warnings),
+        (512 << 20, Some(2_000_000_000), Vec::new())
+    );
+    assert_eq!(config.storage.self_check_interval, Some(std::time::Duration::from_secs(90)));
+    assert!(config.peer.rules.announce_client_addresses && !config.peer.hold_connections);
+    assert!(
+        Files::new().warnings("clientPort=1\nmemory.limitBytes=lots")[0].contains("512Mi"),
+        "the releases started with it"
+    );
 }
 
 #[test]
@@ -98,16 +125,33 @@ fn an_environment_file_that_no_script_has_read_gives_a_warning() {
     );
 }
 
+/// Faults: a file that was cut off deleted snapshots and lowered limits. A secret that was cut off ended sessions.
 #[test]
-fn the_manual_lists_the_keys_that_reload() {
-    let section = MANUAL
-        .split("\n## ")
-        .find(|section| section.starts_with("Changes without a restart"))
-        .expect("the section");
-    let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
-    let mut listed: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
-    listed.sort_unstable();
-    assert_eq!(listed, zk_member_api::RELOADED_KEYS);
+fn a_reload_of_a_damaged_file_changes_nothing() {
+    const SECRET: &str = "0123456789abcdef0123456789abcdef\n";
+    let files = Files::new();
+    let secret = files.write("secret", SECRET).display().to_string();
+    let config = files.config(&format!(
+        "clientPort=2181\nsessionSecretFile={secret}\nautopurge.snapRetainCount=50\nmaxClientCnxns=500\n"
+    ));
+    let (sources, whole) =
+        (Sources { file: config.file.clone(), ..Sources::default() }, &config.initial_text);
+    let reload = |text: &str| {
+        files.write("zoo.cfg", text);
+        Reading::of(&sources, &config)
+            .settings(&sources, &config)
+            .map(|(new, _)| (new.snap_retain_count, new.max_per_ip))
+            .ok()
+    };
+    for (at, _) in whole.trim_end().char_indices() {
+        // A cut at the end of a line can look like an edit.
+        let expected = [None, Some((50, if whole[..at].ends_with('\n') { 60 } else { 500 }))];
+        assert!(expected.contains(&reload(&whole[..at])), "{:?}", &whole[..at]);
+        assert_eq!(reload(&format!("{}\0\0\0", &whole[..at])), None);
+    }
+    assert_eq!(reload(&whole.replace("=50\n", "=5\n").replace("=500\n", "=70")), Some((5, 70)));
+    files.write("secret", &SECRET[..20]);
+    assert_eq!(reload(whole), None);
 }
 
 /// Fault: a key of the table that no reload reads would be reported as in force.
@@ -134,6 +178,6 @@ fn each_key_of_the_table_is_read_again_and_no_other() {
         files.write("zoo.cfg", &format!("{}\n{key}={value}", config.initial_text));
         let read = Reading::of(&sources, &config).settings(&sources, &config);
         let reloads = read.is_ok_and(|(settings, _)| effect(settings) != before);
-        assert_eq!(reloads, zk_member_api::RELOADED_KEYS.contains(&key.as_str()), "{key}");
+        assert_eq!(reloads, zk_settings::reloads(&key), "{key}");
     }
 }

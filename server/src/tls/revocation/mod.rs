@@ -23,7 +23,6 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm};
-use webpki::KeyUsage;
 
 pub(super) use self::answer_cache::ANSWER_LIMIT;
 use self::answer_cache::AnswerCache;
@@ -99,14 +98,13 @@ impl Revocation {
         &self,
         trust: &Trust,
         chain: &[CertificateDer<'_>],
-        purpose: KeyUsage,
         prefix: &str,
     ) -> io::Result<()> {
         let refused = |why| {
             let key = if self.responders { "ocsp" } else { "crl" };
             io::Error::new(io::ErrorKind::PermissionDenied, format!("{why} ({prefix}{key} asks for that)"))
         };
-        let links = trust.links(chain, purpose).map_err(|error| refused(format!("{error:#}")))?;
+        let links = trust.links(chain).map_err(|error| refused(format!("{error:#}")))?;
         let asked = links.into_iter().map(|link| self.check_one(Arc::new(link)));
         try_join_all(asked).await.map_err(refused).map(|_| ())
     }

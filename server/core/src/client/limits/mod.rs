@@ -15,8 +15,8 @@ pub use connections::{ConnectionRules, ConnectionThrottle, Weights};
 pub use large::LargeRequests;
 use parking_lot::RwLock;
 pub use requests::{RequestRules, RequestThrottle};
-pub(super) use tenants::Arrival;
-pub use tenants::{Tenant, TenantCounts, TenantLimits, Tenants};
+pub(super) use tenants::{Arrival, Guest};
+pub use tenants::{Tenant, TenantCounts, TenantLimits, TenantSpec, Tenants};
 
 /// All of them.
 #[derive(Debug, Default)]

@@ -1,4 +1,6 @@
 //! The limits of single applications at one member. A connection belongs to an application by its `digest` identity.
+//! A *guest* has another login of the ACL, and belongs to it from its first request in the chroot on. So an application cannot
+//! slow the clients of another by listing their login.
 //!
 //! A connection pays for a request after it has taken it, and then waits until the application's debt at that moment is
 //! paid off. So the connections of one application take turns.
@@ -30,6 +32,18 @@ pub(in crate::client) enum Arrival {
     Resumed,
     /// It counted before, or the limits have changed.
     Present,
+}
+
+/// Whether a connection is a guest.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::client) enum Guest {
+    No,
+    /// It has used none of the chroots that list it. A limit of sessions applies to it only if they did so at its login.
+    Listed {
+        since_login: bool,
+    },
+    /// It counts for this chroot.
+    At(Arc<str>),
 }
 
 /// `None` means no limit.
@@ -119,37 +133,55 @@ impl Tenant {
     }
 }
 
+/// One application, as its record has it.
+#[derive(Debug, Default)]
+pub struct TenantSpec {
+    pub path: String,
+    /// The `digest` identities of its passwords.
+    pub logins: Vec<String>,
+    pub guests: Vec<Id>,
+    pub limits: TenantLimits,
+}
+
+#[derive(Default, Debug)]
+struct Table {
+    by_identity: BTreeMap<String, Arc<Tenant>>,
+    hosts: BTreeMap<Id, Vec<Arc<Tenant>>>,
+}
+
 /// All applications with limits.
 #[derive(Default, Debug)]
 pub struct Tenants {
-    by_identity: RwLock<BTreeMap<String, Arc<Tenant>>>,
+    table: RwLock<Table>,
     /// Changes with the table, so that a connection need not look into it.
     version: AtomicU64,
 }
 
 impl Tenants {
-    /// Replaces the table with these names, identities and limits. An application keeps its counts. If two have the same
-    /// identity, the first gets it.
-    pub fn set(&self, wanted: impl IntoIterator<Item = (String, Vec<String>, TenantLimits)>) {
-        let (known, mut table) = (self.all(), BTreeMap::new());
-        for (name, identities, limits) in wanted {
-            let new = || Arc::new(Tenant { name: name.as_str().into(), account: Mutex::default() });
-            let tenant = known.get(name.as_str()).cloned().unwrap_or_else(new);
+    /// Replaces the table. An application keeps its counts. If two have the same password, the first gets it.
+    pub fn set(&self, wanted: impl IntoIterator<Item = TenantSpec>) {
+        let (known, mut table) = (self.all(), Table::default());
+        for TenantSpec { path, logins, guests, limits } in wanted {
+            let new = || Arc::new(Tenant { name: path.as_str().into(), account: Mutex::default() });
+            let tenant = known.get(path.as_str()).cloned().unwrap_or_else(new);
             let mut account = tenant.account.lock();
             if account.limits != limits {
                 *account = Account { limits, counts: account.counts, ..Account::default() };
             }
-            for identity in identities {
-                table.entry(identity).or_insert_with(|| tenant.clone());
+            for identity in logins {
+                table.by_identity.entry(identity).or_insert_with(|| tenant.clone());
             }
+            guests.into_iter().for_each(|guest| table.hosts.entry(guest).or_default().push(tenant.clone()));
         }
-        *self.by_identity.write() = table;
+        *self.table.write() = table;
         self.version.fetch_add(1, Ordering::Release);
     }
 
     /// By name.
     pub fn all(&self) -> BTreeMap<Arc<str>, Arc<Tenant>> {
-        self.by_identity.read().values().map(|tenant| (tenant.name.clone(), tenant.clone())).collect()
+        let table = self.table.read();
+        let all = table.by_identity.values().chain(table.hosts.values().flatten());
+        all.map(|tenant| (tenant.name.clone(), tenant.clone())).collect()
     }
 
     pub(in crate::client) fn version(&self) -> u64 {
@@ -158,7 +190,14 @@ impl Tenants {
 
     /// The application of the first identity that has one.
     pub(in crate::client) fn of(&self, ids: &[Id]) -> Option<Arc<Tenant>> {
-        let table = self.by_identity.read();
-        ids.iter().filter(|id| &*id.scheme == "digest").find_map(|id| table.get(&*id.id)).cloned()
+        let table = self.table.read();
+        ids.iter().filter(|id| &*id.scheme == "digest").find_map(|id| table.by_identity.get(&*id.id)).cloned()
+    }
+
+    /// The first application that lists one of `ids` as a guest, and whose chroot passes `test`. A super user is no guest.
+    pub(in crate::client) fn host(&self, ids: &[Id], test: impl Fn(&str) -> bool) -> Option<Arc<Tenant>> {
+        let table = self.table.read();
+        let mut hosts = ids.iter().filter_map(|id| table.hosts.get(id)).flatten();
+        hosts.find(|host| test(&host.name)).filter(|_| ids.iter().all(|id| &*id.scheme != "super")).cloned()
     }
 }

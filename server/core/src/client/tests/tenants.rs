@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use zk_jute::ErrorCode;
 
 use super::*;
-use crate::client::{CloseReason, TenantLimits};
+use crate::client::{CloseReason, TenantLimits, TenantSpec};
 use crate::pipeline::auth::authenticate;
 
 const TIMEOUT_MS: u64 = 10_000;
@@ -30,8 +30,9 @@ impl Rig {
     pub(super) fn limit(&self, limits: Option<TenantLimits>) {
         let config = &self.conn.config;
         let ids = authenticate("digest", b"app:secret", [10, 0, 0, 1].into(), &config.rules).unwrap();
-        let identities = vec![ids[0].id.to_string()];
-        config.limits.tenants.set(limits.map(|limits| ("/app".to_owned(), identities, limits)));
+        let guests = authenticate("digest", b"guest:secret", [10, 0, 0, 1].into(), &config.rules).unwrap();
+        let (path, logins) = ("/app".to_owned(), vec![ids[0].id.to_string()]);
+        config.limits.tenants.set(limits.map(|limits| TenantSpec { path, logins, guests, limits }));
     }
 
     /// Another connection of the same member, which logs in.
@@ -327,4 +328,17 @@ fn a_ping_passes_waiting_requests_and_a_client_without_pings_loses_its_connectio
     assert_eq!(rig.conn.closing(), Some(&CloseReason::Idle(TIMEOUT_MS)));
     assert_eq!(rig.now.mono.ms_since(pinged), TIMEOUT_MS);
     assert!(answered.len() > 300 && answered.iter().copied().eq(1..=answered.len() as i32), "{answered:?}");
+}
+
+/// Fault: a login of `spec.acl` had no limits. A limit for it everywhere would let one application slow another.
+#[test]
+fn a_guest_counts_from_its_first_request_in_the_chroot_on() {
+    let member = Rig::member(TenantLimits { watches: Some(1), sessions: Some(1), ..TenantLimits::default() });
+    let (mut guest, mut second, mut stranger) =
+        (member.client(1, "guest"), member.client(2, "guest"), member.client(3, "other"));
+    assert_eq!(["/application", "/elsewhere"].map(|path| second.watch(path)), [NO_NODE; 2]);
+    assert_eq!(["/app/a", "/app/b", "/elsewhere"].map(|path| guest.watch(path)), [NO_NODE, REFUSED, REFUSED]);
+    assert_eq!(["/app/a", "/app/b"].map(|path| stranger.watch(path)), [NO_NODE; 2]);
+    second.send(1, &Request::Exists { path: "/app".into(), watch: false });
+    assert!(second.is_refused());
 }

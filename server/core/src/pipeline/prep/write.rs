@@ -58,16 +58,20 @@ impl Step<'_> {
         let path =
             if mode.sequential { path::sequential(&create.path, cversion) } else { create.path.clone() };
         validate(&path)?;
+        self.check_record(&path)?;
         if self.overlay.get(self.tree, &path).is_some() {
             return Err(ErrorCode::NodeExists);
         }
         if matches!(parent.ephemeral_type(), EphemeralType::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        self.check_quota(&path, create.data.as_ref(), 0, 1)?;
+        // The node that raises a counter goes again in the same multi.
+        let wanted = counter::wanted(&self.request.auth, &path);
+        if wanted.is_none() {
+            self.check_quota(&path, create.data.as_ref(), 0, 1)?;
+        }
         let owner = self.owner_of(create, mode);
-        let wanted = counter::wanted(&self.request.auth, &path).filter(|wanted| *wanted > cversion);
-        let next = wanted.unwrap_or(cversion.wrapping_add(1));
+        let next = wanted.filter(|wanted| *wanted > cversion).unwrap_or(cversion.wrapping_add(1));
         self.put_child(parent_path, &parent, next);
         let zxid = self.zxid.0;
         let stat = StatPersisted {
@@ -190,6 +194,7 @@ impl Step<'_> {
         validate(path)?;
         let node = self.node(path)?;
         self.check_acl(&node, perms::WRITE)?;
+        self.check_record(path)?;
         self.check_quota(path, data, node.data_len, 0)?;
         let version = next_version(node.stat.version, version)?;
         let mut after = node.clone().with_data(path, data.map(|data| &**data));
@@ -212,6 +217,11 @@ impl Step<'_> {
         let acl = fixup_acl(&self.request.auth, acl, self.rules)?;
         let node = self.node(path)?;
         self.check_acl(&node, perms::ADMIN)?;
+        self.check_record(path)?;
+        // The records count only while their directory has its first ACL.
+        if **path == *CHROOTS_NODE {
+            return Err(ErrorCode::NoAuth);
+        }
         let version = next_version(node.stat.aversion, version)?;
         let mut after = node.clone();
         after.stat.aversion = version;
@@ -283,6 +293,14 @@ impl Step<'_> {
         self.tree.check_quota(path, (nodes, bytes), self.overlay.in_quota_of(path)).inspect_err(|_| {
             *self.over_quota = path::top(path).map(Arc::from);
         })
+    }
+
+    /// Only the server and super users write the records of chroots, whatever the ACL of `/zookeeper` is.
+    fn check_record(&self, path: &str) -> Result<(), ErrorCode> {
+        let is_record =
+            path.strip_prefix(CHROOTS_NODE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_super = || self.rules.skip_acl || self.request.auth.iter().any(|id| &*id.scheme == "super");
+        if is_record && !is_super() { Err(ErrorCode::NoAuth) } else { Ok(()) }
     }
 
     /// The parent of a chroot is shared, and may be `/`. So its own ACL must allow the deletion too.

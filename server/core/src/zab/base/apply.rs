@@ -112,6 +112,10 @@ impl Ctx<'_> {
         if !mutant!("reads_see_later_write") {
             self.base.clients.answer_reads(txn, tree, &self.base.config.rules, self.out);
         }
+        let session = SessionId(txn.header.client_id);
+        if matches!(txn.txn, Txn::CreateSession { .. }) && tree.session_timeout(session).is_none() {
+            watches.recent.session_began(txn.zxid(), session);
+        }
         let applied = if let Some(copy) = self.base.long_txn.take(txn.zxid()) {
             let AppliedCopy { tree: new, applied, changes } = *copy;
             self.out.emit(Effect::Work(Job::freeing(std::mem::replace(tree, new))));

@@ -1,12 +1,13 @@
 //! Finds out whether the leader and all voters have the extensions of ClickHouse Keeper.
 //!
 //! A learner says in FOLLOWERINFO that it has them. A leader or observer master sends its [`Extensions`] in LEADERINFO and
-//! PING. Each member remembers the voters that have them, so a new leader announces them although the old one is down.
+//! PING. A voter that has not been heard counts as one that has them, unless a leader has said that some voter lacks them. So the
+//! flags outlast each restart among members of this kind, and a client may get them just before a Java voter joins.
 
 use zk_jute::ServerId;
-use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::quorum::QuorumPacket;
 
-use super::Base;
+use super::{Base, Extended};
 use crate::mutants::mutant;
 use crate::shared::Extensions;
 use crate::zab::additions::{EXTENSIONS, HAS_EXTENSIONS};
@@ -23,14 +24,11 @@ impl Base {
     /// Reads the FOLLOWERINFO of `learner`.
     pub(crate) fn heard_of_extensions(&mut self, learner: ServerId, info: &QuorumPacket) {
         // A learner may become a member later.
-        if self.extended.len() >= REMEMBERED_MAX {
-            self.extended.retain(|id| self.members.line(*id).is_some());
+        let heard = &mut self.extended.heard;
+        if heard.len() >= REMEMBERED_MAX {
+            heard.retain(|id, _| self.members.line(*id).is_some());
         }
-        if HAS_EXTENSIONS.is_set(info) {
-            self.extended.insert(learner);
-        } else {
-            self.extended.remove(&learner);
-        }
+        heard.insert(learner, HAS_EXTENSIONS.is_set(info));
     }
 
     /// Completes LEADERINFO or a PING for a learner.
@@ -40,23 +38,18 @@ impl Base {
 
     /// Reads LEADERINFO or a PING of the leader.
     pub(crate) fn follow_extensions(&mut self, packet: &QuorumPacket) {
-        match EXTENSIONS.read(packet).unwrap_or(Extensions::Absent) {
-            Extensions::Absent => {
-                self.extended.clear();
-                return self.shared.set_extensions(Extensions::Absent);
-            }
-            // At LEADERINFO, the leader may not have heard of all voters.
-            Extensions::Served if packet.kind == PacketType::LeaderInfo => {}
-            Extensions::Served => self.extended.clear(),
-            Extensions::Announced => self.extended = self.quorum.voters(),
-        }
-        self.publish_extensions();
+        let told = EXTENSIONS.read(packet).unwrap_or(Extensions::Absent);
+        self.extended = Extended { suspects_others: told != Extensions::Announced, ..Extended::default() };
+        if told == Extensions::Absent { self.shared.set_extensions(told) } else { self.publish_extensions() }
     }
 
-    /// Call it only if this member leads, or its leader has the extensions.
+    /// Do not call it while this member follows a leader that lacks the extensions.
     pub(crate) fn publish_extensions(&mut self) {
         let my_id = self.my_id();
-        let all = self.quorum.voters().iter().all(|id| *id == my_id || self.extended.contains(id));
+        let Extended { heard, suspects_others } = &self.extended;
+        let unheard = !suspects_others && !mutant!("unheard_voter_lacks_extensions");
+        let all = self.quorum.voters().iter().all(|id| *id == my_id || *heard.get(id).unwrap_or(&unheard));
+        self.extended.suspects_others &= !all;
         self.shared.set_extensions(if !self.config.rules.keeper_extensions {
             Extensions::Absent
         } else if all || mutant!("announces_beside_plain_voters") {

@@ -16,7 +16,7 @@ mod long_txn;
 mod space;
 mod tentative;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zk_jute::txn::{LoggedTxn, Txn};
@@ -40,6 +40,7 @@ use crate::effect::{Effect, EndCause, Observation, PersistOp, Sink};
 use crate::input::{LinkId, Promised, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
+use crate::shared::Extensions;
 use crate::time::{AwakeClock, Instant, Now};
 use crate::tree::{DataTree, first_of_piece};
 
@@ -153,8 +154,7 @@ pub(crate) struct Base {
     recorded_commit: Zxid,
     load: LoadState,
     last_link: u64,
-    /// The members that are known to have the extensions of ClickHouse Keeper.
-    extended: BTreeSet<ServerId>,
+    extended: Extended,
     /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
     held: Option<Arc<LoggedTxn>>,
 }
@@ -164,6 +164,15 @@ pub(crate) struct Ctx<'a> {
     pub base: &'a mut Base,
     pub now: Now,
     pub out: &'a mut dyn Sink,
+}
+
+/// Which of the other servers have the extensions of ClickHouse Keeper.
+#[derive(Debug, Default)]
+struct Extended {
+    /// From FOLLOWERINFO.
+    heard: BTreeMap<ServerId, bool>,
+    /// The last leader lacked them, or knew of a voter that does.
+    suspects_others: bool,
 }
 
 impl Base {
@@ -213,7 +222,7 @@ impl Base {
             recorded_commit: Zxid::ZERO,
             load: LoadState::default(),
             last_link: 0,
-            extended: BTreeSet::new(),
+            extended: Extended::default(),
             held: None,
             shared,
             config,
@@ -337,6 +346,10 @@ impl Base {
 
     /// Makes `tree` the database.
     pub(crate) fn adopt_tree(&mut self, tree: DataTree, now: Now) {
+        if self.shared.extensions() == Extensions::Absent && !self.extended.suspects_others {
+            // A member in read-only mode may never have had a leader.
+            self.publish_extensions();
+        }
         self.shared.watches.lock().recent.begin(tree.last_processed(), self.config.memory.recent_changes);
         self.shared.interrupt_events();
         // Readers of the new tree do not wait while the old one is freed.

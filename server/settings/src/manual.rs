@@ -1,0 +1,68 @@
+//! The table as the manual has it.
+
+use crate::key::{Key, Kind, Origin, Preset, Spec, Topic, Unit};
+use crate::table::TABLE;
+
+const INT_MIN: i64 = i32::MIN as i64;
+const INT_MAX: i64 = i32::MAX as i64;
+
+/// The tables of `docs/settings.md`.
+#[must_use]
+pub fn manual() -> String {
+    let mut text = String::new();
+    for (topic, keys) in TABLE {
+        let heading = match topic {
+            Topic::Ensemble => "Ensemble",
+            Topic::Clients => "Clients and nodes",
+            Topic::Storage => "Storage",
+            Topic::Throttling => "Throttling",
+            Topic::Authentication => "Authentication",
+            Topic::Tls => "TLS",
+            Topic::Monitoring => "Admin port and monitoring",
+            Topic::ClientPrograms => continue,
+        };
+        text += &format!(
+            "### {heading}\n| key | values | default | in `spec.config` | remarks |\n|---|---|---|---|---|\n"
+        );
+        text.extend(keys.iter().map(row));
+        text.push('\n');
+    }
+    text
+}
+
+fn row(key: &Key) -> String {
+    let default = match key.default {
+        Preset::Nothing => String::new(),
+        Preset::Value(value) => format!("`{value}`"),
+        Preset::Computed(how) => how.to_owned(),
+    };
+    let spec = match key.spec {
+        None => "no".to_owned(),
+        Some(Spec::Within(min, max)) => format!("{min} to {max}"),
+        Some(_) => "yes".to_owned(),
+    };
+    let own = (key.origin == Origin::Own).then(|| format!("**Only here:** {}.", key.about));
+    let reload = key.reload.map(|applies_to| format!("**Reloads** for {applies_to}."));
+    let remarks = own.into_iter().chain(reload).collect::<Vec<_>>().join(" ");
+    format!("| `{}` | {} | {default} | {spec} | {remarks} |\n", key.name, values(key.kind))
+}
+
+fn values(kind: Kind) -> String {
+    match kind {
+        Kind::Flag => "switch".to_owned(),
+        Kind::Number { min, max, unit, .. } => {
+            let what = match unit {
+                Unit::None => "number",
+                Unit::Bytes => "size",
+                Unit::Milliseconds => "duration",
+            };
+            let from = if min == INT_MIN { String::new() } else { format!(" from {min}") };
+            let to = if max >= INT_MAX { String::new() } else { format!(" up to {max}") };
+            format!("{what}{from}{to}")
+        }
+        Kind::Fraction => "0 to 1".to_owned(),
+        Kind::Decimal => "decimal number".to_owned(),
+        Kind::OneOf(words) => format!("`{}`", words.join("`, `")),
+        Kind::Text => "text".to_owned(),
+    }
+}
