@@ -116,7 +116,7 @@ def test_wrong_arguments_are_named(member: servers.Member) -> None:
         ("tree /app/secret", "Insufficient permission : /app/secret"),
         ("tree -d -1", "number of levels"),
         ("find /a /b", "leave out /b"),
-        ("find -size 1G", "+100k"),
+        ("find -size 1X", "+100k"),
         ("grep (", "unclosed group"),
         ("grep", "Example: grep"),
     ):
