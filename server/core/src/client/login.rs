@@ -14,6 +14,9 @@ use crate::pipeline::auth::{CHROOT_SCHEME, Refusal, sasl_ids, suffices};
 use crate::sasl::{Answer, SaslServer};
 use crate::shared::Service;
 
+/// The xid of the `sync` of [`ClientConn::catch_up_for_login`]. Its answer stays here.
+pub(super) const LOGIN_XID: i32 = i32::MIN + 3;
+
 impl ClientConn {
     /// The connection proves who its client is. To be called before anything is read from it.
     ///
@@ -30,11 +33,29 @@ impl ClientConn {
 
     /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login or a change of the records.
     pub(super) fn check_chroot_login(&mut self) {
-        let counts = self.config.rules.required_schemes.iter().any(|scheme| &**scheme == CHROOT_SCHEME);
         let mut digests = self.ids.iter().filter(|id| &*id.scheme == "digest").peekable();
-        if counts && digests.peek().is_some() && self.shared.service() != Service::Nothing {
+        if self.accepts_chroot_logins()
+            && digests.peek().is_some()
+            && self.shared.service() != Service::Nothing
+        {
             let tree = self.shared.tree.read().clone();
             self.has_chroot_login = digests.any(|id| (self.config.is_chroot_login)(&tree, &id.id));
+        }
+    }
+
+    fn accepts_chroot_logins(&self) -> bool {
+        self.config.rules.required_schemes.iter().any(|scheme| &**scheme == CHROOT_SCHEME)
+    }
+
+    /// Call it after a `digest` login. This member may not have the record of a new password yet, so later requests wait for a `sync`.
+    pub(super) fn catch_up_for_login(&mut self) {
+        if self.accepts_chroot_logins() && !self.is_admitted() && !self.read_only {
+            self.flow.wait_for_login();
+            self.send_own(
+                LOGIN_XID,
+                OpCode::Sync,
+                Writer::build(|w| Request::Sync { path: "/".into() }.encode(w)),
+            );
         }
     }
 

@@ -10,6 +10,7 @@ use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 use super::departure::Mobility;
 use super::fifo::{Read, Step};
 use super::frame::decode;
+use super::login::LOGIN_XID;
 use super::requests::NO_ZXID;
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
@@ -314,6 +315,9 @@ impl ClientConn {
         if has_error(ErrorCode::SessionMoved, err, response) {
             // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
             return self.close(CloseReason::SessionMoved);
+        }
+        if xid == LOGIN_XID && self.flow.end_wait_for_login() {
+            return self.check_chroot_login();
         }
         self.unwritten.body = Pieces::of_large(response).filter(|_| err == 0);
         let more = self.unwritten.body.as_ref().map_or(0, Pieces::encoded_len);

@@ -176,8 +176,12 @@ impl ClientConn {
             return self.close(reason);
         }
         (self.refusal, self.input_ended) = (Some(Box::new(reason)), true);
-        let received = Received { at: self.last_heard, bytes: 0, large: 0 };
-        self.on_write(received, REFUSAL_XID, OpCode::CloseSession, Bytes::new());
+        self.send_own(REFUSAL_XID, OpCode::CloseSession, Bytes::new());
+    }
+
+    /// Sends a request in the name of the client, which must not get the answer.
+    pub(super) fn send_own(&mut self, xid: i32, op: OpCode, body: Bytes) {
+        self.on_write(Received { at: self.last_heard, bytes: 0, large: 0 }, xid, op, body);
     }
 
     fn on_read(&mut self, received: Received, xid: i32, op: OpCode, body: Result<Bytes, ErrorCode>) {
@@ -233,7 +237,12 @@ impl ClientConn {
         }
         match proved.and_then(|ids| self.add_ids(ids)) {
             Ok(()) if self.closing().is_some() || self.refusal.is_some() => {}
-            Ok(()) => self.answer(received, ready(xid, op, 0, ErrorCode::Ok)),
+            Ok(()) => {
+                if &*scheme == "digest" {
+                    self.catch_up_for_login();
+                }
+                self.answer(received, ready(xid, op, 0, ErrorCode::Ok));
+            }
             Err(Refusal::Failed) => {
                 self.input_ended = true;
                 let then_close = Some(CloseReason::AuthFailed(scheme.to_string()));

@@ -16,6 +16,8 @@ pub(in crate::client) enum Delay {
     RateLimit,
     /// A write was refused for a full disk.
     BackOff,
+    /// The member does not know the password of the client, and catches up with the leader before it refuses it.
+    Login,
 }
 
 /// What the connection does with its socket. Of several delays, the highest counts.
@@ -37,7 +39,7 @@ pub(in crate::client) struct Rule {
 }
 
 impl Delay {
-    pub(in crate::client) const ALL: [Self; 7] = [
+    pub(in crate::client) const ALL: [Self; 8] = [
         Self::Lease,
         Self::RequestMemory,
         Self::AnswerMemory,
@@ -45,13 +47,14 @@ impl Delay {
         Self::Place,
         Self::RateLimit,
         Self::BackOff,
+        Self::Login,
     ];
 
     pub(in crate::client) const fn rule(self) -> Rule {
         let (reading, answers_pings, renews_session) = match self {
             Self::Lease => (Reading::Requests, false, true),
             Self::AnswerMemory | Self::Place => (Reading::Requests, true, true),
-            Self::RequestMemory | Self::Overload => (Reading::Nothing, false, true),
+            Self::RequestMemory | Self::Overload | Self::Login => (Reading::Nothing, false, true),
             Self::RateLimit | Self::BackOff => (Reading::Pings, true, false),
         };
         Rule { reading, answers_pings, renews_session }

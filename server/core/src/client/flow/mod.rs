@@ -54,6 +54,7 @@ pub(super) struct FlowControl {
     /// The version of the table from which `seat` is.
     tenants_version: u64,
     backs_off_until: Option<Instant>,
+    catches_up_for_login: bool,
     ahead: Option<LookAhead>,
 }
 
@@ -69,6 +70,7 @@ impl FlowControl {
             seat: None,
             tenants_version: 0,
             backs_off_until: None,
+            catches_up_for_login: false,
             ahead: None,
         }
     }
@@ -84,6 +86,7 @@ impl FlowControl {
             Delay::Place => self.share.waits(),
             Delay::RateLimit => self.seat.as_ref().is_some_and(|seat| seat.waits_until.is_some()),
             Delay::BackOff => self.backs_off_until.is_some(),
+            Delay::Login => self.catches_up_for_login,
         })
     }
 
@@ -221,8 +224,9 @@ impl FlowControl {
             return Gate::Wait;
         }
         let Some(rules) = self.share.request_rules() else { return Gate::Send };
-        let refused =
-            op != OpCode::CloseSession as i32 && rules.op_wait_ms.is_some_and(|limit| waited_ms > limit);
+        let is_exempt =
+            op == OpCode::CloseSession as i32 || op == OpCode::Sync as i32 && self.catches_up_for_login;
+        let refused = !is_exempt && rules.op_wait_ms.is_some_and(|limit| waited_ms > limit);
         stats.queued(waited_ms, refused);
         if refused { Gate::Refuse } else { Gate::Send }
     }
@@ -267,6 +271,15 @@ impl FlowControl {
     /// The requests that the connection may take before it pays.
     pub(super) fn at_once(&self) -> usize {
         self.seat.as_ref().map_or(usize::MAX, |seat| seat.at_once)
+    }
+
+    pub(super) const fn wait_for_login(&mut self) {
+        self.catches_up_for_login = true;
+    }
+
+    /// False if the connection has not waited.
+    pub(super) fn end_wait_for_login(&mut self) -> bool {
+        std::mem::take(&mut self.catches_up_for_login)
     }
 
     pub(super) fn back_off(&mut self, now: Instant, longest_ms: u64) {

@@ -19,6 +19,9 @@ fn delayed(delay: Delay) -> (Rig, Option<Reservation>) {
     let mut rig = Rig::with(|config| {
         config.timing = Some(Timing::of(2_000, 5));
         config.request_allowance = if delay == Delay::RequestMemory { 100 } else { usize::MAX };
+        if delay == Delay::Login {
+            config.rules.required_schemes = vec!["chroot".into()];
+        }
         let places =
             (delay == Delay::Place).then_some(RequestRules { max: 1, op_wait_ms: None, drop_late: false });
         config.limits = Limits { requests: places.map(RequestThrottle::new), ..Limits::default() }.into();
@@ -54,6 +57,7 @@ fn delayed(delay: Delay) -> (Rig, Option<Reservation>) {
             (1..=200).for_each(|xid| rig.reply(xid, ErrorCode::SystemError as i32, Response::Empty));
             rig.send(201, &set("/"));
         }
+        Delay::Login => rig.log_in("app"),
     }
     drop((rig.output(), rig.commands()));
     (rig, kept)
@@ -76,6 +80,7 @@ fn each_delay_treats_pings_and_the_session_as_its_rule_says() {
         (Delay::Place, true, true),
         (Delay::RateLimit, true, false),
         (Delay::BackOff, true, false),
+        (Delay::Login, false, true),
     ];
     assert_eq!(table.map(|(delay, ..)| delay), Delay::ALL);
     for (delay, answers, renews) in table {

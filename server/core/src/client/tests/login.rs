@@ -70,3 +70,27 @@ fn the_subject_of_a_certificate_is_an_identity_and_may_be_the_super_user() {
     let long = "x".repeat(1 << 20);
     assert!(rig.conn.introduce(certificate_ids(&long, &rules)).is_err());
 }
+
+/// Fault: a member that lagged refused the password of a new chroot.
+#[test]
+fn a_member_catches_up_before_it_refuses_a_password() {
+    for (comes, err) in [(true, ErrorCode::Ok), (false, ErrorCode::SessionClosedRequireAuth)] {
+        let mut rig = Rig::connected_with(|config| {
+            config.rules.required_schemes = vec!["chroot".into()];
+            config.is_chroot_login = |tree, _| tree.node("/record").is_some();
+        });
+        rig.create("/before");
+        rig.send(-4, &Request::Auth { kind: 0, scheme: "digest".into(), auth: "app:secret".into() });
+        rig.send(1, &get("/", false));
+        let [sync] = rig.sent()[..] else { panic!("one sync") };
+        assert_eq!(rig.xids(), [0; 0]);
+        rig.create(if comes { "/record" } else { "/other" });
+        rig.reply(sync, 0, Response::Empty);
+        let packets = rig.packets();
+        let [Packet::Reply { xid: -4, err: 0, .. }, Packet::Reply { xid: 1, err: got, .. }] = packets[..]
+        else {
+            panic!("{packets:?}")
+        };
+        assert_eq!((got, rig.conn.closing().is_none()), (err as i32, comes));
+    }
+}
