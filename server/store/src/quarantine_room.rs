@@ -23,8 +23,7 @@ pub struct SpareFiles {
 }
 
 impl<D: Disk> Store<D> {
-    /// The files of the quarantine that add nothing to its last state. `None` unless this member has set damaged data aside and has
-    /// no other yet.
+    /// The quarantine of the resync that is under way. `None` unless this member has set damaged data aside and has no other yet.
     pub fn spare_files(&self) -> Option<SpareFiles> {
         let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout).ok()? };
         let quarantine = self.layout.in_quarantine(&resync.filter(|resync| resync.damaged)?.quarantine);
@@ -32,7 +31,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if
-    /// `needed` bytes would not fit even without these files. Without room, it reads the snapshots, from the newest to the first intact one.
+    /// `needed` bytes would not fit even without these files. If the space is short, it reads the snapshots, from the newest to the first intact one.
     ///
     /// # Errors
     /// As [`Store::sync`].

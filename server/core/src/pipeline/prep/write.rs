@@ -297,8 +297,7 @@ impl Step<'_> {
 
     /// Only the server and super users write the records of chroots, whatever the ACL of `/zookeeper` is.
     fn check_record(&self, path: &str) -> Result<(), ErrorCode> {
-        let is_record =
-            path.strip_prefix(CHROOTS_NODE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_record = path == CHROOTS_NODE || path::is_under(path, CHROOTS_NODE);
         let is_super = || self.rules.skip_acl || self.request.auth.iter().any(|id| &*id.scheme == "super");
         if is_record && !is_super() { Err(ErrorCode::NoAuth) } else { Ok(()) }
     }
