@@ -89,6 +89,8 @@ pub struct Recovery {
     pub owed: Option<Promised>,
     /// With `owed`: how much of that history the member knew to be committed.
     pub owed_commit: Zxid,
+    /// The last transactions of some earlier epochs of this history, also from before the snapshot.
+    pub epoch_ends: Vec<Zxid>,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub is_refilled: bool,
     /// See [`crate::acts::Mark::Copy`].

@@ -314,6 +314,7 @@ impl Storage {
             no_history: found.no_history,
             owed: found.owed,
             owed_commit: found.owed_commit,
+            epoch_ends: found.epoch_ends,
             is_refilled: found.is_refilled,
             is_copy: found.is_copy,
             fence: found.fence.map(Into::into),

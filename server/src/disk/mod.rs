@@ -448,6 +448,7 @@ impl Storage {
             no_history: recovered.no_history,
             owed: recovered.owed,
             owed_commit: recovered.owed_commit,
+            epoch_ends: recovered.epoch_ends,
             is_refilled: recovered.is_refilled,
             is_copy: recovered.is_copy,
             fence: recovered.fence.map(Into::into),

@@ -58,6 +58,8 @@ pub struct Recovered<T> {
     pub owed: Option<(Epoch, Zxid)>,
     /// With `owed`: how much of that history the member knew to be committed.
     pub owed_commit: Zxid,
+    /// The last transactions of some earlier epochs of this history, also from before the snapshot.
+    pub epoch_ends: Vec<Zxid>,
     /// The logs may have records that [`Store::refill`] took from other members.
     pub is_refilled: bool,
     /// See [`Store::mark_copy`].
@@ -220,6 +222,7 @@ impl<D: Disk> Store<D> {
             no_history,
             owed,
             owed_commit: self.record.promises.as_ref().map_or(Zxid::ZERO, |promises| promises.committed),
+            epoch_ends: self.record.promises.iter().flat_map(|record| &record.epoch_ends).copied().collect(),
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
             is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
             fence,

@@ -73,10 +73,8 @@ fn a_damaged_and_a_lagging_member_wait_for_the_intact_one() {
     check_healed(&ensemble, &["a", "b"], [0, 1, 0]);
 }
 
-/// Fault: nothing served until a person had emptied both members and asked for a recovery.
-/// Fault: the only copy of acknowledged writes went into a quarantine, without an alarm.
-#[test]
-fn damaged_files_with_commits_that_the_leader_lacks_are_kept() {
+/// Only a damaged member has some acknowledged writes. The two others serve and do `meanwhile`, and then that member starts.
+fn check_lost_commits_are_kept(meanwhile: fn(&mut [Member])) {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = started(dir.path());
     assert_eq!(ensemble.members[0].terminate(), Some(0));
@@ -86,15 +84,44 @@ fn damaged_files_with_commits_that_the_leader_lacks_are_kept() {
     zero_at(&ensemble.members[2], "/lost20");
     fs::remove_dir_all(ensemble.members[1].data().join("version-2")).expect("empty");
     fs::write(ensemble.members[1].data().join("initialize"), "").expect("begin anew");
-    for range in [0..2, 2..3] {
-        ensemble.members[range.clone()].iter_mut().for_each(|member| member.spawn(&[]));
-        eventually("they serve", || ensemble.members[range.clone()].iter().all(is_synced));
-    }
+    serve(&mut ensemble.members[..2]);
+    meanwhile(&mut ensemble.members[..2]);
+    serve(&mut ensemble.members[2..]);
     let damaged = &ensemble.members[2];
     assert_eq!(["kept-", "quarantine-"].map(|prefix| entries(&damaged.data(), prefix).len()), [1, 0]);
     assert!(damaged.log().contains("acknowledged writes are lost"));
 }
 
+fn serve(members: &mut [Member]) {
+    members.iter_mut().for_each(|member| member.spawn(&[]));
+    eventually("they serve", || members.iter().all(is_synced));
+}
+
+/// Fault: the only copy of acknowledged writes went into a quarantine, without an alarm.
+#[test]
+fn damaged_files_with_commits_that_the_leader_lacks_are_kept() {
+    check_lost_commits_are_kept(|_| {});
+}
+
+/// Fault: a leader that had loaded a later snapshot did not know where the epoch of those commits had ended.
+#[test]
+fn a_leader_knows_after_its_restart_which_commits_it_lacks() {
+    check_lost_commits_are_kept(|members| {
+        write(&members[0], "later");
+        for _ in 0..2 {
+            members.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
+            serve(members);
+            let has_later_snapshot = |member: &Member| {
+                let snapshots = entries(&member.data().join("version-2"), "snapshot.");
+                let zxid = |path: &PathBuf| u64::from_str_radix(path.extension()?.to_str()?, 16).ok();
+                snapshots.iter().filter_map(zxid).any(|zxid| zxid >> 32 > 1)
+            };
+            eventually("they have a later snapshot", || members.iter().all(has_later_snapshot));
+        }
+    });
+}
+
+/// Fault: nothing served until a person had emptied both members and asked for a recovery.
 #[test]
 fn one_intact_member_heals_two() {
     let dir = tempfile::tempdir().expect("directory");

@@ -79,6 +79,8 @@ pub(crate) struct Journal {
     window_base: Zxid,
     /// The changes of epoch that have left `window`: the zxids before and after each. Bound: [`EPOCH_CHANGES_MAX`].
     epoch_changes: VecDeque<(Zxid, Zxid)>,
+    /// Those of [`Recovery::epoch_ends`] that were before the window at the load.
+    loaded_ends: Vec<Zxid>,
     window_max: WindowLimit,
     /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`] and to twice its weight.
     keeps_window: bool,
@@ -102,6 +104,7 @@ impl Journal {
             window_weight: 0,
             window_base: Zxid::ZERO,
             epoch_changes: VecDeque::new(),
+            loaded_ends: Vec::new(),
             window_max,
             keeps_window: false,
             dirty: false,
@@ -181,6 +184,7 @@ impl Journal {
         self.committed = applied;
         self.window_base = applied;
         self.appended = applied;
+        self.loaded_ends = recovery.epoch_ends.iter().copied().filter(|end| *end < applied).collect();
         for txn in std::mem::take(&mut recovery.tail) {
             self.push(Arc::new(txn));
         }
@@ -207,6 +211,7 @@ impl Journal {
         self.window.clear();
         self.window_weight = 0;
         self.epoch_changes.clear();
+        self.loaded_ends.clear();
         self.window_base = zxid;
         self.appended = zxid;
         self.durable = self.durable.min(zxid);
@@ -419,7 +424,9 @@ impl Journal {
     /// The last zxid of this history before `zxid`, if memory proves that the history has no transaction `zxid`.
     pub(crate) fn last_before_missing(&self, zxid: Zxid) -> Option<Zxid> {
         let last = if zxid < self.window_base {
-            self.epoch_changes.iter().find(|(before, after)| *before < zxid && zxid < *after)?.0
+            let change = self.epoch_changes.iter().find(|(before, after)| *before < zxid && zxid < *after);
+            let loaded = || self.loaded_ends.iter().copied().find(|end| end.epoch() == zxid.epoch());
+            change.map(|(before, _)| *before).or_else(loaded)?
         } else {
             self.last_not_after(zxid)
         };

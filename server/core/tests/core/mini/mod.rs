@@ -529,6 +529,7 @@ impl Disk {
             no_history: false,
             owed: None,
             owed_commit: Zxid::ZERO,
+            epoch_ends: Vec::new(),
             is_refilled: false,
             is_copy: false,
             fence: None,
