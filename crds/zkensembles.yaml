@@ -1635,6 +1635,11 @@ spec:
                     'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time',
                     'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs',
                     'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute'])
+              hibernate:
+                description: >-
+                  Whether to stop all members. Their volumes, Services and names stay. Local mode
+                  ignores it.
+                type: boolean
               image:
                 description: |-
                   Image of zk-server. It overrides `version`. In local mode, `local:PATH` names a binary on this machine, relative
@@ -4526,21 +4531,15 @@ spec:
                         - message: must be a size such as 10Gi, and more than zero
                           rule: quantity(self).isGreaterThan(quantity('0'))
                       storageClassName:
-                        description: >-
-                          Storage class. It is immutable. Without this field, the cluster's default class
-                          is used.
+                        description: |-
+                          Storage class. Without this field, the cluster's default class is used. If you name another class, the members get new
+                          volumes one at a time, the leader last.
                         maxLength: 253
                         nullable: true
                         type: string
                     required:
                     - size
                     type: object
-                    x-kubernetes-validations:
-                    - fieldPath: .storageClassName
-                      message: "is immutable: volumes cannot move to another storage class"
-                      rule: >-
-                        has(self.storageClassName) == has(oldSelf.storageClassName) &&
-                        (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
                   reclaimPolicy:
                     default: Retain
                     description: What happens to the volumes when the resource is deleted.
@@ -4560,19 +4559,14 @@ spec:
                     - message: must be a size such as 10Gi, and more than zero
                       rule: quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: >-
-                      Storage class. It is immutable. Without this field, the cluster's default class
-                      is used.
+                    description: |-
+                      Storage class. Without this field, the cluster's default class is used. If you name another class, the members get new
+                      volumes one at a time, the leader last.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - fieldPath: .storageClassName
-                  message: "is immutable: volumes cannot move to another storage class"
-                  rule: >-
-                    has(self.storageClassName) == has(oldSelf.storageClassName) &&
-                    (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
                 - fieldPath: .autoExpand.max
                   message: must not be smaller than spec.storage.size
                   rule: "!has(self.autoExpand) || quantity(self.autoExpand.max).compareTo(quantity(self.size)) >= 0"
@@ -4738,6 +4732,8 @@ spec:
                 type: string
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: What the operator found.
             nullable: true
             properties:
@@ -4995,6 +4991,12 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              givenUp:
+                description: "Voters whose lost volumes a recovery has given up. A hint: they get new volumes when a quorum serves again."
+                items:
+                  format: int64
+                  type: integer
+                type: array
               handover:
                 description: "The leader that was asked to hand over, while it still leads. A hint: the operator waits between the attempts."
                 nullable: true
@@ -5014,6 +5016,11 @@ spec:
                     description: How often it was asked.
                     format: int32
                     type: integer
+                type: object
+              lastRequests:
+                additionalProperties:
+                  type: string
+                description: "The last value of each annotation that the operator has acted on. A hint: neither that value nor an earlier one takes effect again."
                 type: object
               leader:
                 description: Name of the member that leads.
@@ -5038,6 +5045,12 @@ spec:
                 items:
                   description: The state of one member.
                   properties:
+                    acknowledged:
+                      description: >-
+                        The last zxid that it acknowledged before its files were damaged, if it knows
+                        that.
+                      nullable: true
+                      type: string
                     disk:
                       description: Used share of its disk. While it does not answer, the last known value.
                       nullable: true
@@ -5056,6 +5069,21 @@ spec:
                       description: Why it is fenced. Empty if it is not.
                       nullable: true
                       type: string
+                    fileSystem:
+                      description: "The sizes to which `disk` refers. A hint: a reading from before a growth does not grow the volume again."
+                      nullable: true
+                      properties:
+                        bytes:
+                          default: 0
+                          description: Its size, as the member last reported it.
+                          format: int64
+                          type: integer
+                        volumeBytes:
+                          default: 0
+                          description: The size of the volume when the member first reported that.
+                          format: int64
+                          type: integer
+                      type: object
                     id:
                       default: 0
                       description: The member's id, as in `myid`.
@@ -5165,11 +5193,57 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              nextCommand:
+                description: >-
+                  The command that the ensemble needs from a user. Absent while the operator can
+                  go on alone.
+                nullable: true
+                properties:
+                  command:
+                    default: ""
+                    description: The whole command line.
+                    type: string
+                  purpose:
+                    default: ""
+                    description: When or why to run it.
+                    type: string
+                type: object
               observedGeneration:
                 description: Generation of the spec to which this status belongs.
                 format: int64
                 nullable: true
                 type: integer
+              problems:
+                description: What is wrong with the members and their disks, worst first.
+                items:
+                  description: One thing that is wrong.
+                  properties:
+                    detail:
+                      description: Its cause, or what happens next.
+                      type: string
+                    member:
+                      description: Name of the member, if it concerns one.
+                      nullable: true
+                      type: string
+                    message:
+                      default: ""
+                      description: What is wrong, in one short sentence without a full stop.
+                      type: string
+                    reason:
+                      default: ""
+                      description: Its kind, as a reason of the conditions.
+                      type: string
+                    since:
+                      description: When the operator first saw it.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    urgent:
+                      default: false
+                      description: Whether clients or data are affected, or soon will be.
+                      type: boolean
+                  type: object
+                type: array
               quorumSecret:
                 description: |-
                   The Secret with the certificate for TLS between members. A hint: while TLS is being removed, the spec no longer
@@ -5185,6 +5259,11 @@ spec:
                 type: integer
               refusal:
                 description: Why the operator could not carry out a step or apply an object in its last pass.
+                nullable: true
+                type: string
+              renewedAt:
+                description: When the operator last wrote this status. It does so at least every 3 minutes.
+                format: date-time
                 nullable: true
                 type: string
               replicas:
@@ -5350,6 +5429,23 @@ spec:
                 default: ""
                 description: Label selector of the voters' pods, for the scale subresource.
                 type: string
+              storageClasses:
+                description: "The storage classes of the spec. A hint: only a change of them gives members new volumes."
+                nullable: true
+                properties:
+                  changing:
+                    default: false
+                    description: Whether a class has changed, and members still have volumes of another one.
+                    type: boolean
+                  data:
+                    description: The class for data.
+                    nullable: true
+                    type: string
+                  log:
+                    description: The class for logs.
+                    nullable: true
+                    type: string
+                type: object
               synced:
                 default: 0
                 description: Voters that are synced with the leader, including the leader.
@@ -5400,6 +5496,12 @@ spec:
         - fieldPath: .spec.storage.log.size
           message: "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk"
           rule: "!has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || has(self.status) && has(self.status.volumes) && has(self.status.volumes.log) && quantity(self.spec.storage.log.size).compareTo(quantity(self.status.volumes.log)) >= 0"
+        - fieldPath: .spec.storage.storageClassName
+          message: "cannot change with one voter, because no other member has its data: first set spec.replicas to 3"
+          rule: "self.spec.replicas > 1 || (has(self.spec.storage.storageClassName) ? self.spec.storage.storageClassName : '') == (has(oldSelf.spec.storage.storageClassName) ? oldSelf.spec.storage.storageClassName : '')"
+        - fieldPath: .spec.storage.log.storageClassName
+          message: "cannot change with one voter, because no other member has its data: first set spec.replicas to 3"
+          rule: "self.spec.replicas > 1 || !has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || (has(self.spec.storage.log.storageClassName) ? self.spec.storage.log.storageClassName : '') == (has(oldSelf.spec.storage.log.storageClassName) ? oldSelf.spec.storage.log.storageClassName : '')"
         - fieldPath: .spec.bootstrap.ensemble
           message: "cannot be added or removed: it decides the ids of the members"
           rule: >-

@@ -200,6 +200,8 @@ spec:
               message: "is immutable: create another ZkNode"
               rule: has(self.ensembleNamespace) == has(oldSelf.ensembleNamespace)
           status:
+            default:
+              observedGeneration: -1
             description: What the operator found.
             nullable: true
             properties:
@@ -209,7 +211,7 @@ spec:
                   `Ready` is true when the path, its credentials, its quota and its limits are in force. Otherwise its reason is
                   `NotApplied`, `QuotaRefused`, `LimitsRefused`, or `PathVanished` if the path was gone and the operator created it
                   again. `Adopted` is true if the resource took over a path that existed. `ForeignQuota` appears while a path above or
-                  below has a quota.
+                  below has a quota. `Stalled` appears if the ensemble refuses a part of the spec, or after 10 minutes of `NotApplied`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -269,6 +271,11 @@ spec:
                   it does not help to guess the password.
                 nullable: true
                 type: string
+              observedGeneration:
+                description: Generation of the spec to which this status belongs.
+                format: int64
+                nullable: true
+                type: integer
               previousPasswordValidUntil:
                 description: When the previous password stops working. Absent if only the present one works.
                 format: date-time

@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-/// The conditions of an ensemble. `True` is the healthy state for all but `Progressing`, `Degraded` and
+/// The conditions of an ensemble. `True` is the healthy state for all but `Progressing`, `Degraded`, `Stalled` and
 /// `ReconciliationPaused`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConditionType {
@@ -15,6 +15,8 @@ pub enum ConditionType {
     Progressing,
     /// The user should look at the ensemble, although it may serve.
     Degraded,
+    /// The operator cannot reach the state that the spec asks for until a user changes something. Flux reports that as a failure.
+    Stalled,
     /// Every voter is synced with the leader.
     QuorumSynced,
     /// No members have different data at the same zxid, and none saw a digest that differs from its own. Unknown while
@@ -90,6 +92,10 @@ pub enum Reason {
     ForeignLeader,
     /// The next restart or change of members waits until it is safe. The message says for what.
     GateClosed,
+    /// `spec.hibernate` is true, and all members have stopped.
+    Hibernated,
+    /// `spec.hibernate` is true, and the operator is stopping the members.
+    Hibernating,
     /// A member keeps a history that its leader never had. Acknowledged writes may be lost.
     HistoryKept,
     /// The members have gone back to a state before writes that they had committed.
@@ -169,6 +175,8 @@ pub enum Reason {
     TooFewNodes,
     /// A volume should grow and does not.
     VolumeNotGrown,
+    /// The storage class has changed, and some members still have volumes of another one.
+    VolumesOutdated,
     /// Some voters are not synced with the leader.
     VotersNotSynced,
     /// One node has so many voters that its loss ends the quorum.

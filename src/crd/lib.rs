@@ -50,8 +50,9 @@ pub use spec::{
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    ConfigurationStatus, ElectionStatus, HandoverStatus, LostWrites, MemberStatus, RequestState,
-    RequestStatus, RolloutStatus, VolumesStatus, ZkEnsembleStatus,
+    ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LostWrites, MemberStatus,
+    NextCommand, Problem, RequestState, RequestStatus, RolloutStatus, StorageClassesStatus, VolumesStatus,
+    ZkEnsembleStatus,
 };
 pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};
@@ -69,8 +70,8 @@ pub const APPROVE: &str = "zkensemble.dev/approve-rollout";
 /// Annotation with a JSON list of member ids, such as `[2]`. These members take no part until they are removed from the
 /// list.
 pub const FENCE: &str = "zkensemble.dev/fence";
-/// Annotation `ID@TIME` that asks once to replace a member's data with the leader's. The time is in RFC 3339 and
-/// distinguishes one request from the next.
+/// Annotation `ID@TIME` that asks once to replace a member's data with the leader's. The time is the present one,
+/// in RFC 3339.
 pub const RESYNC: &str = "zkensemble.dev/resync";
 /// Annotation `ID@TIME` that asks once for a new volume for a member whose volume is lost. The time is the present one,
 /// in RFC 3339. The request expires an hour after that time.
@@ -110,8 +111,14 @@ impl ZkEnsemble {
     /// ensemble of the same name.
     #[must_use]
     pub fn plugin(&self) -> String {
+        self.in_namespace("kubectl zk")
+    }
+
+    /// The same for `program`, such as `kubectl`.
+    #[must_use]
+    pub fn in_namespace(&self, program: &str) -> String {
         let namespace = self.metadata.namespace.as_ref();
-        namespace.map_or_else(|| "kubectl zk".to_owned(), |namespace| format!("kubectl zk -n {namespace}"))
+        namespace.map_or_else(|| program.to_owned(), |namespace| format!("{program} -n {namespace}"))
     }
 
     /// The name and the offset of the ids, which together say which member runs in a pod.

@@ -158,6 +158,9 @@ pub enum NodeReclaimPolicy {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ZkNodeStatus {
+    /// Generation of the spec to which this status belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// The connection string. A hint: only a resource that has one owns its path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
@@ -176,7 +179,7 @@ pub struct ZkNodeStatus {
     /// `Ready` is true when the path, its credentials, its quota and its limits are in force. Otherwise its reason is
     /// `NotApplied`, `QuotaRefused`, `LimitsRefused`, or `PathVanished` if the path was gone and the operator created it
     /// again. `Adopted` is true if the resource took over a path that existed. `ForeignQuota` appears while a path above or
-    /// below has a quota.
+    /// below has a quota. `Stalled` appears if the ensemble refuses a part of the spec, or after 10 minutes of `NotApplied`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

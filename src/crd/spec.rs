@@ -47,11 +47,16 @@ pub(crate) const GROW_MESSAGE: &str =
     "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk";
 pub(crate) const MAX_MESSAGE: &str = "must not be smaller than spec.storage.size";
 pub(crate) const LOG_MESSAGE: &str = "cannot be added or removed: logs would be left behind";
-pub(crate) const CLASS_MESSAGE: &str = "is immutable: volumes cannot move to another storage class";
+pub(crate) const CLASS_MESSAGE: &str =
+    "cannot change with one voter, because no other member has its data: first set spec.replicas to 3";
 pub(crate) const DOMAIN_MESSAGE: &str = "is immutable: members know each other by names in it";
 
-/// The rule for every volume.
-const SAME_CLASS: &str = "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)";
+const DATA_CLASS_MOVES: &str = "self.spec.replicas > 1 || \
+    (has(self.spec.storage.storageClassName) ? self.spec.storage.storageClassName : '') == \
+    (has(oldSelf.spec.storage.storageClassName) ? oldSelf.spec.storage.storageClassName : '')";
+const LOG_CLASS_MOVES: &str = "self.spec.replicas > 1 || !has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || \
+    (has(self.spec.storage.log.storageClassName) ? self.spec.storage.log.storageClassName : '') == \
+    (has(oldSelf.spec.storage.log.storageClassName) ? oldSelf.spec.storage.log.storageClassName : '')";
 const SOME_SIZE: &str = "quantity(self).isGreaterThan(quantity('0'))";
 /// A size may be lowered if no volume got it. Without a status, the sizes of the volumes are unknown.
 const SIZE_GROWS: &str = "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
@@ -85,6 +90,8 @@ const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstra
         .message(NAME_MESSAGE),
     validation = Rule::new(SIZE_GROWS).message(GROW_MESSAGE).field_path(".spec.storage.size"),
     validation = Rule::new(LOG_SIZE_GROWS).message(GROW_MESSAGE).field_path(".spec.storage.log.size"),
+    validation = Rule::new(DATA_CLASS_MOVES).message(CLASS_MESSAGE).field_path(".spec.storage.storageClassName"),
+    validation = Rule::new(LOG_CLASS_MOVES).message(CLASS_MESSAGE).field_path(".spec.storage.log.storageClassName"),
     validation = Rule::new(SAME_ORIGIN).field_path(".spec.bootstrap.ensemble")
         .message("cannot be added or removed: it decides the ids of the members"),
     validation = Rule::new(OTHER_CLAIMS).field_path(".spec.bootstrap.volumes.name")
@@ -123,6 +130,10 @@ pub struct ZkEnsembleSpec {
     #[serde(default)]
     #[schemars(range(min = 0, max = 16))]
     pub observers: i32,
+
+    /// Whether to stop all members. Their volumes, Services and names stay. Local mode ignores it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hibernate: bool,
 
     /// Image of zk-server. It overrides `version`. In local mode, `local:PATH` names a binary on this machine, relative
     /// to the file, and any other image means the binary from the command line.
@@ -235,8 +246,6 @@ pub struct ZkEnsembleSpec {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new(SAME_CLASS)
-        .message(CLASS_MESSAGE).field_path(".storageClassName"),
     validation = Rule::new("!has(self.autoExpand) || quantity(self.autoExpand.max).compareTo(quantity(self.size)) >= 0")
         .message(MAX_MESSAGE).field_path(".autoExpand.max"),
     validation = Rule::new("has(self.log) == has(oldSelf.log)").message(LOG_MESSAGE).field_path(".log")
@@ -247,7 +256,8 @@ pub struct StorageSpec {
     #[schemars(schema_with = "volume_size")]
     pub size: String,
 
-    /// Storage class. It is immutable. Without this field, the cluster's default class is used.
+    /// Storage class. Without this field, the cluster's default class is used. If you name another class, the members get new
+    /// volumes one at a time, the leader last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
@@ -268,16 +278,13 @@ pub struct StorageSpec {
 /// The volume of a member's transaction logs.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(
-    validation = Rule::new(SAME_CLASS)
-        .message(CLASS_MESSAGE).field_path(".storageClassName")
-)]
 pub struct LogStorageSpec {
     /// Size of the volume. It can grow, and it can be lowered to the size of the largest existing volume.
     #[schemars(schema_with = "volume_size")]
     pub size: String,
 
-    /// Storage class. It is immutable. Without this field, the cluster's default class is used.
+    /// Storage class. Without this field, the cluster's default class is used. If you name another class, the members get new
+    /// volumes one at a time, the leader last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,

@@ -2,6 +2,8 @@
 //!
 //! The operator uses only those fields for its decisions that are documented as hints. No state outlasts its cause.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,6 +20,15 @@ pub struct ZkEnsembleStatus {
     /// Generation of the spec to which this status belongs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+    /// When the operator last wrote this status. It does so at least every 3 minutes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewed_at: Option<Time>,
+    /// What is wrong with the members and their disks, worst first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
+    /// The command that the ensemble needs from a user. Absent while the operator can go on alone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_command: Option<NextCommand>,
     /// Voters that exist, whether or not they run.
     pub replicas: i32,
     /// Members, including observers, that take part in the ensemble and are ready for clients.
@@ -55,6 +66,9 @@ pub struct ZkEnsembleStatus {
     /// Sizes of the largest volumes. `spec.storage` may be lowered to them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes: Option<VolumesStatus>,
+    /// The storage classes of the spec. A hint: only a change of them gives members new volumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_classes: Option<StorageClassesStatus>,
     /// What the operator is working on, in one word. Empty if there is nothing to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub activity: Option<String>,
@@ -75,10 +89,17 @@ pub struct ZkEnsembleStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<i64>")]
     pub begun_empty: Vec<u64>,
+    /// Voters whose lost volumes a recovery has given up. A hint: they get new volumes when a quorum serves again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<i64>")]
+    pub given_up: Vec<u64>,
     /// The state of requests that were made by annotation. A hint: it distinguishes a completed request from a new one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub requests: Vec<RequestStatus>,
+    /// The last value of each annotation that the operator has acted on. A hint: neither that value nor an earlier one takes effect again.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_requests: BTreeMap<String, String>,
     /// Why the operator could not carry out a step or apply an object in its last pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
@@ -100,6 +121,63 @@ pub struct ZkEnsembleStatus {
     /// One entry for each member, in the order of their ids.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
     pub members: Vec<MemberStatus>,
+}
+
+/// One thing that is wrong.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Problem {
+    /// Its kind, as a reason of the conditions.
+    pub reason: String,
+    /// Name of the member, if it concerns one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// Whether clients or data are affected, or soon will be.
+    pub urgent: bool,
+    /// What is wrong, in one short sentence without a full stop.
+    pub message: String,
+    /// Its cause, or what happens next.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+    /// When the operator first saw it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+}
+
+/// A command for the user.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NextCommand {
+    /// When or why to run it.
+    pub purpose: String,
+    /// The whole command line.
+    pub command: String,
+}
+
+/// The storage classes that the operator last saw in the spec.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StorageClassesStatus {
+    /// The class for data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data: Option<String>,
+    /// The class for logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log: Option<String>,
+    /// Whether a class has changed, and members still have volumes of another one.
+    pub changing: bool,
+}
+
+/// The file system of a member's data volume.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FileSystemStatus {
+    /// Its size, as the member last reported it.
+    #[schemars(with = "i64")]
+    pub bytes: u64,
+    /// The size of the volume when the member first reported that.
+    #[schemars(with = "i64")]
+    pub volume_bytes: u64,
 }
 
 /// Sizes of the largest volumes.
@@ -291,6 +369,12 @@ pub struct MemberStatus {
     /// Used share of its disk. While it does not answer, the last known value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<String>,
+    /// The sizes to which `disk` refers. A hint: a reading from before a growth does not grow the volume again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_system: Option<FileSystemStatus>,
+    /// The last zxid that it acknowledged before its files were damaged, if it knows that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<String>,
     /// Whether it votes.
     pub voter: bool,
     /// Why it is fenced. Empty if it is not.
@@ -319,7 +403,32 @@ pub struct MemberStatus {
     pub node: Option<String>,
 }
 
+/// The `observedGeneration` that the API server gives to a resource without a status. Flux takes a resource without one for healthy.
+pub(crate) const UNSEEN: i64 = -1;
+
 impl ZkEnsembleStatus {
+    /// Whether no operator has written this status.
+    #[must_use]
+    pub fn is_unseen(&self) -> bool {
+        self.observed_generation == Some(UNSEEN)
+    }
+
+    /// Sets `Stalled` from the other conditions.
+    pub fn set_stalled(&mut self, before: Option<&Self>, now: Time) {
+        let causes = [
+            (ConditionType::Progressing, Reason::NameTaken),
+            (ConditionType::PodsAdmitted, Reason::PodRefused),
+            (ConditionType::Progressing, Reason::RolloutStalled),
+            (ConditionType::ScaleAllowed, Reason::InvalidSize),
+        ];
+        let cause = causes.into_iter().find_map(|(kind, reason)| {
+            Some((reason, self.condition(kind).filter(|found| found.because(reason))?.message.clone()))
+        });
+        let holds = Some(cause.is_some());
+        let (reason, message) = cause.unwrap_or((Reason::AsExpected, String::new()));
+        self.set(ConditionType::Stalled, (holds, reason, &message), before, now);
+    }
+
     /// The condition of this type, if it was computed.
     #[must_use]
     pub fn condition(&self, wanted: ConditionType) -> Option<&Condition> {

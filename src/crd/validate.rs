@@ -60,13 +60,14 @@ pub fn validate_update(new: &ZkEnsemble, old: &ZkEnsemble) -> Vec<Violation> {
         found.push(violation("spec.clusterDomain", DOMAIN_MESSAGE));
     }
     let (storage, before) = (&new.spec.storage, &old.spec.storage);
-    let (class, old_class) = (&storage.storage_class_name, &before.storage_class_name);
     let has = old.status.as_ref().and_then(|status| status.volumes.clone()).unwrap_or_default();
-    volume("spec.storage", (&storage.size, class), (&before.size, old_class), has.data, &mut found);
+    let is_alone = new.spec.replicas == 1;
+    let strands = is_alone && storage.storage_class_name != before.storage_class_name;
+    volume("spec.storage", (&storage.size, &before.size), has.data, strands, &mut found);
     match (&storage.log, &before.log) {
         (Some(now), Some(was)) => {
-            let (class, old_class) = (&now.storage_class_name, &was.storage_class_name);
-            volume("spec.storage.log", (&now.size, class), (&was.size, old_class), has.log, &mut found);
+            let strands = is_alone && now.storage_class_name != was.storage_class_name;
+            volume("spec.storage.log", (&now.size, &was.size), has.log, strands, &mut found);
         }
         (None, None) => {}
         _ => found.push(violation("spec.storage.log", LOG_MESSAGE)),
@@ -75,20 +76,23 @@ pub fn validate_update(new: &ZkEnsemble, old: &ZkEnsemble) -> Vec<Violation> {
     found
 }
 
-/// Size and storage class of a volume.
-type Volume<'a> = (&'a str, &'a Option<String>);
-
 /// Finds errors in a change of the volume at `field`. `has` is the size of the largest existing volume, if that is
-/// known.
-fn volume(field: &str, now: Volume<'_>, was: Volume<'_>, has: Option<String>, found: &mut Vec<Violation>) {
+/// known. `strands` says whether the only voter would need another class.
+fn volume(
+    field: &str,
+    (now, was): (&str, &str),
+    has: Option<String>,
+    strands: bool,
+    found: &mut Vec<Violation>,
+) {
     let has = has.and_then(|size| size.parse::<Quantity>().ok());
-    if let (Ok(size), Ok(before)) = (now.0.parse::<Quantity>(), was.0.parse::<Quantity>())
+    if let (Ok(size), Ok(before)) = (now.parse::<Quantity>(), was.parse::<Quantity>())
         && size < before
         && has.is_none_or(|has| size < has)
     {
         found.push(violation(format!("{field}.size"), GROW_MESSAGE));
     }
-    if now.1 != was.1 {
+    if strands {
         found.push(violation(format!("{field}.storageClassName"), CLASS_MESSAGE));
     }
 }

@@ -74,11 +74,13 @@ pub enum Phase {
     Stalled,
     /// A supervised rollout waits for approval before it restarts the leader.
     AwaitingApproval,
+    /// `spec.hibernate` is true.
+    Hibernating,
 }
 
 impl Phase {
     /// Every phase.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Bootstrapping,
         Self::Complete,
         Self::Progressing,
@@ -86,6 +88,7 @@ impl Phase {
         Self::Paused,
         Self::Stalled,
         Self::AwaitingApproval,
+        Self::Hibernating,
     ];
 }
 

@@ -123,7 +123,11 @@ pub(super) enum Command {
         words: Vec<String>,
     },
     /// Restart all members, one by one, the leader last.
-    Restart { name: String },
+    Restart {
+        name: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
     /// Stop all steps of the operator for the ensemble. The ensemble continues to serve.
     Pause { name: String },
     /// Let the operator continue.
@@ -144,7 +148,12 @@ pub(super) enum Command {
         members: Vec<String>,
     },
     /// Replace a member's data with the leader's. The member keeps a copy of its old data.
-    Resync { name: String, member: String },
+    Resync {
+        name: String,
+        member: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
     /// Give a member a new volume after its node or its disk was lost. The member copies the leader's data.
     ///
     /// The request expires after an hour. The operator refuses it if the member runs on its volume.
@@ -156,7 +165,14 @@ pub(super) enum Command {
     /// Make a voter the leader, once.
     ///
     /// If there is no leader because the members differ and no majority agrees, the data of this voter replaces that of the others.
-    Lead(MemberRequest),
+    /// The command then lists what differs, and asks before it goes on.
+    Lead {
+        #[command(flatten)]
+        request: MemberRequest,
+        /// The ensemble's name, to confirm a choice of data without a terminal.
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
+    },
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
     Drain { name: String, member: String },
     /// Verify the files of a member: continuity, epochs, checksums, digests.
@@ -164,6 +180,8 @@ pub(super) enum Command {
     /// The check builds a second copy of the data in the member's container. It refuses if that copy does not fit into the memory.
     Check { name: String, member: String },
     /// Continue with one member's data after a majority of the voters lost theirs for good.
+    ///
+    /// Members whose volumes no node can use get new ones. Members with damaged data keep their files.
     Recover(RecoverArgs),
     /// Let the members take over from the old ensemble of spec.bootstrap as soon as its voters have stopped.
     Promote {
@@ -243,6 +261,19 @@ pub(super) struct MemberRequest {
     /// Withdraw the request.
     #[arg(long, conflicts_with = "member")]
     cancel: bool,
+    #[command(flatten)]
+    pub(super) wait: WaitArgs,
+}
+
+/// Whether to wait for the result of a request.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct WaitArgs {
+    /// Show the progress until the request has ended. The exit code is 1 if the operator refuses it, or if the rollout stalls.
+    #[arg(long)]
+    pub(super) wait: bool,
+    /// Seconds to wait. The request stays after that.
+    #[arg(long, default_value_t = 3600, value_name = "N", value_parser = seconds, requires = "wait")]
+    pub(super) timeout: u32,
 }
 
 /// Arguments of `recover`.
@@ -269,6 +300,14 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn minutes_are_a_number_or_a_duration_within_a_day() {
+        assert_eq!(
+            ["90", "2h", "61s", "0", "25h", "soon"].map(|text| minutes(text).ok()),
+            [Some(90), Some(120), Some(2), None, None, None]
+        );
     }
 
     #[test]

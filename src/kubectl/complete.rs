@@ -112,7 +112,10 @@ fn values(argument: Option<&Arg>) -> Next {
 async fn from_cluster(words: &[String], asked: &Next) -> Option<Vec<Candidate>> {
     let cluster = Cluster::connect(&scope(words)).await.ok()?;
     let word = |ensemble: &ZkEnsemble| {
-        (ensemble.name().to_owned(), zk_plan::status::summary::of(ensemble).1.to_owned())
+        (
+            ensemble.name().to_owned(),
+            zk_plan::status::summary::of(ensemble, zk_plan::Timestamp::now()).1.to_owned(),
+        )
     };
     match asked {
         Next::Known(_) => None,

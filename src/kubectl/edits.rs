@@ -145,8 +145,9 @@ pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyh
         member.id
     );
     let told = format!(
-        "{} gets a new volume if a quorum of the others has all data within an hour; see: kubectl zk status {} --watch",
+        "{} gets a new volume if a quorum of the others has all data within an hour; see: {} status {} --watch",
         member.name,
+        ensemble.plugin(),
         ensemble.name()
     );
     Ok(Edit { annotation: REPLACE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
@@ -161,8 +162,9 @@ pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> any
         member.name
     );
     let told = format!(
-        "{} gets a new volume on another node as soon as all members are in sync; see: kubectl zk status {name} --watch",
-        member.name
+        "{} gets a new volume on another node as soon as all members are in sync; see: {} status {name} --watch",
+        member.name,
+        ensemble.plugin()
     );
     Ok(Edit { annotation: MOVE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }

@@ -21,6 +21,7 @@ mod report;
 mod shell;
 mod status;
 mod transfer;
+mod wait;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -33,7 +34,7 @@ use zk_crd::{BACKUP, DRILL, LEAD, MOVE, REPLACE, ZkEnsemble};
 use zk_plain::Plain;
 use zk_plan::Timestamp;
 
-use self::cli::{Cli, Command, MemberRequest, Output, Scope};
+use self::cli::{Cli, Command, MemberRequest, Output, Scope, WaitArgs};
 use self::cluster::Cluster;
 use self::edits::Edit;
 
@@ -81,7 +82,9 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Status { name, all_namespaces, watch } => {
             status::run(&cluster, name.as_deref(), all_namespaces, watch, scope.output).await?;
         }
-        Command::Restart { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::restart(now))).await?,
+        Command::Restart { name, wait } => {
+            follow(&cluster, &name, scope.output, wait, |_| Ok(edits::restart(now))).await?
+        }
         Command::Pause { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(true))).await?,
         Command::Resume { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(false))).await?,
         Command::Approve { name } => ask(&cluster, &name, scope.output, edits::approve).await?,
@@ -91,12 +94,16 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Unfence { name, members } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::unfence(ensemble, &members)).await?;
         }
-        Command::Resync { name, member } => {
-            ask(&cluster, &name, scope.output, |ensemble| edits::resync(ensemble, &member, now)).await?;
+        Command::Resync { name, member, wait } => {
+            follow(&cluster, &name, scope.output, wait, |ensemble| edits::resync(ensemble, &member, now))
+                .await?;
         }
         Command::Replace(args) => request(&cluster, &args, scope.output, REPLACE, edits::replace).await?,
         Command::Move(args) => request(&cluster, &args, scope.output, MOVE, edits::relocate).await?,
-        Command::Lead(args) => request(&cluster, &args, scope.output, LEAD, edits::lead).await?,
+        Command::Lead { request: args, confirm } => {
+            recover::confirm_lead(&cluster, &scope, &args, confirm.as_deref()).await?;
+            request(&cluster, &args, scope.output, LEAD, edits::lead).await?;
+        }
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
             recover::confirm(&ensemble, &args)?;
@@ -134,9 +141,9 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
 /// Has the agent replay each backup, and prints the results.
 async fn drill(cluster: &Cluster, scope: &Scope, name: Option<String>, seconds: u32) -> anyhow::Result<()> {
     let name = name.context("name an ensemble, or add --from DESTINATION")?;
-    let (_, told) =
+    let (_, edit) =
         change(cluster, &name, |ensemble| backup::edit(ensemble, DRILL, Timestamp::now())).await?;
-    eprintln!("{told}");
+    eprintln!("{}", edit.told);
     match backup::wait(cluster, &name, DRILL, seconds).await? {
         Some(_) => {
             destination::verdict(backup::listings(cluster, scope, Some(&name)).await?, scope.output.is_some())
@@ -157,7 +164,24 @@ async fn request(
         Some(member) => edit(ensemble, member, Timestamp::now()),
         None => edits::cancel(ensemble, annotation),
     };
-    ask(cluster, &args.name, output, edit).await
+    follow(cluster, &args.name, output, args.wait, edit).await
+}
+
+/// As [`ask`], and then waits for the result if the user wants that.
+async fn follow(
+    cluster: &Cluster,
+    name: &str,
+    output: Option<Output>,
+    wait: WaitArgs,
+    edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
+) -> anyhow::Result<()> {
+    if !wait.wait {
+        return ask(cluster, name, output, edit).await;
+    }
+    let (changed, edit) = change(cluster, name, edit).await?;
+    eprintln!("{}", Plain(&edit.told));
+    let ended = wait::until_ended(cluster, &changed, &edit, wait.timeout).await?;
+    show(&ended, "done", output)
 }
 
 /// Makes the change that `edit` computes, and tells the user about its effect.
@@ -167,26 +191,30 @@ async fn ask(
     output: Option<Output>,
     edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
 ) -> anyhow::Result<()> {
-    let (changed, told) = change(cluster, name, edit).await?;
+    let (changed, edit) = change(cluster, name, edit).await?;
+    show(&changed, &edit.told, output)
+}
+
+fn show(ensemble: &ZkEnsemble, told: &str, output: Option<Output>) -> anyhow::Result<()> {
     match output {
-        Some(Output::Json) => println!("{}", serde_json::to_string_pretty(&changed)?),
-        None => println!("{}", Plain(&told)),
+        Some(Output::Json) => println!("{}", serde_json::to_string_pretty(ensemble)?),
+        None => println!("{}", Plain(told)),
     }
     Ok(())
 }
 
-/// Returns the changed resource, and the effect in words.
+/// Returns the changed resource, and the change.
 async fn change(
     cluster: &Cluster,
     name: &str,
     edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
-) -> anyhow::Result<(ZkEnsemble, String)> {
+) -> anyhow::Result<(ZkEnsemble, Edit)> {
     // Another client may write at the same time. Each attempt starts from the present resource.
     for _ in 0..5 {
         let ensemble = cluster.get(name).await?;
         let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
         if let Some(changed) = cluster.annotate(&ensemble, &edit).await? {
-            return Ok((changed, edit.told));
+            return Ok((changed, edit));
         }
     }
     bail!("{name} is being changed by others all the time")

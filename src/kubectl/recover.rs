@@ -1,16 +1,19 @@
-//! Recovery of a lost majority. Only this request may lose acknowledged writes, so the user has to confirm it by typing
-//! a name.
+//! The two requests that may lose acknowledged writes: a recovery, and the choice of one member's data when all differ.
+//! Each says what is lost, and the user confirms it by typing a name.
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, ensure};
-use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
+use clap::Parser as _;
+use zk_crd::{ConditionType, MemberState, MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
-use zk_plan::Timestamp;
+use zk_plan::{Timestamp, Zxid};
 
-use super::cli::RecoverArgs;
+use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
+use super::cluster::Cluster;
 use super::edits::{Edit, member, seconds};
+use super::incident;
 
 /// The explanation that the user has to confirm.
 fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
@@ -19,17 +22,48 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     ensure!(!serves, "{} has a quorum and serves: there is nothing to recover", ensemble.name());
     let name = Plain(&survivor.name);
     let mut text = format!("{} goes on from the data of {name}.\n\n", ensemble.name());
-    for other in ensemble.status.iter().flat_map(|status| &status.members) {
-        let has =
-            other.zxid.as_deref().map_or_else(|| "does not answer".to_owned(), |zxid| format!("has {zxid}"));
+    let status = ensemble.status.clone().unwrap_or_default();
+    for other in &status.members {
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "  {}", Plain(&format!("{}  {has}", other.name)));
+        let _ = writeln!(text, "  {}", Plain(&format!("{}  {}", other.name, fate(&status, other))));
     }
-    let _ = write!(
-        text,
-        "\nWhat was written and {name} does not have is LOST, also if a lost volume comes back later.\n"
-    );
-    Ok(text)
+    let zxid = |text: &String| text.parse::<Zxid>().ok();
+    let acknowledged = status.members.iter().filter_map(|other| other.acknowledged.as_ref());
+    let known = acknowledged.chain(&status.awaited_zxid).filter_map(zxid).max();
+    let _ = match (survivor.zxid.as_ref().and_then(zxid), known) {
+        (Some(has), Some(known)) if known > has => {
+            writeln!(text, "\nThe transactions after {has} are LOST, at least up to {known}.")
+        }
+        (Some(has), _) => {
+            writeln!(text, "\nNo transaction after {has} is known. If the others had any, they are LOST.")
+        }
+        (None, _) => writeln!(text, "\nWhat {name} does not have is LOST."),
+    };
+    Ok(text + "That also holds if a lost volume comes back later.\n")
+}
+
+/// What a member has, and what the recovery does with it.
+fn fate(status: &ZkEnsembleStatus, member: &MemberStatus) -> String {
+    let has = |reason: Reason| {
+        status
+            .problems
+            .iter()
+            .any(|it| it.member.as_ref() == Some(&member.name) && it.reason == reason.to_string())
+    };
+    match &member.zxid {
+        // The request stays valid, and a node counts as lost only after some minutes.
+        None if member.role.is_empty() && member.voter => {
+            "does not answer: if its volume is on a lost node, which must be off, its claims are deleted"
+                .to_owned()
+        }
+        _ if has(Reason::DataUnusable) => {
+            let most = member.acknowledged.as_ref().map(|zxid| format!(" up to {zxid}")).unwrap_or_default();
+            format!("has damaged data{most}: its files stay on its volume")
+        }
+        Some(zxid) => format!("has {zxid}"),
+        None if member.role.is_empty() => "does not answer".to_owned(),
+        None => "has no data".to_owned(),
+    }
 }
 
 /// Asks the user to type the ensemble's name.
@@ -37,11 +71,45 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
 /// # Errors
 /// The user typed another word, or there is nothing to recover.
 pub(super) fn confirm(ensemble: &ZkEnsemble, args: &RecoverArgs) -> anyhow::Result<()> {
-    let warning = warning(ensemble, &args.survivor)?;
-    let typed = match &args.confirm {
-        Some(typed) => typed.clone(),
+    ask(ensemble, &warning(ensemble, &args.survivor)?, args.confirm.as_deref())
+}
+
+/// If `lead` chooses the data of a member, lists what differs and asks the user to type the ensemble's name.
+///
+/// # Errors
+/// The user typed another word.
+pub(super) async fn confirm_lead(
+    cluster: &Cluster,
+    scope: &Scope,
+    args: &MemberRequest,
+    typed: Option<&str>,
+) -> anyhow::Result<()> {
+    let ensemble = cluster.get(&args.name).await?;
+    let Some(chosen) = args.member.as_ref().and_then(|word| member(&ensemble, word).ok()) else {
+        return Ok(());
+    };
+    if chosen.state != MemberState::InDoubt {
+        return Ok(());
+    }
+    if scope.output.is_none()
+        && let Command::Incident(diff) = Cli::try_parse_from(["kubectl-zk", "diff", &args.name])?.command
+        && let Err(error) = incident::run(cluster, scope, &diff).await
+    {
+        eprintln!("the members cannot be compared: {}", Plain(&format!("{error:#}")));
+    }
+    let name = Plain(&chosen.name);
+    let warning = format!(
+        "\nWhat differs from the data of {name} is LOST. The other members keep a copy of theirs in kept-*.\n"
+    );
+    ask(&ensemble, &warning, typed)
+}
+
+fn ask(ensemble: &ZkEnsemble, warning: &str, typed: Option<&str>) -> anyhow::Result<()> {
+    eprint!("{warning}");
+    let typed = match typed {
+        Some(typed) => typed.to_owned(),
         None => {
-            eprint!("{warning}\nType the name of the ensemble to go on: ");
+            eprint!("\nType the name of the ensemble to go on: ");
             std::io::stderr().flush()?;
             let mut line = String::new();
             std::io::stdin()
@@ -65,10 +133,11 @@ pub(super) fn edit(ensemble: &ZkEnsemble, args: &RecoverArgs, now: Timestamp) ->
     let survivor = member(ensemble, &args.survivor)?;
     let expiry = now.checked_add(std::time::Duration::from_secs(60 * u64::from(args.minutes)))?;
     let told = format!(
-        "the operator recovers {} from {} until {}; see: kubectl zk status {} --watch",
+        "the operator recovers {} from {} until {}; see: {} status {} --watch",
         ensemble.name(),
         survivor.name,
         seconds(expiry),
+        ensemble.plugin(),
         ensemble.name()
     );
     Ok(Edit { annotation: RECOVER, value: Some(format!("{}@{}", survivor.id, seconds(expiry))), told })
@@ -111,5 +180,16 @@ mod tests {
         assert_eq!((edit.annotation, edit.value.as_deref()), (RECOVER, Some("2@2026-12-17T07:00:00Z")));
         let text = warning(&ensemble("False"), "zoo-1").expect("a warning");
         assert!(text.contains("zoo-0  does not answer") && text.contains("zoo-1  has 0x300000007"), "{text}");
+    }
+
+    #[test]
+    fn the_warning_names_the_transactions_that_are_lost() {
+        let mut zoo = ensemble("False");
+        assert!(warning(&zoo, "2").expect("a warning").contains("No transaction after 0x300000007 is known"));
+        let status = zoo.status.as_mut().expect("a status");
+        (status.awaited_zxid, status.members[0].acknowledged) =
+            (Some("0x300000008".into()), Some("0x30000000a".into()));
+        let text = warning(&zoo, "2").expect("a warning");
+        assert!(text.contains("after 0x300000007 are LOST, at least up to 0x30000000a"), "{text}");
     }
 }

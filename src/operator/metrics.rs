@@ -245,6 +245,9 @@ struct Shown {
     samples: fn(&Known) -> Samples,
 }
 
+/// The metrics that a hibernating ensemble has.
+const HIBERNATING: [&str; 2] = ["zk_ensemble_rollout_phase", "zk_ensemble_writes_lost"];
+
 const SHOWN: &[Shown] = &[
     Shown {
         name: "zk_ensemble_condition",
@@ -459,7 +462,11 @@ impl Collector for Ensembles {
         let all = self.0.lock();
         for shown in SHOWN {
             let mut metric = encoder.encode_descriptor(shown.name, shown.help, None, MetricType::Gauge)?;
-            for ((namespace, name), known) in &*all {
+            // The members of such an ensemble are down on purpose, and no alert may fire for that.
+            let is_shown = |known: &Known| {
+                known.status.rollout.phase != Phase::Hibernating || HIBERNATING.contains(&shown.name)
+            };
+            for ((namespace, name), known) in all.iter().filter(|(_, known)| is_shown(known)) {
                 for (labels, value) in (shown.samples)(known) {
                     let mut all = vec![("namespace", namespace.clone()), ("ensemble", name.clone())];
                     all.extend(labels);

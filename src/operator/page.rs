@@ -6,6 +6,7 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zk_crd::{MemberStatus, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::Role;
+use zk_plan::Timestamp;
 use zk_plan::status::summary;
 use zk_plan::status::summary::Mood;
 
@@ -27,7 +28,8 @@ fn class(mood: Mood) -> &'static str {
 /// The page as HTML.
 #[must_use]
 pub fn render(ensembles: &[ZkEnsemble]) -> String {
-    let troubled = ensembles.iter().filter(|ensemble| summary::of(ensemble).0 == Mood::Bad).count();
+    let troubled =
+        ensembles.iter().filter(|ensemble| summary::of(ensemble, Timestamp::now()).0 == Mood::Bad).count();
     let title = if troubled == 0 { "ZkEnsemble".to_owned() } else { format!("({troubled}) ZkEnsemble") };
     let page = html! {
         (DOCTYPE)
@@ -55,7 +57,7 @@ pub fn render(ensembles: &[ZkEnsemble]) -> String {
 }
 
 fn section(ensemble: &ZkEnsemble) -> Markup {
-    let (mood, word) = summary::of(ensemble);
+    let (mood, word) = summary::of(ensemble, Timestamp::now());
     let status = ensemble.status.clone().unwrap_or_default();
     html! {
         section {
@@ -97,8 +99,10 @@ fn figures(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
 }
 
 fn concerns(status: &ZkEnsembleStatus) -> Markup {
-    let found = summary::concerns(status);
-    html! { @if !found.is_empty() { ul { @for (mood, text) in found { li .(class(mood)) { (text) } } } } }
+    let found = summary::concerns(status, Timestamp::now());
+    html! { @if !found.is_empty() { ul { @for (mood, text) in found { li .(class(mood)) { (text) } } } }
+        @if let Some(next) = &status.next_command { p { (next.purpose) ": " code { (next.command) } } }
+    }
 }
 
 fn members(status: &ZkEnsembleStatus) -> Markup {
@@ -204,7 +208,7 @@ mod tests {
             "serving, degraded",
             "2 of 3",
             "<dt>Memory for data</dt><dd>7%</dd>",
-            "MembersConsistent is false: members [2] differ from the majority",
+            "MembersConsistent is false: members zoo-1 differ from the majority",
             "<td class=\"state good\">in sync</td>",
             "<td class=\"state bad\">divergent</td>",
             "value=\"41\"",

@@ -133,6 +133,13 @@ fn unlabelled_secret(node: &ZkNode) -> String {
         .unwrap_or_default()
 }
 
+/// A resource may be applied before its ensemble serves. So it gets the time that a Deployment has.
+fn is_stalled(ready: &Condition, now: Timestamp) -> bool {
+    const DEADLINE_SECONDS: i64 = 600;
+    let is_late = now.duration_since(ready.last_transition_time.0).as_secs() >= DEADLINE_SECONDS;
+    ready.holds() == Some(false) && (is_late || ready.reason.ends_with("Refused"))
+}
+
 /// Why the ensemble would refuse the application, which has the Secret and the logins of `spec.acl`.
 #[must_use]
 pub fn login_refusal(node: &ZkNode, ensemble: &ZkEnsemble) -> Option<String> {
@@ -305,14 +312,23 @@ pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
         Some(other) => other.map(|other| condition(FOREIGN_QUOTA, true, FOREIGN_QUOTA, foreign_quota(other))),
         None => node.condition(FOREIGN_QUOTA).cloned(),
     };
-    let conditions = [ready].into_iter().chain(adopted).chain(quota).collect();
+    let stalled =
+        is_stalled(&ready, now).then(|| condition("Stalled", true, &ready.reason, ready.message.clone()));
+    let conditions = [ready].into_iter().chain(adopted).chain(quota).chain(stalled).collect();
+    let observed_generation = node.metadata.generation;
     let unlabelled_secret = Some(unlabelled_secret(node));
     let Ok(applied) = result else {
-        return ZkNodeStatus { unlabelled_secret, conditions, ..node.status.clone().unwrap_or_default() };
+        return ZkNodeStatus {
+            observed_generation,
+            unlabelled_secret,
+            conditions,
+            ..node.status.clone().unwrap_or_default()
+        };
     };
     // The API server keeps whole seconds.
     let until = state.and_then(|state| Timestamp::from_second(state.previous_until_ms? / 1000).ok());
     ZkNodeStatus {
+        observed_generation,
         connection_string: Some(applied.connection.clone()),
         unlabelled_secret,
         secret_version: applied.secret_version.clone(),

@@ -45,7 +45,7 @@ pub use crate::concerns::gate::Closed;
 pub use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
-use crate::concerns::{agenda, nodes, reload, rollout, scaling, storage};
+use crate::concerns::{agenda, hibernation, nodes, reload, rollout, scaling, storage};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
@@ -57,7 +57,7 @@ pub use crate::observation::observed::{
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};
 pub use crate::template::certificates::issuers;
-pub use crate::template::objects::PendingRestarts;
+pub use crate::template::objects::{Awake, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;
 pub use crate::template::reloaded::Reloaded;
@@ -78,6 +78,8 @@ pub struct Plan {
     pub settings: Reloaded,
     /// The committed configuration. Adapters record it when it changes. It is needed when no member answers.
     pub membership: Membership,
+    /// The members that may run. All of them, unless the ensemble hibernates.
+    pub awake: Awake,
     /// The concern that acts. None if there is only upkeep.
     pub concern: Option<Concern>,
     /// The steps to take now, in order. Usually there is one. Empty if there is nothing to do, or if the planner waits.
@@ -203,6 +205,7 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
         objects: objects.with(guests, ensemble, (&view.membership, layout)),
         template: rollout::for_lost(ensemble, &view, observed, now).1.clone(),
         settings: reload::settings(ensemble, &view),
+        awake: hibernation::awake(&scene),
         concern: decision.concern,
         summary: decision.summary(&rollout),
         steps,

@@ -43,7 +43,7 @@ pub enum Step {
     /// Delete the volumes of a member and its instance `uid`, so that the platform creates both again.
     Replace { member: MemberId, uid: String, reason: String },
     /// Drain and stop the instance `uid` of a healthy member, and delete its volumes.
-    Move { member: MemberId, uid: String },
+    Move { member: MemberId, uid: String, reason: String },
     /// Ask a member to remove the logs and snapshots that it does not need.
     Purge { member: MemberId, reason: String },
     /// Tell a member the zone of its node, for clients that prefer their own zone.
@@ -161,8 +161,8 @@ impl std::fmt::Display for Step {
             }
             Self::Promote { member, .. } => write!(f, "promote member {member}: no old voter runs"),
             Self::Replace { member, reason, .. } => write!(f, "give member {member} a new volume: {reason}"),
-            Self::Move { member, .. } => {
-                write!(f, "move member {member} to a new volume: a user asked for it")
+            Self::Move { member, reason, .. } => {
+                write!(f, "move member {member} to a new volume: {reason}")
             }
             Self::Purge { member, reason } => write!(f, "purge member {member}: {reason}"),
             Self::Zone { member, zone } => write!(f, "tell member {member} that it runs in zone {zone}"),

@@ -126,6 +126,17 @@ def volume(name, claim, storage_class, node):
     }  # fmt: skip
 
 
+def has_new_pod(api, claim, path):
+    """Whether the claim's pod was created after the claim began to wait for one."""
+    about, waiting = claim["metadata"], claim["status"].get("conditions")
+    if not waiting:
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        api.merge(path, {"status": {"conditions": [{"type": "FileSystemResizePending", "status": "True", "lastTransitionTime": now}]}})
+        return False
+    pod = api.call("GET", f"/api/v1/namespaces/{about['namespace']}/pods/{about['name'].partition('-')[2]}")
+    return pod["metadata"]["creationTimestamp"] >= waiting[0]["lastTransitionTime"]
+
+
 def tend(api, node, claim, volumes, classes):
     """Makes the claim's volume, or grows it."""
     name = f"pvc-{claim['metadata']['uid']}"
@@ -143,6 +154,8 @@ def tend(api, node, claim, volumes, classes):
         if not claim["status"].get("conditions"):
             api.merge(path, {"status": {"conditions": [fault]}})
     elif name in volumes and size(wanted) > size(claim["status"]["capacity"]["storage"]):
+        if claim["spec"].get("storageClassName") == "offline" and not has_new_pod(api, claim, path):
+            return
         grow(name, size(wanted))
         capacity = {"capacity": {"storage": wanted}}
         api.merge(f"{PERSISTENT}/{name}", {"spec": capacity})

@@ -13,3 +13,11 @@ kind: StorageClass
 metadata: {name: fixed}
 provisioner: zkensemble.dev/node
 volumeBindingMode: WaitForFirstConsumer
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+# Its file systems grow only in a new pod.
+metadata: {name: offline}
+provisioner: zkensemble.dev/node
+volumeBindingMode: WaitForFirstConsumer
+allowVolumeExpansion: true

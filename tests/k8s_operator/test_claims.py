@@ -138,7 +138,7 @@ def test_a_request_for_a_healthy_member_never_deletes_its_volume(operator, names
     wait_until(lambda: zoo.status().get("requests"), 30, "the operator has seen the request", pause_s=0.5)
     with without_a_node(zoo, "zoo-0"):
         assert claims(namespace) == before
-    assert "was refused: member 1 could use its volume" in namespace.zk("status", "zoo")
+    assert "was refused: zoo-0 could use its volume" in namespace.zk("status", "zoo")
     assert "can use its volume" in namespace.zk("replace", "zoo", 1, code=1)
     namespace.zk("replace", "zoo", "--cancel")
     wait_until(lambda: "requests" not in zoo.status(), 30, "the request is gone", pause_s=0.5)
@@ -151,7 +151,7 @@ def test_a_volume_that_a_node_can_use_is_not_lost_whatever_its_claim_says(operat
     namespace.kubectl("annotate", "--overwrite", "pvc", "data-zoo-0", "volume.kubernetes.io/selected-node=gone")
     with without_a_node(zoo, "zoo-0"):
         assert claims(namespace) == before
-        assert "kubectl zk replace" not in namespace.zk("status", "zoo")
+        assert " replace zoo " not in namespace.zk("status", "zoo")
 
 
 def test_an_operator_with_only_a_role_says_that_it_cannot_tell_whether_a_volume_is_lost(crd, namespace):

@@ -1,9 +1,11 @@
 """Nodes that are lost with the members on them."""
 
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
-from zkharness.kubernetes import machine
+from zkharness.charts import CHART, Release
+from zkharness.kubernetes import kubectl, machine
 from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
@@ -30,11 +32,11 @@ def lost_during_a_restart(zoo):
 def test_a_node_that_is_lost_during_a_restart_is_named_with_the_remedy_and_the_restart_ends(operator, namespace):
     """Risk: its pod stays Terminating for as long as the node object exists, and everything waits for it."""
     zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
-    with lost_during_a_restart(zoo) as (_, node, message):
-        assert f"kubectl delete node {node}" in message, message
+    with lost_during_a_restart(zoo) as (pod, node, message):
+        assert f"node {node}, which does not answer" in message, message
         assert zoo.condition("Available")["status"] == "True"
         status = namespace.zk("status", "zoo")
-        assert f"node {node} is lost" in status and f"kubectl delete node {node}" in status, status
+        assert f"node {node} is lost" in status and f"    kubectl zk -n {namespace.name} replace zoo {pod}\n" in status, status
 
 
 def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator, namespace):
@@ -46,3 +48,18 @@ def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator,
     replaced = [event["message"] for event in namespace.list("events").values() if event["reason"] == "MemberReplaced"]
     assert replaced and all(message.endswith("no node can use its volume") for message in replaced), replaced
     assert zoo.pods()[pod]["spec"]["nodeName"] != node
+
+
+def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):
+    """Only an operator for the whole cluster watches the nodes."""
+    release = Release(namespace)
+    release.put(CHART)
+    with ExitStack() as stack:
+        stack.callback(release.remove)
+        zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+        leader = zoo.leader()
+        node = zoo.pods()[leader]["spec"]["nodeName"]
+        kubectl("taint", "node", node, "karpenter.sh/disrupted:NoSchedule")
+        stack.callback(kubectl, "taint", "node", node, "karpenter.sh/disrupted-")
+        wait_until(lambda: zoo.status().get("leader") not in (None, leader), 60, "another member leads", pause_s=1)
+        assert "is being removed" in namespace.zk("lead", "zoo", leader, "--wait", code=1)

@@ -29,6 +29,7 @@ NOT_RUN = {
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
+    'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server of 0.1.0 needs it",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
 }
 # `Volume.offline` cordons a node. Without this lock, one procedure can uncordon the node while another needs the cordon.
@@ -105,7 +106,7 @@ def a_node_is_lost(site):
         start_on(zoo, first, first, second)
         keep(start_on(majority, doomed, doomed, second))
         keep(zoo)
-        page.expect("VotersNotSpread", "zk status", "VotersSpread is false", f"node {first} has the voters [1, 2]")
+        page.expect("VotersNotSpread", "zk status", "VotersSpread is false", f"node {first} has the voters keeper-0, keeper-1")
         page.run("VotersNotSpread", "zk move", POD="keeper-1")
         zoo.wait("VotersSpread", WAIT_S).wait()
         assert zoo.pods()["keeper-1"]["spec"]["nodeName"] == doomed
@@ -129,14 +130,11 @@ def recover(zoo, page):
     lost = ("keeper-0", "keeper-1")
     for pod in lost:
         wait_state(zoo, pod, "its volume is lost")
-    page.expect("QuorumLost", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper 3")
+    page.expect("QuorumLost", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper keeper-2")
     page.expect("QuorumLost", "get pods", "Pending", "Running")
     page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD=lost[0])
     until(lambda: any("no member that answers leads" in request.get("message", "") for request in zoo.status().get("requests", [])), "replace waits for a leader")
     page.expect("MemberUnreachable", "--cancel", "withdrawn")
-    for pod in lost:
-        page.run("QuorumLost", "delete pvc", POD=pod)
-        page.run("QuorumLost", "delete pod", POD=pod)
     page.expect("QuorumLost", "zk recover", "Type the name", POD="keeper-2", stdin="keeper\n")
     assert_kept(zoo)
 
@@ -183,7 +181,7 @@ def no_majority_agrees(site):
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
         page.expect("DigestMismatch", "zk diff", "/kept", "missing", right, code=1)
-        page.run("DigestMismatch", "zk lead", POD=right)
+        page.expect("DigestMismatch", "zk lead", "/kept", "LOST", POD=right, stdin="keeper\n")
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
         page.expect("HistoryKept", "zk status", "kept-")
@@ -210,10 +208,6 @@ def a_majority_is_damaged(site):
             wait_state(zoo, pod, "data cannot be used")
         page.run("EpochFileUnhealthy", "zk resume")
         page.run("QuorumLost", "zk recover", POD=survivor, stdin="keeper\n")
-        named = until(lambda: re.search(r"member (\d) has data that cannot be used, and may hold", zoo.namespace.zk("status")), "the request names a member")
-        pod = f"keeper-{int(named[1]) - 1}"
-        page.run("QuorumLost", "mv", POD=pod)
-        page.run("QuorumLost", "delete pod", POD=pod)
         assert_kept(zoo)
 
 

@@ -122,3 +122,25 @@ def test_a_leader_whose_disk_is_full_and_cannot_grow_hands_over_and_comes_back_w
         wait_until(lambda: zoo.condition("StorageHealthy")["status"] == "True", 90, "room again", pause_s=0.5)
         zoo.wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+@pytest.mark.timeout(600)
+def test_a_new_class_reaches_the_members_in_turn_also_after_a_typing_error(operator, namespace):
+    """Each node has a voter, so there is no spare one."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    leader = zoo.leader()
+    with writing(zoo.address(), 1) as writers:
+        zoo.apply(storage={"storageClassName": "fxied"})
+        wait_until(lambda: "fxied" in classes(namespace), 90, "a claim with the wrong class", pause_s=1)
+        zoo.apply(storage={"storageClassName": None}).wait_rolled_out()
+        assert len(set(classes(namespace))) == 1
+        zoo.apply(storage={"storageClassName": "fixed"})
+        wait_until(lambda: classes(namespace) == ["fixed"] * 3, 300, "all claims have the class", pause_s=1)
+        zoo.wait_rolled_out()
+    created = {name: claim["metadata"]["creationTimestamp"] for name, claim in namespace.list("pvc").items()}
+    assert max(created, key=created.get) == f"data-{leader}"
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+def classes(namespace):
+    return [claim["spec"]["storageClassName"] for claim in namespace.list("pvc").values()]

@@ -128,7 +128,7 @@ fn has_another_copy(fake: &Fake, id: MemberId) -> bool {
 }
 
 /// Recovers the ensemble as a user would after a majority has lost its data.
-pub(crate) fn recover(fake: &mut Fake) {
+fn recover(fake: &mut Fake) {
     let voters = fake.wanted().voters;
     let holders = fake.members.iter().filter(|(id, member)| {
         let store = &member.store;
@@ -141,11 +141,6 @@ pub(crate) fn recover(fake: &mut Fake) {
     if let Some(id) = best.filter(|_| fake.leader.is_none()) {
         let expiry = fake.now.checked_add(std::time::Duration::from_secs(3600)).expect("a time");
         fake.annotate(RECOVER, &format!("{id}@{expiry}"));
-        // What the operator asks for where a copy that cannot be used is needed to vote.
-        let unusable =
-            |other: &&MemberId| fake.members.get(*other).is_some_and(|member| member.store.unusable);
-        let emptied: Vec<MemberId> = voters.iter().filter(unusable).copied().collect();
-        emptied.into_iter().for_each(|other| fake.wipe(other));
     }
 }
 

@@ -77,7 +77,7 @@ fn a_restore_that_finds_old_data_says_so_until_the_user_accepts_that_data() {
                    data and nothing was restored, or the resource lost its status after the restore. Clients may depend on this \
                    data. To keep it, remove spec.bootstrap. To restore, create an ensemble with another name";
     assert_eq!(restored(&planned), Some(("False", "OldDataFound", message)));
-    assert_eq!(summary::of(&fake.ensemble).1, "serving, not restored");
+    assert_eq!(summary::of(&fake.ensemble, fake.now).1, "serving, not restored");
     fake.spec().bootstrap = None;
     assert_eq!(restored(&fake.pass()), None);
     let planned = over_old_volumes(restoring(), 3, &[2]).run(20);

@@ -2,12 +2,12 @@
 
 use zk_crd::{ConditionExt as _, ConditionType, FENCE, PAUSE, Reason, ZkEnsembleStatus};
 use zk_plan::status::summary;
-use zk_plan::{Hold, MemberId};
+use zk_plan::{Hold, MemberId, Timestamp};
 
 use crate::fake::{Fake, Quality, ensemble};
 
 fn shown(status: &ZkEnsembleStatus) -> String {
-    summary::concerns(status).into_iter().map(|(_, line)| line + "\n").collect()
+    summary::concerns(status, Timestamp::UNIX_EPOCH).into_iter().map(|(_, line)| line + "\n").collect()
 }
 
 fn warnings(fake: &Fake) -> Vec<&str> {
@@ -50,12 +50,12 @@ fn members_that_the_operator_cannot_reach_are_no_lost_quorum() {
 #[test]
 fn lost_data_comes_with_the_way_out() {
     for (lost, remedy) in
-        [(&[1, 3][..], "`kubectl zk recover zoo 2`"), (&[1, 2, 3], "`kubectl zk backups zoo`")]
+        [(&[1, 3][..], "kubectl zk recover zoo zoo-2"), (&[1, 2, 3], "kubectl zk backups zoo")]
     {
         let mut fake = Fake::settled(ensemble(3, 0));
         lost.iter().for_each(|id| fake.wipe(MemberId(*id)));
         let status = fake.run(20).status;
-        assert!(shown(&status).contains(remedy), "{}", shown(&status));
+        assert_eq!(fake.next_command().as_deref(), Some(remedy));
         assert_eq!(status.members[0].zxid, None);
     }
 }

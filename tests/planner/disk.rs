@@ -5,9 +5,9 @@ use zk_plan::status::summary;
 use zk_plan::status::summary::Mood;
 use zk_plan::{DiskState, MemberFacts, MemberId, Volume};
 
-use crate::fake::{Fake, ensemble};
+use crate::fake::{Fake, Quality, ensemble};
 
-const GI: u64 = 1 << 30;
+pub(crate) const GI: u64 = 1 << 30;
 
 /// Says that 95 of 100 bytes are in use.
 fn nearly_full(facts: &mut MemberFacts) {
@@ -16,7 +16,7 @@ fn nearly_full(facts: &mut MemberFacts) {
 }
 
 /// Three members with volumes of 20 GiB.
-fn with_volumes(expandable: Option<bool>) -> Fake {
+pub(crate) fn with_volumes(expandable: Option<bool>) -> Fake {
     let mut fake = Fake::settled(ensemble(3, 0));
     let volume = Volume { requested: 20 * GI, capacity: 20 * GI, expandable, ..Volume::default() };
     fake.volumes = (1..=3).map(|id| (MemberId(id), volume.clone())).collect();
@@ -46,17 +46,65 @@ fn a_disk_that_fills_up_is_purged_at_once_and_then_every_ten_minutes() {
 }
 
 /// Fault of others: growth waited for a healthy ensemble, which the full disk kept from becoming one.
+/// Fault: the last reading of a member that was down took its volume to the bound.
 #[test]
-fn a_volume_grows_step_by_step_up_to_its_bound_and_for_a_member_that_is_down_too() {
+fn a_volume_grows_once_for_a_reading_and_for_a_member_that_is_down_too() {
     let mut fake = with_volumes(Some(true));
+    fake.disks.stored = 19 * GI;
+    fake.run(1);
+    fake.crash(MemberId(3), 10_000);
     let (step, max) = ("10Gi".to_owned(), "45Gi".to_owned());
     fake.spec().storage.auto_expand = Some(AutoExpandSpec { threshold: 80, step, max });
-    fake.member(3).lie = Some(nearly_full);
-    fake.pass();
-    assert_eq!(sizes(&fake), [20, 20, 30]);
-    fake.crash(MemberId(3), 10_000);
+    fake.disks.measured_every = 20;
     fake.run(50);
-    assert_eq!(sizes(&fake), [20, 20, 45]);
+    assert_eq!(sizes(&fake), [30, 30, 30]);
+    fake.disks.stored = 39 * GI;
+    fake.run(50);
+    assert_eq!(sizes(&fake), [45, 45, 30]);
+}
+
+/// Fault: each restart waited for the full disks of the other members, also during a rollout.
+#[test]
+fn full_disks_do_not_hold_up_the_restarts_that_give_them_room() {
+    for (full, edits) in [(&[1, 2, 3][..], false), (&[1, 2, 3], true), (&[1], true), (&[3], true)] {
+        let mut fake = with_volumes(None);
+        for (id, volume) in &mut fake.volumes {
+            let size = if full.contains(&id.0) { 20 * GI } else { 40 * GI };
+            (volume.requested, volume.capacity) = (size, size);
+        }
+        (fake.disks.stored, fake.disks.grow_offline) = (19 * GI, true);
+        fake.run(2);
+        if edits {
+            fake.edit(2000, Quality::Good);
+        }
+        fake.spec().storage.size = "40Gi".to_owned();
+        fake.run(150);
+        assert!(fake.done() && storage(&mut fake).0 == "AsExpected", "{full:?}\n{}", fake.picture());
+        assert_eq!(fake.restarted().len(), 3.min(full.len() + 2 * usize::from(edits)), "{:?}", fake.acts());
+    }
+}
+
+/// Fault: the status advised doubling the volumes for data, again and again.
+#[test]
+fn the_command_for_a_full_volume_of_logs_grows_that_one() {
+    let mut fake = with_volumes(None);
+    fake.spec().storage.log = Some(LogStorageSpec { size: "1Gi".to_owned(), storage_class_name: None });
+    fake.log_volumes = [(MemberId(2), Volume { requested: GI, capacity: GI, ..Volume::default() })].into();
+    fake.member(2).lie = Some(nearly_full);
+    fake.pass();
+    let command = fake.next_command().expect("a command");
+    assert!(command.ends_with(r#"'{"spec":{"storage":{"log":{"size":"2Gi"}}}}'"#), "{command}");
+}
+
+/// Fault: the restart waited for the member itself to join.
+#[test]
+fn a_member_that_its_full_disk_keeps_out_is_restarted_for_room() {
+    let mut fake = with_volumes(None);
+    let volume = fake.volumes.get_mut(&MemberId(2)).expect("a volume");
+    (volume.capacity, fake.disks.stored, fake.disks.grow_offline) = (10 * GI, 10 * GI, true);
+    fake.crash(MemberId(2), 1);
+    fake.run(100);
+    assert!(fake.done() && fake.restarted() == [2], "{}", fake.picture());
 }
 
 #[test]
@@ -99,7 +147,7 @@ fn only_the_full_disk_of_the_leader_is_reported_as_a_refusal() {
     let expected = "member 1 leads and refuses writes that add data, because its disk is full: delete znodes, or raise the size of \
                     the volume in spec.storage";
     assert_eq!(storage(&mut fake), ("DiskFull".to_owned(), expected.to_owned()));
-    assert_eq!(summary::of(&fake.ensemble), (Mood::Bad, "serving, refuses new data"));
+    assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Bad, "serving, refuses new data"));
     (1..=3).for_each(|id| fake.member(id).store.disk_critical = false);
     assert_eq!(storage(&mut fake).0, "AsExpected");
 }

@@ -318,17 +318,18 @@ fn a_member_without_usable_data_waits_for_no_member_that_is_away() {
 }
 
 #[test]
-fn where_no_quorum_has_data_no_member_gives_any_up_and_a_person_is_told_what_to_do() {
+fn where_no_quorum_has_data_no_member_gives_any_up_until_a_person_asks() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.damage(MemberId(2));
     fake.damage(MemberId(3));
     fake.run(60);
+    assert_eq!(fake.acts(), Vec::<&str>::new());
     let expiry = fake.now.checked_add(std::time::Duration::from_secs(3600)).expect("a time");
     fake.annotate(RECOVER, &format!("1@{expiry}"));
-    let planned = fake.run(60);
-    assert_eq!(fake.acts(), Vec::<&str>::new());
-    let found = &planned.status.requests[0];
-    assert!(found.message.contains("member 2 has data that cannot be used"), "{found:?}");
+    fake.run(60);
+    // The first request sets the files aside, and the second gives the vote.
+    let begin = "let member 2 begin empty beside member 1";
+    assert_eq!(fake.acts(), [begin, begin, "fence member 3", "resync member 3"]);
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Wrong {
 }
 
 /// The message of the check that fails in `play`, without the picture of the ensemble.
-fn failure(play: impl FnOnce() + UnwindSafe) -> Option<String> {
+pub(crate) fn failure(play: impl FnOnce() + UnwindSafe) -> Option<String> {
     let panic = catch_unwind(play).err()?;
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
     Some(text?.lines().next()?.to_owned())

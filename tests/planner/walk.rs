@@ -6,11 +6,13 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use zk_crd::{AutoExpandSpec, ConditionType, FENCE, LEAD, MOVE, Phase, REPLACE, RESYNC, ResyncPolicy};
+use zk_crd::{AutoExpandSpec, FENCE, LEAD, MOVE, REPLACE, RESYNC, ResyncPolicy};
 use zk_plan::{History, MemberId, Membership, Revision, Volume};
 
-use crate::beginnings::{begin, new_ensemble, recover};
+use crate::beginnings::{begin, new_ensemble};
 use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
+use crate::neighbours::Neighbours;
+use crate::progress::heal_by_status;
 use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
@@ -221,55 +223,47 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
         fake.limit_memory(256 << 20);
     }
     prepare(&mut fake);
+    // The tests of mutants turn the audits off, and rely on what happens in their few seeds.
+    let mut neighbours = (fake.audits && !seed.is_multiple_of(3)).then(|| Neighbours::new(seed, &mut fake));
     for tick in 0..300 {
         fake.data_bytes = (seed + tick) % 100 * (2 << 20);
         edit(&mut fake, &mut random);
         ask(&mut fake, &mut random);
         fail(&mut fake, &mut random);
         sicken(&mut fake, &mut random);
+        neighbours.iter_mut().for_each(|neighbours| neighbours.act(&mut fake));
         fake.pass();
         fake.tick();
     }
+    // Failures stop, and the template is one that works. The status must name all else that a user has to do.
     heal(&mut fake);
-    fake.delete_lost_nodes();
-    fake.annotate(FENCE, "[]");
     fake.refusals = 0;
     fake.forbidden.clear();
     fake.over_quota.clear();
-    // Failures stop and the template is one that works: every member must get there.
-    fake.spec().rollout.paused = false;
-    // No user asks for what a member without usable data waits for.
-    fake.spec().resync.policy = ResyncPolicy::Automatic;
-    fake.spec().replace_lost_members_after = Some("1m".to_owned());
+    fake.spec().hibernate = false;
+    if fake.spec().replicas == 1 {
+        fake.spec().storage.storage_class_name = None;
+    }
+    fake.spec().replace_lost_members_after = random.one_in(2).then(|| "1m".to_owned());
     fake.limit_connections("100");
     fake.edit(5000, Quality::Good);
-    for tick in 0..1500 {
-        if tick % 100 == 99 {
-            recover(&mut fake);
-        }
-        let planned = fake.pass();
-        fake.tick();
-        if fake.done()
-            && planned.status.rollout.phase == Phase::Complete
-            && planned.status.is_true(ConditionType::Ready)
-        {
-            diverge(&mut fake, seed);
-            return fake.log.len();
-        }
-    }
-    let planned = fake.pass();
-    panic!(
-        "seed {seed} does not end: {}\n{}\n{:#?}",
-        planned.summary,
-        fake.picture(),
-        planned.status.members
-    );
+    heal_by_status(&mut fake);
+    fake.spec().resync.policy = ResyncPolicy::Automatic;
+    diverge(&mut fake, seed);
+    fake.log.len()
 }
 
 /// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
 #[test]
 fn a_silent_leader_gets_no_unproven_template() {
     assert!(walk(SILENT_LEADER, |_| {}) > 0);
+}
+
+/// Faults: the leader of two voters with full disks never left (301), a request for a resync waited for another one (1004), and a
+/// voter that was fenced for its resync left the ensemble without a leader and without a command (1260).
+#[test]
+fn walks_that_made_no_progress_end() {
+    [301, 1004, 1260].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
 }
 
 #[test]

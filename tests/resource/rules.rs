@@ -341,6 +341,10 @@ fn cel_and_offline_rules_agree_on_every_change() {
     let size = |size: &str| with(json!({ "storage": { "size": size } }));
     let class = |class: &str| with(json!({ "storage": { "storageClassName": class } }));
     let log = |size: &str| with(json!({ "storage": { "log": { "size": size } } }));
+    let alone = |data: &str, log: &str| {
+        let log = json!({ "size": "1Gi", "storageClassName": log });
+        with(json!({ "replicas": 1, "storage": { "storageClassName": data, "log": log } }))
+    };
     let having = |ensemble: ZkEnsemble, size: &str| {
         let volumes = VolumesStatus { data: Some(size.to_owned()), log: Some(size.to_owned()) };
         let status = ZkEnsembleStatus { volumes: Some(volumes), ..ZkEnsembleStatus::default() };
@@ -360,9 +364,11 @@ fn cel_and_offline_rules_agree_on_every_change() {
         (having(log("1Ti"), "1Gi"), log("1Gi"), true),
         (having(log("1Ti"), "1Gi"), log("1Mi"), false),
         (class("fast"), class("fast"), true),
-        (class("fast"), class("slow"), false),
-        (class("fast"), with(json!({})), false),
-        (with(json!({})), class("fast"), false),
+        (class("fast"), class("slow"), true),
+        (class("fast"), with(json!({})), true),
+        (alone("fast", "fast"), alone("fast", "fast"), true),
+        (alone("fast", "fast"), alone("slow", "fast"), false),
+        (alone("fast", "fast"), alone("fast", "slow"), false),
         (log("1Gi"), log("2Gi"), true),
         (log("2Gi"), log("1Gi"), false),
         (log("2Gi"), with(json!({})), false),

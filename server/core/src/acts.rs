@@ -39,7 +39,8 @@ pub enum Act {
     /// Claim the empty history that this member has, as upstream's file `initialize` lets it. A new ensemble begins so.
     /// Every voter must answer that it has no history either. The exception: a majority has lost its data, and a person
     /// has decided that the copy of `beside` counts. Then no other voter may have more than that copy, and voters that
-    /// are gone need not answer.
+    /// are gone need not answer. In that case, a member whose data cannot be used, or that is in a resync, first gives up what it
+    /// owes: it answers [`Done::GaveUp`], and a second request lets it vote.
     Initialize { beside: Option<ServerId> },
     /// Set all data aside and begin again from a leader's snapshot. Only if the others are a quorum without this
     /// member.
@@ -96,6 +97,8 @@ pub enum Done {
     Unfenced,
     Trusted,
     Initialized,
+    /// The member keeps its files, and goes on as with an empty disk.
+    GaveUp,
     /// Not needed: the ensemble has this leader, which synchronizes this member.
     LedBy(ServerId),
     /// The mark is durable; the progress is in [`crate::facts::Facts::resync`].
@@ -141,6 +144,10 @@ pub enum Mark {
         reason: Arc<str>,
         /// With damaged files: the most that the member may have acknowledged, if it knows that.
         owed: Option<Promised>,
+    },
+    /// When the disk is read next, all data is set aside as a kept history, and the member owes nothing.
+    GiveUp {
+        since_ms: i64,
     },
     /// The new data is proven.
     Resynced,

@@ -279,6 +279,7 @@ impl Storage {
             PersistOp::Mark(Mark::Resync { since_ms, reason, owed }) => {
                 self.store.begin_resync(*since_ms, reason, *owed)
             }
+            PersistOp::Mark(Mark::GiveUp { since_ms }) => self.store.give_up(*since_ms),
             PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
             PersistOp::Mark(Mark::Copy(is_copy)) => self.store.mark_copy(*is_copy),
             PersistOp::Mark(Mark::Committed(zxid)) => self.store.record_committed(*zxid),

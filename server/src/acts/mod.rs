@@ -272,6 +272,7 @@ fn answer(done: Done) -> Value {
         Done::Unfenced => json!({ "fenced": false }),
         Done::Trusted => json!({ "trusted": true }),
         Done::Initialized => json!({ "initialized": true }),
+        Done::GaveUp => json!({ "initialized": false, "set_aside": true }),
         Done::Resyncing => json!({ "resyncing": true }),
         Done::Resigned { successor } => json!({ "resigned": true, "successor": successor.0 }),
         Done::Reconfigured(members) => {

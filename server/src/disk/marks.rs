@@ -22,6 +22,12 @@ impl Storage {
                 }
                 self.store.begin_resync(*since_ms, reason, *owed)
             }
+            Mark::GiveUp { since_ms } => {
+                warn!(
+                    "a user chose the data of another member: this member moves its files to kept-TIME, and begins empty"
+                );
+                self.store.give_up(*since_ms)
+            }
             Mark::Diverged => self.store.mark_diverged(),
             Mark::Copy(is_copy) => self.store.mark_copy(*is_copy),
             Mark::Committed(zxid) => {

@@ -13,6 +13,8 @@
 //!
 //! While the mark exists, the only history of this member is the one that a leader sends, even if other settings allow an
 //! empty directory.
+//!
+//! A member that gives up its data uses the same mark with the name `kept-TIME`. It skips step 3, and removes the mark at the end.
 
 use std::path::Path;
 
@@ -24,7 +26,9 @@ use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC};
+use crate::names::{
+    self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC,
+};
 use crate::padding;
 use crate::promise_files;
 use crate::promises::{Promises, Stage};
@@ -80,7 +84,7 @@ impl<D: Disk> Store<D> {
         owed: Option<Promised>,
     ) -> Result<(), StoreError> {
         self.ready_for_marks()?;
-        let marked = self.free_quarantine(since_ms).and_then(|quarantine| {
+        let marked = self.free_name(QUARANTINE, since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
             if let Some((damage, Some(promises))) = self.damage.clone()
                 && let Some((epoch, zxid)) = owed.or(damage.claim.exact())
@@ -100,6 +104,23 @@ impl<D: Disk> Store<D> {
         self.fail_unless_full(marked)
     }
 
+    /// Writes the mark durably. The next recovery keeps the data as `kept-TIME`, and finds an empty directory without promises.
+    ///
+    /// # Errors
+    /// As [`Store::write_accepted_epoch`].
+    pub fn give_up(&mut self, since_ms: i64) -> Result<(), StoreError> {
+        // During a resync, the old files are in its quarantine.
+        if self.ready().is_ok() {
+            self.keep_quarantine()?;
+        }
+        self.ready_for_marks()?;
+        let marked = self.free_name(KEPT, since_ms).and_then(|quarantine| {
+            let (reason, member) = ("a user chose the data of another member".to_owned(), self.cfg.my_id);
+            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, damaged: false })
+        });
+        self.fail_unless_full(marked)
+    }
+
     /// Removes the mark, when the new data is complete. From then on the member is like any other.
     ///
     /// # Errors
@@ -115,10 +136,10 @@ impl<D: Disk> Store<D> {
         self.write_reserved(&self.layout.data_root.join(RESYNC), &text)
     }
 
-    /// A new name for a quarantine.
-    fn free_quarantine(&self, since_ms: i64) -> Result<String, StoreError> {
+    /// A new name for a directory beside `version-2`.
+    fn free_name(&self, prefix: &str, since_ms: i64) -> Result<String, StoreError> {
         let time: String = utc(since_ms).chars().filter(char::is_ascii_alphanumeric).collect();
-        let mut name = format!("{QUARANTINE}{time}");
+        let mut name = format!("{prefix}{time}");
         while files::exists(&self.disk, &self.layout.data_root.join(&name))?
             || files::exists(&self.disk, &self.layout.log_root.join(&name))?
         {
@@ -142,12 +163,13 @@ impl<D: Disk> Store<D> {
             return Err(StoreError::Config { what });
         }
         let Some(mut resync) = marked else { return Ok(None) };
+        let gives_up = resync.quarantine.starts_with(KEPT);
         if !resync.moved {
             (self.last_durable, self.read_errors, self.diverged) = (Zxid::ZERO, ReadErrors::default(), false);
             for dir in self.layout.data_dirs() {
                 self.move_aside(&dir, &resync.quarantine)?;
             }
-            if stranger.is_none() {
+            if stranger.is_none() && !gives_up {
                 self.promise_again(&resync.quarantine)?;
             }
             files::remove_durably(&self.disk, &self.layout.data_root.join(FENCED))?;
@@ -156,6 +178,9 @@ impl<D: Disk> Store<D> {
         }
         if let (Some(other), Some(my_id)) = (stranger, self.cfg.my_id) {
             self.take_over(&other, my_id)?;
+        }
+        if gives_up {
+            return files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC)).map(|_| None);
         }
         Ok(Some(resync))
     }

@@ -8,9 +8,12 @@ use std::time::Instant;
 use hyper::StatusCode;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::Api;
+use kube::api::{Api, ListParams};
 use tracing::{info, warn};
-use zk_plan::template::objects::{Blueprint, Component, Record, grace_seconds, stateful_set_name};
+use zk_crd::MemberStatus;
+use zk_plan::template::objects::{
+    Blueprint, Component, Record, grace_seconds, selector_text, stateful_set_name,
+};
 use zk_plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
 use zk_probe::{Act, ProbeError};
 
@@ -85,7 +88,7 @@ impl PassContext<'_> {
                 }
             }
             Step::Replace { member, uid, .. } => self.replace(seen, *member, uid).await?,
-            Step::Move { member, uid } => self.relocate(seen, *member, uid).await?,
+            Step::Move { member, uid, .. } => self.relocate(seen, *member, uid).await?,
             Step::Expand { member, bytes, .. } => self.expand(seen, *member, *bytes).await?,
             step => match zk_probe::act_for(step) {
                 Some((member, act)) => match self.ask(seen, member, &act).await {
@@ -148,14 +151,26 @@ impl PassContext<'_> {
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         // The disruption budget protects a new member's pod in the voters' StatefulSet, although it has no vote. Only a
         // restart may repair such a pod, so it is deleted without the budget.
-        let members = self.blueprint(plan, seen).members;
-        let newcomer = members.observers.iter().any(|id| Component::of(*id) == Component::Voter);
-        let stopped = if newcomer {
-            delete(&pods, name, uid, grace).await
-        } else {
-            evict(&pods, name, uid, grace).await
+        let blueprint = self.blueprint(plan, seen);
+        let newcomer = blueprint.members.observers.iter().any(|id| Component::of(*id) == Component::Voter);
+        let mut stopped = match newcomer {
+            true => delete(&pods, name, uid, grace).await?,
+            false => evict(&pods, name, uid, grace).await?,
         };
-        match stopped? {
+        // The ensemble's own budget also refuses while a sidecar fails, or while one of five voters is down. The planner has seen
+        // that a quorum remains, and only a restart may repair that member.
+        let is_down = |row: &MemberStatus| {
+            row.voter && row.id != member.0 && !row.joined && blueprint.members.voters.len() > 3
+        };
+        let is_stricter = blueprint.has_unready_voter || plan.status.members.iter().any(is_down);
+        let own_budget = format!("budget {} ", self.ensemble.name());
+        if is_stricter
+            && matches!(&stopped, Stopped::Later(why) if why.contains(&own_budget))
+            && self.pods_are_as_seen(&pods, seen).await?
+        {
+            stopped = delete(&pods, name, uid, grace).await?;
+        }
+        match stopped {
             Stopped::Yes => {}
             // The successor of this instance may exist already.
             Stopped::Gone => return Ok(Outcome::Soon),
@@ -167,11 +182,23 @@ impl PassContext<'_> {
         Ok(Outcome::Done)
     }
 
+    /// Whether no pod of a member was evicted or deleted since the observation.
+    async fn pods_are_as_seen(&self, pods: &Api<Pod>, seen: &Seen) -> Result<bool, Error> {
+        let present =
+            pods.list(&ListParams::default().labels(&selector_text(self.ensemble.name(), None))).await?;
+        let state = |pod: &Pod| (pod.metadata.uid.clone(), pod.metadata.deletion_timestamp.is_some());
+        Ok(seen.pods.values().all(|before| present.iter().any(|pod| state(pod) == state(before))))
+    }
+
     /// Stops a healthy member, and deletes its claims. The disruption budget decides first, because a deletion is final.
     async fn relocate(&self, seen: &Seen, member: MemberId, uid: &str) -> Result<Outcome, Error> {
         let Some(name) = seen.pods.get(&member).and_then(|pod| pod.metadata.name.as_deref()) else {
             return Ok(Outcome::Soon);
         };
+        // Only the new set creates claims with the new class and size.
+        if seen.sets.get(&Component::of(member)).is_none_or(|set| self.is_outgrown(set)) {
+            return Ok(Outcome::Soon);
+        }
         let grace = u32::try_from(grace_seconds(self.ensemble)).unwrap_or_default();
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         match evict(&pods, name, uid, grace).await? {

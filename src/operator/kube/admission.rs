@@ -14,7 +14,7 @@ use serde_json::Value;
 use zk_crd::SKIP_DRY_RUN;
 use zk_plan::admission::{Replaced, creations, fits_without};
 use zk_plan::template::objects::{Blueprint, Component, Kind};
-use zk_plan::{MemberId, PendingRestarts, Plan, Refusal, Revision, Step};
+use zk_plan::{MemberId, PendingRestarts, Phase, Plan, Refusal, Revision, Step};
 use zk_probe::backoff::Backoff;
 
 use super::seen::Seen;
@@ -83,7 +83,12 @@ impl Admission {
     }
 
     fn trials(&mut self, plan: &Plan, seen: &Seen) -> Vec<Trial> {
-        let wanted = plan.objects.members.iter().map(|member| member.id);
+        let wanted = plan
+            .objects
+            .members
+            .iter()
+            .map(|member| member.id)
+            .filter(|_| plan.status.rollout.phase != Phase::Hibernating);
         let absent =
             wanted.filter(|id| !seen.pods.contains_key(id) && seen.sets.contains_key(&Component::of(*id)));
         self.absent = absent.map(|id| (id, self.absent.get(&id).copied().unwrap_or(seen.at))).collect();

@@ -87,8 +87,8 @@ impl<'a> Agents<'a> {
         for name in known.difference(&self.wanted) {
             let (applier, kind) = (self.cluster.applier(ensemble), Kind::of::<Deployment>());
             // Any pod can have the label, so the owner of the Deployment decides.
-            let removed = match applier.mark(kind, name).await {
-                Ok(Some(_)) => applier.remove(kind, name).await,
+            let removed = match applier.is_ours_or_orphan(kind, name).await {
+                Ok(true) => applier.remove(kind, name).await,
                 other => other.map(drop),
             };
             match removed {

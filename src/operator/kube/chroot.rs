@@ -49,6 +49,9 @@ impl Cluster {
         } else {
             return set_finalizer(&api, node, false).await.map(|()| true);
         };
+        if result.is_err() && self.sleeps(node).await {
+            return Ok(false);
+        }
         let status = chroot::status(node, &result, Timestamp::now());
         if node.status.as_ref() != Some(&status) {
             let mut patch = json!({ "status": status });
@@ -57,6 +60,18 @@ impl Cluster {
             api.patch_status(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
         }
         Ok(result.is_ok())
+    }
+
+    /// Whether the status of `node` is current, and stays as it is because the ensemble hibernates.
+    async fn sleeps(&self, node: &ZkNode) -> bool {
+        let is_current =
+            node.status.as_ref().is_some_and(|status| status.observed_generation == node.metadata.generation);
+        is_current
+            && node.metadata.deletion_timestamp.is_none()
+            && self
+                .ensemble_of(node)
+                .await
+                .is_ok_and(|found| found.is_some_and(|ensemble| ensemble.spec.hibernate))
     }
 
     fn beside<K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>>(
@@ -159,8 +174,12 @@ impl Cluster {
         let present = maps.get_opt(&name).await?;
         let is_ours =
             |map: &ConfigMap| controller(&map.metadata).map(|owner| &owner.uid) == node.metadata.uid.as_ref();
+        let data = chroot::connection(node, &ensemble);
+        // A restore by Velero drops the owner.
+        let is_orphan =
+            |map: &ConfigMap| controller(&map.metadata).is_none() && map.data.as_ref() == Some(&data);
         ensure!(
-            present.as_ref().is_none_or(is_ours),
+            present.as_ref().is_none_or(|map| is_ours(map) || is_orphan(map)),
             "metadata.name: another ConfigMap is called {name}: delete it, or rename the ZkNode"
         );
         let leader = self.leader(&ensemble).await?;
@@ -179,8 +198,7 @@ impl Cluster {
                 .await?
                 .context(TOO_OLD)?;
         }
-        let data = chroot::connection(node, &ensemble);
-        if present.and_then(|map| map.data).as_ref() != Some(&data) {
+        if present.filter(is_ours).and_then(|map| map.data).as_ref() != Some(&data) {
             let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
             maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;

@@ -41,6 +41,7 @@ impl RefusedExpansions {
                 requested: bytes(requested(claim)?),
                 capacity: capacity.and_then(|capacity| size(&capacity.0)).map_or(0, bytes),
                 expandable: self.refuses(name).then_some(false),
+                class: class(claim).map(str::to_owned),
                 created_at: claim
                     .metadata
                     .creation_timestamp
@@ -92,6 +93,10 @@ fn holds<'a>(claim: &'a PersistentVolumeClaim, kind: &str) -> Option<&'a Persist
 /// The size that a claim asks for.
 pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<Quantity> {
     size(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
+pub(super) fn class(claim: &PersistentVolumeClaim) -> Option<&str> {
+    claim.spec.as_ref()?.storage_class_name.as_deref()
 }
 
 pub(super) fn bytes(size: Quantity) -> u64 {

@@ -77,7 +77,7 @@ fn shown(invalid: &InvalidObject, ready: Condition) -> Result<ZkEnsemble, Error>
 }
 
 impl Cluster {
-    /// Sets `Ready` to `False` in the status of a resource that cannot be read, and keeps the other conditions. It
+    /// Sets `Ready` to `False` and `Stalled` to `True` in the status of a resource that cannot be read, and keeps the other conditions. It
     /// writes nothing if the status already says so. Returns the resource to show, or none if the resource is readable
     /// now or gone.
     ///
@@ -100,7 +100,9 @@ impl Cluster {
                 error = %words,
                 "the operator leaves the ensemble alone until it can read the resource"
             );
-            let status = json!({ "observedGeneration": found.generation, "conditions": [&ready] });
+            let (type_, status) = (ConditionType::Stalled.to_string(), "True".to_owned());
+            let stalled = Condition { type_, status, ..ready.clone() };
+            let status = json!({ "observedGeneration": found.generation, "conditions": [&ready, stalled] });
             let patch =
                 json!({ "apiVersion": resource.api_version, "kind": resource.kind, "status": status });
             let params = PatchParams::apply(WRITER).force();

@@ -8,6 +8,7 @@
 
 mod act;
 mod admission;
+mod adoption;
 mod agents;
 mod apply;
 mod backup;

@@ -25,6 +25,10 @@ impl Applier {
     /// Another owner has it, or the API server refused.
     pub(super) async fn check_free(&self, kind: Kind, name: &str) -> Result<(), Error> {
         if let Some(found) = self.api(kind).get_metadata_opt(name).await? {
+            // The apply that follows makes the resource its owner.
+            if self.is_orphan(&found.metadata) && self.live_owner().await?.is_some() {
+                return Ok(());
+            }
             return self.check_owner(kind.kind, &found.metadata);
         }
         if kind == Kind::of::<StatefulSet>() { self.check_claims(name).await } else { Ok(()) }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use k8s_openapi::api::core::v1::{Node, NodeSelector, PersistentVolume, Pod};
 use kube::api::ListParams;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store, reflector};
@@ -31,6 +31,10 @@ use crate::watches::Watches;
 const OVERDUE: i64 = 30;
 /// The same if the operator may not read nodes. No working kubelet takes so long.
 const LONG_OVERDUE: i64 = 300;
+
+/// Karpenter, its versions before 1.0, and the Cluster Autoscaler mark a node with these before they drain it. They do not cordon it.
+const AUTOSCALER_TAINTS: [&str; 3] =
+    ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
 /// How long [`Room`] is used before it is computed again. A large cluster has thousands of nodes.
 const ROOM_VALID: Duration = Duration::from_secs(30);
@@ -74,7 +78,9 @@ fn trouble(node: &Node) -> Option<&'static str> {
     ];
     let sign = SIGNS.into_iter().find(|(kind, status, _)| says(node, kind, status)).map(|(.., words)| words);
     let cordoned = node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true);
-    sign.or(cordoned.then_some("is cordoned"))
+    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    let is_removed = taints.any(|taint| AUTOSCALER_TAINTS.contains(&taint.key.as_str()));
+    sign.or(cordoned.then_some("is cordoned")).or(is_removed.then_some("is being removed"))
 }
 
 /// The name, the zone and the trouble of the pod's node.
@@ -162,14 +168,50 @@ impl Cluster {
         }
     }
 
+    /// Marks the members that do not run, and whose volumes only a node that does not answer can use.
+    pub(super) async fn find_cut_off(&self, seen: &mut Seen) {
+        for (id, pod) in &seen.pods {
+            let process = seen.observed.members.get(id).map(|member| &member.process);
+            let waits = matches!(process, Some(Process::Failed { .. })) && unplaced(pod).is_some();
+            if !waits && !matches!(process, Some(Process::Lost { .. })) {
+                continue;
+            }
+            // `find_stranded` reports a volume that cannot be read.
+            let affinities = self.affinities(pod, seen).await.unwrap_or_default();
+            // A disk of a zone outlives its nodes.
+            for required in affinities.iter().filter(|required| affinity::names_a_node(required)) {
+                let mut nodes = self.nodes.state();
+                // A step must not rest on the watch, and an operator for some namespaces has none.
+                if nodes.is_empty() || seen.fresh {
+                    let listed = Api::<Node>::all(self.client.clone()).list(&ListParams::default()).await;
+                    nodes = listed.into_iter().flatten().map(Arc::new).collect();
+                }
+                nodes
+                    .retain(|node| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none());
+                if let [only] = &nodes[..]
+                    && says(only, "Ready", "Unknown")
+                {
+                    seen.observed.cut_off.insert(*id, only.name_any());
+                }
+            }
+        }
+    }
+
+    /// The nodes that the volumes of the pod require.
+    async fn affinities(&self, pod: &Pod, seen: &Seen) -> Result<Vec<NodeSelector>, kube::Error> {
+        let mut all = Vec::new();
+        for claim in claims_of(&pod.name_any(), &seen.claims) {
+            if let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) {
+                let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
+                all.extend(volume.spec.and_then(|spec| spec.node_affinity?.required));
+            }
+        }
+        Ok(all)
+    }
+
     /// What a volume of the pod needs, if no node has it.
     async fn lost_volume(&self, pod: &Pod, seen: &Seen) -> Result<Option<String>, kube::Error> {
-        for claim in claims_of(&pod.name_any(), &seen.claims) {
-            let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) else {
-                continue;
-            };
-            let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
-            let Some(required) = volume.spec.and_then(|spec| spec.node_affinity?.required) else { continue };
+        for required in self.affinities(pod, seen).await? {
             let mut nodes: Vec<_> = self.nodes.state().iter().map(|node| node.metadata.clone()).collect();
             // The watch may lack a node, and a step must not rest on that.
             if nodes.is_empty() || seen.fresh && affinity::unmet(&required, &nodes).is_some() {
@@ -214,6 +256,11 @@ mod tests {
         assert_eq!(trouble(&node(json!({}), "Ready", "True")), None);
         assert_eq!(trouble(&node(json!({}), "MemoryPressure", "True")), Some("is short of memory"));
         assert_eq!(trouble(&node(json!({ "unschedulable": true }), "Ready", "True")), Some("is cordoned"));
+        let tainted = |key| {
+            trouble(&node(json!({ "taints": [{ "key": key, "effect": "NoSchedule" }] }), "Ready", "True"))
+        };
+        assert_eq!(AUTOSCALER_TAINTS.map(tainted), [Some("is being removed"); 3]);
+        assert_eq!(tainted("DeletionCandidateOfClusterAutoscaler"), None);
         // The kubelet does not report, but its pods may still run, and nothing is evicted.
         assert_eq!(trouble(&node(json!({}), "Ready", "Unknown")), None);
     }

@@ -132,6 +132,15 @@ impl PassContext<'_> {
             if !seen.observed.refusals.is_empty() {
                 manifest.body["metadata"]["annotations"][REFUSED] = "true".into();
             }
+            if seen.observed.hibernates(self.ensemble) {
+                // A member that has stopped stays so, whatever the planner still waits for.
+                let present = set
+                    .and_then(|set| set.spec.as_ref()?.replicas)
+                    .map(|count| u64::from(count.unsigned_abs()));
+                let present = present.unwrap_or_else(|| seen.pod_count(component));
+                manifest.body["spec"]["replicas"] =
+                    plan.awake.limit(component).unwrap_or(present).min(present).into();
+            }
             manifests.push(manifest);
             held.insert(revision);
         }

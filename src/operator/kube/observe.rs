@@ -63,6 +63,22 @@ impl Cluster {
         Ok(Objects { pods, sets, configs, claims, services, accounts, budgets, policies })
     }
 
+    /// The objects of `ensemble`, after it has adopted those of an earlier resource.
+    async fn objects_of(
+        &self,
+        ensemble: &ZkEnsemble,
+        known: Option<Objects>,
+        fresh: bool,
+    ) -> Result<Objects, Error> {
+        let objects = match known {
+            Some(known) if !fresh => known,
+            known => self.ask(ensemble, known).await?,
+        };
+        let has_adopted =
+            !ensemble.reconciliation_paused() && self.applier(ensemble).adopt(ensemble, &objects).await?;
+        if has_adopted { self.ask(ensemble, None).await } else { Ok(objects) }
+    }
+
     /// Observes everything that belongs to `ensemble`. With `fresh`, it reads the objects from the API server and not
     /// from the watches.
     pub(super) async fn observe(
@@ -78,10 +94,8 @@ impl Cluster {
         let known = self.cache.objects(&(namespace.to_owned(), name.to_owned()));
         let fresh = fresh || known.is_none();
         let agents = known.as_ref().map(agents).unwrap_or_default();
-        let Objects { pods, sets, configs, claims, services, accounts, budgets, policies } = match known {
-            Some(known) if !fresh => known,
-            known => self.ask(ensemble, known).await?,
-        };
+        let objects = self.objects_of(ensemble, known, fresh).await?;
+        let Objects { pods, sets, configs, claims, services, accounts, budgets, policies } = objects;
         let current = match unwatched.take() {
             Some(before) if !fresh && before.is_current(ensemble, applied) => before,
             before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
@@ -152,11 +166,19 @@ impl Cluster {
         }
         self.find_lost_nodes(seen, now).await;
         self.find_stranded(seen).await;
+        self.find_cut_off(seen).await;
+        seen.observed.agent_runs =
+            seen.agents.iter().any(|pod| !nodes::is_down(pod, &self.nodes) && !has_ended(pod));
         if seen.observed.migrates(ensemble) {
             seen.observed.old = self.old_ensemble(ensemble, seen).await?;
         }
         Ok(())
     }
+}
+
+fn has_ended(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    matches!(phase, Some("Succeeded" | "Failed"))
 }
 
 fn agents(known: &Objects) -> Vec<Pod> {

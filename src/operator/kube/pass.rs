@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{debug, info};
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::events::Announced;
@@ -79,6 +80,7 @@ impl Cluster {
     pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
         let mut ensemble = ensemble.clone();
+        ensemble.status.take_if(|status| status.is_unseen());
         match &memory.status {
             Some(status) => ensemble.status = Some(status.clone()),
             None => {
@@ -119,6 +121,7 @@ impl Cluster {
             plan.status.explain(ConditionType::Progressing, why);
             plan.status.refusal = Some(why.clone());
         }
+        plan.status.set_stalled(ensemble.status.as_ref(), Time(now));
         self.run_agents(&blueprint(&ensemble, &plan, &seen), &seen, &mut memory.deployed, &mut plan.status)
             .await;
         debug!(
@@ -191,6 +194,8 @@ impl Cluster {
                     status.explain(ConditionType::Progressing, &why);
                 }
             }
+            // The agent makes a last copy when it stops.
+            _ if seen.observed.hibernates(blueprint.ensemble) => {}
             (Some(true), _, Some(backup)) => agents.back_up(backup, status).await,
             _ => {}
         }
@@ -285,6 +290,16 @@ impl<'a> PassContext<'a> {
     }
 }
 
+fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
+    let is_unready = |id| {
+        seen.observed
+            .members
+            .get(&MemberId(id))
+            .is_some_and(|member| member.server_ready && member.unready.is_some())
+    };
+    plan.status.members.iter().any(|row| row.voter && row.joined && is_unready(row.id))
+}
+
 /// The input for the objects.
 fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprint<'a> {
     let members = plan.objects.membership();
@@ -305,6 +320,7 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
         secure,
         assigned_ids,
         avoided_node,
+        has_unready_voter: has_unready_voter(plan, seen),
     }
 }
 

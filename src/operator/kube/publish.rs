@@ -1,12 +1,16 @@
 //! Publishes the status with as few writes as possible. Values that change whenever clients write (zxids, lags, used
-//! disk space and memory) are published twice a minute, and all other changes at once.
+//! disk space and memory) are published twice a minute, and all other changes at once. An unchanged status gets a new time
+//! every few minutes, so that readers can tell whether the operator still runs.
 
 use std::time::{Duration, Instant};
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 use tracing::warn;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::Timestamp;
+use zk_plan::status::summary::RENEW_SECONDS;
 use zk_plan::template::objects::MANAGER;
 
 use super::{Cluster, Error};
@@ -19,6 +23,8 @@ const PROGRESS: Duration = Duration::from_secs(30);
 pub(super) struct Published {
     status: ZkEnsembleStatus,
     at: Instant,
+    /// The time in the written status. `status` lacks it, as the planner's does.
+    renewed: Timestamp,
 }
 
 /// Whether `status` should be written now.
@@ -41,6 +47,8 @@ fn still(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
     }
     for member in &mut status.members {
         (member.zxid, member.lag, member.disk) = (None, None, None);
+        // Some file systems change their size as they fill.
+        member.file_system.iter_mut().for_each(|sizes| sizes.bytes = 0);
     }
     status
 }
@@ -72,10 +80,14 @@ impl Cluster {
         status: &ZkEnsembleStatus,
         last: &mut Option<Published>,
     ) -> Result<(), Error> {
-        let now = Instant::now();
-        if !due(last.as_ref(), status, now) {
+        let (now, renewed) = (Instant::now(), Timestamp::now());
+        let is_old =
+            last.as_ref().is_some_and(|last| renewed.duration_since(last.renewed).as_secs() >= RENEW_SECONDS);
+        if !is_old && !due(last.as_ref(), status, now) {
             return Ok(());
         }
+        let published = Published { status: status.clone(), at: now, renewed };
+        let status = &ZkEnsembleStatus { renewed_at: Some(Time(renewed)), ..status.clone() };
         let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
         let api: Api<ZkEnsemble> = Api::namespaced(self.client.clone(), namespace);
         let patch =
@@ -99,13 +111,15 @@ impl Cluster {
             }
             other => drop(other?),
         }
-        *last = Some(Published { status: status.clone(), at: now });
+        *last = Some(published);
         Ok(())
     }
 
     /// The status that an earlier operator published. It need not be written again.
     pub(super) fn published(ensemble: &ZkEnsemble) -> Option<Published> {
-        Some(Published { status: ensemble.status.clone()?, at: Instant::now() })
+        let mut status = ensemble.status.clone()?;
+        let renewed = status.renewed_at.take().map_or_else(Timestamp::now, |time| time.0);
+        Some(Published { status, at: Instant::now(), renewed })
     }
 }
 
@@ -139,7 +153,7 @@ mod tests {
     #[test]
     fn an_equal_status_is_never_written_and_progress_seldom() {
         let at = Instant::now();
-        let last = Published { status: status("0x1", "a"), at };
+        let last = Published { status: status("0x1", "a"), at, renewed: Timestamp::now() };
         let due = |status, after| due(Some(&last), &status, at + after);
         assert!(!due(status("0x1", "a"), PROGRESS * 100), "equal");
         assert!(!due(status("0x2", "a"), PROGRESS / 2), "clients write");

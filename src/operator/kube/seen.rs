@@ -83,6 +83,12 @@ impl Seen {
         pods.chain(held)
     }
 
+    /// The replicas with which a new set keeps the pods that exist.
+    pub(super) fn pod_count(&self, component: Component) -> u64 {
+        let own = self.pods.keys().filter(|id| Component::of(**id) == component);
+        own.map(|id| id.ordinal().0 + 1).max().unwrap_or_default()
+    }
+
     /// The restarts for which the set holds its template.
     pub(super) fn pending_restarts(&self, component: Component) -> PendingRestarts {
         let annotations = self.sets.get(&component).and_then(|set| set.metadata.annotations.as_ref());

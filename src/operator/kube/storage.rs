@@ -14,12 +14,14 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use serde_json::{Value, json};
 use tracing::info;
 use zk_crd::in_words;
-use zk_plan::template::objects::{DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID};
+use zk_plan::template::objects::{
+    DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, storage_classes,
+};
 use zk_plan::{Disk, MemberId, Timestamp};
 
 use super::Error;
 use super::apply::delete_only;
-use super::claims::{bytes, claims_of, member_of_claim, requested, size, template_of};
+use super::claims::{bytes, claims_of, class, member_of_claim, requested, size, template_of};
 use super::context::{Outcome, PassContext};
 use super::events::Event;
 use super::seen::Seen;
@@ -70,7 +72,7 @@ impl PassContext<'_> {
         Ok(())
     }
 
-    /// Whether a member's claim asks for more than the resource does and never got a volume. Kubernetes does not allow
+    /// Whether a member's claim asks for more than the resource does, or for a class that the resource has left, and never got a volume. Kubernetes does not allow
     /// such a claim to be changed. A claim that names a source or selects a volume is a user's way to existing data.
     fn is_in_vain(&self, claim: &PersistentVolumeClaim, seen: &Seen) -> bool {
         let pending = claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Pending");
@@ -88,7 +90,16 @@ impl PassContext<'_> {
         let wanted = name.and_then(|name| size(self.wanted_size(name)?));
         // Before there is a set for the new size, a new claim would have the old size again.
         let more = requested(claim).zip(wanted).is_some_and(|(requested, wanted)| requested > wanted);
-        pending && blank && more && !seen.sets.values().any(|set| self.is_outgrown(set))
+        let classes = self.ensemble.status.as_ref().and_then(|status| status.storage_classes.as_ref());
+        // A claim of the present set has the default class if the resource names none.
+        let is_older =
+            |set: &StatefulSet| claim.metadata.creation_timestamp < set.metadata.creation_timestamp;
+        let has_other_class = |name| match self.wanted_class(name) {
+            None => class(claim).is_some() && !seen.sets.is_empty() && seen.sets.values().all(is_older),
+            wanted => class(claim) != wanted,
+        };
+        let other = classes.is_some_and(|classes| classes.changing) && name.is_some_and(has_other_class);
+        pending && blank && (more || other) && !seen.sets.values().any(|set| self.is_outgrown(set))
     }
 
     /// Deletes a claim that never got a volume, and its pod. The StatefulSet creates both again.
@@ -115,7 +126,7 @@ impl PassContext<'_> {
             let (name, uid) = (pod.metadata.name.as_deref().unwrap_or_default(), pod.metadata.uid.as_deref());
             delete_only(&pods, name, uid, DeleteParams::default()).await?;
         }
-        let note = format!("Creating volume {name} again: it never got the size that it asked for");
+        let note = format!("Creating volume {name} again: it never got the size or class that it asked for");
         let event = Event { warning: false, reason: "VolumeWithdrawn", note: &note, pod };
         self.cluster.tell(self.ensemble, event).await;
         Ok(())
@@ -181,7 +192,10 @@ impl PassContext<'_> {
         };
         self.delete_claims(pod, seen).await?;
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
-        let deleted = delete_only(&pods, pod, Some(uid), DeleteParams::default()).await?;
+        // The kubelet of a lost node does not confirm the end of its pods.
+        let is_lost = seen.observed.cut_off.contains_key(&member);
+        let how = DeleteParams { grace_period_seconds: is_lost.then_some(0), ..DeleteParams::default() };
+        let deleted = delete_only(&pods, pod, Some(uid), how).await?;
         Ok(if deleted { Outcome::Done } else { Outcome::Soon })
     }
 
@@ -214,11 +228,29 @@ impl PassContext<'_> {
         }
     }
 
-    /// Whether `set` creates volumes with another size than the resource asks for now.
+    fn wanted_class(&self, claim: &str) -> Option<&str> {
+        let storage = &self.ensemble.spec.storage;
+        if template_of(claim) == LOG_CLAIM {
+            storage.log.as_ref()?.storage_class_name.as_deref()
+        } else {
+            storage.storage_class_name.as_deref()
+        }
+    }
+
+    /// Whether `set` creates volumes with another size or class than the resource asks for now, or for an earlier resource.
     pub(super) fn is_outgrown(&self, set: &StatefulSet) -> bool {
-        let claims = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
-        let wanted = |claim: &PersistentVolumeClaim| size(self.wanted_size(claim.metadata.name.as_deref()?)?);
-        claims.into_iter().any(|claim| requested(claim) != wanted(claim))
+        let mut claims = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+        // An admission policy may add a class to the templates, so the set records what the resource has named.
+        let named = set.metadata.annotations.as_ref().and_then(|all| all.get(STORAGE_CLASSES));
+        named.is_some_and(|named| *named != storage_classes(self.ensemble))
+            || claims.any(|claim| {
+                let name = claim.metadata.name.as_deref().unwrap_or_default();
+                let owner = claim.metadata.labels.as_ref().and_then(|labels| labels.get(OWNER_UID));
+                requested(claim) != self.wanted_size(name).and_then(size)
+                    || named.is_none()
+                        && self.wanted_class(name).is_some_and(|wanted| class(claim) != Some(wanted))
+                    || owner.is_some_and(|owner| Some(owner) != self.ensemble.metadata.uid.as_ref())
+            })
     }
 
     /// Deletes `set` without its pods.
@@ -230,7 +262,7 @@ impl PassContext<'_> {
         info!(
             namespace = self.namespace(), ensemble = self.ensemble.name(),
             %name,
-            "creating the StatefulSet again for larger volumes; its pods stay"
+            "creating the StatefulSet again for other claim templates; its pods stay"
         );
         let sets: Api<StatefulSet> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         delete_only(&sets, name, set.metadata.uid.as_deref(), DeleteParams::orphan()).await?;

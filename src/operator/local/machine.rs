@@ -96,7 +96,10 @@ impl Machine {
         let now = Timestamp::now();
         observed.note(self.source.ensemble(), now);
         self.history = observed.history.clone();
-        let plan = plan(self.source.ensemble(), &observed, now);
+        let mut ensemble = self.source.ensemble().clone();
+        // Ctrl-C stops a local ensemble, and keeps its data.
+        ensemble.spec.hibernate = false;
+        let plan = plan(&ensemble, &observed, now);
         self.remember(&plan.membership);
         self.hand_out_settings(&plan, &observed);
         self.act(&plan, now).await;

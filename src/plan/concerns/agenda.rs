@@ -11,15 +11,19 @@
 use super::rollout_state::Rollout;
 use super::scene::Scene;
 use super::turn::{Concern, Turn};
-use super::{fencing, lead, nodes, recovery, relocation, repair, replace, resync, scaling, storage};
+use super::{
+    fencing, hibernation, lead, nodes, recovery, relocation, repair, replace, resync, scaling, storage,
+    storage_class,
+};
 use crate::step::Step;
 
 /// The function that computes a concern's answer.
 type Ask = fn(&Scene<'_>) -> Turn;
 
 /// All concerns, the most urgent first.
-const AGENDA: [(Concern, Ask); 16] = [
+const AGENDA: [(Concern, Ask); 18] = [
     (Concern::Bootstrap, |scene| scene.rollout.turn(Concern::Bootstrap)),
+    (Concern::Hibernation, hibernation::decide),
     (Concern::LostMembers, |scene| scene.rollout.turn(Concern::LostMembers)),
     (Concern::Recovery, recovery::decide),
     (Concern::Fencing, fencing::decide),
@@ -34,6 +38,7 @@ const AGENDA: [(Concern, Ask); 16] = [
     (Concern::Volumes, storage::restart),
     (Concern::Scaling, scaling::decide),
     (Concern::Move, relocation::decide),
+    (Concern::StorageClass, storage_class::decide),
     (Concern::Lead, lead::decide),
     (Concern::LeadersNode, nodes::leader_leaves),
 ];
@@ -60,10 +65,13 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Decision {
         if concern != Concern::Bootstrap && scene.observed.membership.is_none() {
             break;
         }
+        if concern != Concern::Hibernation && scene.observed.hibernates(scene.ensemble) {
+            continue;
+        }
         // Another concern may wait for the present leader to settle. If the leader moved meanwhile, the two concerns would hand over
         // back and forth without end. A request of a user or a new member may wait for hours, and a failing node cannot.
         let blocks = |(other, _): &(Concern, String)| match other {
-            Concern::Move | Concern::Lead => false,
+            Concern::Move | Concern::StorageClass | Concern::Lead => false,
             Concern::Scaling => scaling::removes_voter(scene),
             _ => true,
         };

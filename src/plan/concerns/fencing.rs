@@ -69,7 +69,12 @@ pub(crate) fn leader_first(
     what: &str,
     fits: impl Fn(MemberId) -> bool,
 ) -> Turn {
-    let Some(successor) = scene.successor(|seat| fits(seat.id)) else {
+    hand_to(scene, id, what, scene.successor(|seat| fits(seat.id)))
+}
+
+/// The same with a given successor.
+pub(crate) fn hand_to(scene: &Scene<'_>, id: MemberId, what: &str, successor: Option<MemberId>) -> Turn {
+    let Some(successor) = successor else {
         return Turn::Wait(format!(
             "member {id} must wait {what}: it leads, and no other voter is ready to take over"
         ));

@@ -150,8 +150,27 @@ pub(crate) fn quorum_stands(scene: &Scene<'_>, id: MemberId, quorum: usize) -> R
     if synced >= quorum { Ok(()) } else { Err(Closed::Quorum { member: id, synced, quorum }) }
 }
 
-/// Whether the live member `id` may be restarted now.
+/// Whether the live member `id` may be restarted now. Members have the same data, so their disks fill together. So full
+/// disks of the others do not hold up a restart that gives this member room, or that of a member that takes no part.
 pub(crate) fn check(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    id: MemberId,
+    now: Timestamp,
+) -> Result<(), Closed> {
+    despite_disks(ensemble, view, observed, id, now)?;
+    if !view.counted(id) || view.seat(id).is_some_and(Seat::is_short_of_disk) && observed.grows_in_new_pod(id)
+    {
+        return Ok(());
+    }
+    let is_needed = |seat: &&Seat<'_>| seat.id != id && seat.voter && seat.standing == Standing::Joined;
+    let pressed = view.seats.iter().filter(is_needed).find(|seat| seat.is_short_of_disk());
+    pressed.map_or(Ok(()), |seat| Err(Closed::DiskPressure(seat.id)))
+}
+
+/// [`check`] for a step that gives the member room on its disk.
+pub(crate) fn despite_disks(
     ensemble: &ZkEnsemble,
     view: &View<'_>,
     observed: &Observed,
@@ -164,14 +183,7 @@ pub(crate) fn check(
     observed.refusals.get(&view.target).map_or(Ok(()), |refusal| Err(Closed::Refused(refusal.clone())))?;
     consistent(&Consistency::of(view, &observed.history))?;
     config_versions(view)?;
-    quorum_without(ensemble, view, observed, id, now)?;
-    let pressed = view.seats.iter().find(|seat| {
-        seat.id != id
-            && seat.voter
-            && seat.standing == Standing::Joined
-            && seat.facts().is_some_and(|f| f.disk_pressure())
-    });
-    pressed.map_or(Ok(()), |seat| Err(Closed::DiskPressure(seat.id)))
+    quorum_without(ensemble, view, observed, id, now)
 }
 
 /// Why a member that joined a moment ago does not count yet.

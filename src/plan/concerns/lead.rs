@@ -17,7 +17,7 @@ use crate::step::Step;
 const WHAT: &str = "to lead";
 
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    let open = requests::timed(scene.ensemble, LEAD).and_then(Result::ok);
+    let open = requests::timed(scene.ensemble, LEAD, scene.now).and_then(Result::ok);
     let Some(request) = open.filter(|request| progress(scene, request).is_none()) else { return Turn::Idle };
     let id = request.member;
     let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));

@@ -13,7 +13,7 @@ use crate::observation::view::Seat;
 use crate::step::Step;
 
 /// Why members may soon have to leave the node of `id`.
-fn trouble(scene: &Scene<'_>, id: MemberId) -> Option<&'static str> {
+pub(super) fn trouble(scene: &Scene<'_>, id: MemberId) -> Option<&'static str> {
     scene.view.seat(id)?.observed?.node.as_ref()?.trouble
 }
 

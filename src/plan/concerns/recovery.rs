@@ -4,6 +4,9 @@
 //! history were empty, until there is a quorum again. They are always fewer than a quorum, so a member that elects a
 //! leader with them has real data. The longest log wins the election, and the others copy it.
 //!
+//! Voters whose volumes no node can use get new ones: first those that a quorum needs, and the others when it serves.
+//! A voter whose data cannot be used keeps its files.
+//!
 //! Each refusal names what is missing. Data that only the lost members had is lost for good.
 
 use std::collections::BTreeSet;
@@ -11,12 +14,12 @@ use std::collections::BTreeSet;
 use zk_member_api::Zxid;
 
 use super::requests;
+use super::resync::{has_data as votes, is_covered};
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;
-use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::facts::{MemberFacts, fenced_for_resync, in_resync};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
-use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing};
 use crate::step::Step;
 
@@ -25,20 +28,22 @@ fn history(facts: &MemberFacts) -> Option<(i64, Zxid)> {
     (!facts.no_history && facts.zxid_logged > Zxid(0)).then_some((facts.current_epoch, facts.zxid_logged))
 }
 
-/// Whether a member takes part in elections.
-fn votes(facts: &MemberFacts) -> bool {
-    !facts.no_history && !facts.fenced && facts.data_error.is_none()
-}
-
 /// Lets the next member begin without data, if a user asked for a recovery and it is safe.
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     match requests::recover(scene.ensemble, scene.now) {
         None => Turn::Idle,
+        // The age of a request is unknown. One that came with a resource for existing members is from an earlier resource.
+        Some(_) if is_inherited(scene) => Turn::Idle,
         // A leader exists, so the recovery is done.
         Some(_) if matches!(scene.view.leadership, Leadership::One(_)) => Turn::Idle,
         Some(Err(why)) => Turn::Wait(why),
         Some(Ok(request)) => recover(scene, request.survivor).unwrap_or_else(Turn::Wait),
     }
+}
+
+/// Whether the resource was created again for members that have begun, and this is its first pass.
+pub(crate) fn is_inherited(scene: &Scene<'_>) -> bool {
+    scene.ensemble.status.is_none() && scene.observed.membership.is_some()
 }
 
 fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
@@ -74,33 +79,49 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
             "an election may still succeed: the operator waits until there has been no leader for {NO_LEADER_GRACE_SECONDS} s"
         ));
     }
-    let empty = begun_empty(scene);
+    // Until a leader serves, a lost volume may still be the better copy. So only as many go as a quorum needs.
+    let is_short = voters.iter().filter(|seat| !seat.lacks_volume() && !awaits_resync(seat)).count() < quorum;
+    if let Some(step) = voters.iter().find_map(|seat| new_volume(scene, seat)).filter(|_| is_short) {
+        return Ok(step.into());
+    }
+    begin_empty(scene, &voters, survivor)
+}
+
+/// Whether the member was fenced to give up its data. It gets no vote before there is a leader.
+fn awaits_resync(seat: &Seat<'_>) -> bool {
+    seat.facts().and_then(fenced_for_resync).is_some()
+}
+
+const REASON: &str = "a majority lost its data, and a user chose the member whose data to keep";
+
+fn new_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Step> {
+    let member =
+        seat.observed.filter(|_| seat.lacks_volume() && scene.observed.volumes.contains_key(&seat.id))?;
+    Some(Step::Replace { member: seat.id, uid: member.uid.clone(), reason: REASON.to_owned() })
+}
+
+/// Lets one more voter vote without a history, unless there are enough.
+fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> Result<Turn, String> {
+    let (empty, quorum) = (begun_empty(scene), scene.view.membership.quorum());
     if voters.iter().filter(|seat| seat.facts().is_some_and(votes)).count() >= quorum {
         return Ok(Turn::Await(format!("member {survivor} is about to lead")));
     }
     // A member may have refused the step, or lost its volume again. Asking it once more adds no empty voter.
-    let waiting =
-        voters.iter().filter(|seat| seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced));
-    let lost = waiting.min_by_key(|seat| !empty.contains(&seat.id));
+    let waiting = voters.iter().filter(|seat| {
+        seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced) || seat.unusable()
+    });
+    let lost = waiting.min_by_key(|seat| (!empty.contains(&seat.id), seat.unusable() || seat.held()));
     if empty.len() + 1 >= quorum && !lost.is_some_and(|seat| empty.contains(&seat.id)) {
         let ids: Vec<u64> = empty.iter().map(|id| id.0).collect();
         return Err(format!(
             "members {ids:?} began without data and must run first: with one more such member, a quorum could form without any data"
         ));
     }
-    let unusable = voters.iter().find(|seat| seat.unusable()).map(|seat| seat.id);
-    let lost = lost.ok_or_else(|| match unusable {
-        Some(id) => format!(
-            "member {id} has data that cannot be used, and may hold what member {survivor} lacks: keep a copy, and empty its volume to \
-             let it begin beside member {survivor}"
-        ),
-        None => {
-            let more = "one more voter has to run, with an empty volume, to make up a quorum";
-            scene.view.lost(scene.ensemble).map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
-        }
+    let lost = lost.ok_or_else(|| {
+        let more = "one more voter has to run, with an empty volume, to make up a quorum";
+        scene.view.lost(scene.ensemble).map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
     })?;
-    let reason = "a majority lost its data, and a user chose the member whose data to keep".to_owned();
-    Ok(Step::Initialize { member: lost.id, beside: Some(survivor), reason }.into())
+    Ok(Step::Initialize { member: lost.id, beside: Some(survivor), reason: REASON.to_owned() }.into())
 }
 
 /// Voters that vote with an empty history since there last was a leader, according to their answers or the last status.
@@ -127,23 +148,48 @@ pub(crate) fn remember(scene: &Scene<'_>, steps: &[Step]) -> Vec<u64> {
     remembered.chain(told).collect::<BTreeSet<u64>>().into_iter().collect()
 }
 
-/// The way out, if so many voters have lost their data that the others are no quorum.
-pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
+/// The voters whose lost volumes a user has given up with a recovery, and that have no new one yet.
+pub(crate) fn given_up(scene: &Scene<'_>) -> Vec<u64> {
+    let before = scene.ensemble.status.as_ref().map(|status| status.given_up.as_slice()).unwrap_or_default();
+    let recovers = scene.view.leader().is_none()
+        && requests::survivor(scene.ensemble, scene.now).is_some()
+        && !is_inherited(scene);
+    // A request that expired or was withdrawn gives up nothing.
+    let holds = matches!(requests::recover(scene.ensemble, scene.now), Some(Ok(_)))
+        || requests::is_recovered(scene.ensemble);
+    let lost = scene.view.seats.iter().filter(|seat| seat.voter && seat.lacks_volume()).map(|seat| seat.id.0);
+    lost.filter(|id| recovers || before.contains(id) && holds).collect()
+}
+
+/// The voters that have lost their data, if the others are no quorum.
+pub(crate) fn lost_majority(scene: &Scene<'_>) -> Option<Vec<MemberId>> {
     let voters = || scene.view.seats.iter().filter(|seat| seat.voter);
     let is_lost = |seat: &&Seat<'_>| {
-        let stranded = seat.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }));
-        stranded || seat.facts().is_some_and(|facts| facts.no_history)
+        let lacks_data = seat.unusable() || seat.facts().is_some_and(|facts| facts.no_history);
+        seat.lacks_volume() || awaits_resync(seat) || lacks_data && !is_covered(scene, seat)
     };
-    let lost: Vec<u64> = voters().filter(is_lost).map(|seat| seat.id.0).collect();
-    let left = voters().count() - lost.len();
-    if scene.observed.membership.is_none() || left >= scene.view.membership.quorum() {
-        return None;
-    }
+    let lost: Vec<MemberId> = voters().filter(is_lost).map(|seat| seat.id).collect();
+    let is_minority = voters().count() - lost.len() < scene.view.membership.quorum();
+    (scene.observed.membership.is_some() && is_minority).then_some(lost)
+}
+
+/// The voter with the newest data, of those that answer.
+pub(crate) fn newest(scene: &Scene<'_>) -> Option<MemberId> {
+    let voters = scene.view.seats.iter().filter(|seat| seat.voter && !seat.unusable());
+    let kept =
+        voters.filter_map(|seat| Some((history(seat.facts().filter(|facts| !in_resync(facts))?)?, seat.id)));
+    kept.max().map(|(_, id)| id)
+}
+
+/// The way out, if so many voters have lost their data that the others are no quorum.
+pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
+    let lost: Vec<u64> = lost_majority(scene)?.into_iter().map(|id| id.0).collect();
     let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
-    let newest = voters().filter_map(|seat| Some((history(seat.facts()?)?, seat.id))).max();
-    let way = match newest {
-        Some((_, id)) => format!("if their volumes are gone for good, run `{zk} recover {name} {id}`"),
-        None if left > 0 => "bring back the other voters, which may still have theirs".to_owned(),
+    let way = match newest(scene) {
+        Some(id) => format!("if their volumes are gone for good, run `{zk} recover {name} {id}`"),
+        None if lost.len() < scene.view.membership.voters.len() => {
+            "bring back the other voters, which may still have theirs".to_owned()
+        }
         None => format!("restore a backup into a new ensemble: see `{zk} backups {name}`"),
     };
     Some(format!("voters {lost:?} have lost their data: {way}"))

@@ -1,4 +1,4 @@
-//! Gives a healthy member a new volume on another node, because a user asked for it.
+//! Gives a healthy member a new volume on another node because a user asked for it, or in a new storage class.
 //!
 //! The member gives up a good copy of the data. So it passes the gates of both a restart and a resync.
 
@@ -6,10 +6,12 @@ use zk_crd::{MOVE, Phase, RequestKind, RequestState, thousandths};
 
 use super::fencing::leader_first;
 use super::gate;
+use super::nodes::trouble;
 use super::replace::only_voter;
 use super::requests::{self, Timed};
 use super::scene::Scene;
 use super::turn::Turn;
+use crate::membership::MemberId;
 use crate::observation::facts::MemberFacts;
 use crate::observation::view::{Seat, Standing};
 use crate::step::Step;
@@ -18,36 +20,65 @@ use crate::step::Step;
 const WHAT: &str = "to be moved";
 
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    let open = requests::timed(scene.ensemble, MOVE).and_then(Result::ok);
+    let open = requests::timed(scene.ensemble, MOVE, scene.now).and_then(Result::ok);
     let Some(request) = open.filter(|request| progress(scene, request).is_none()) else { return Turn::Idle };
     let id = request.member;
+    // The new volume would be older than the request too, so the operator would move the member again.
+    if request.time > scene.now {
+        return Turn::Wait(format!("member {id} must wait {WHAT}: it is not {} yet", request.time));
+    }
+    begin(scene, id, Purpose::Node)
+}
+
+/// Why a member gets a new volume.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Node,
+    Class,
+}
+
+/// The next step of a move, if the ensemble can do without the member and its data.
+pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
     let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
         return wait("its pod is being created");
     };
-    // The new volume would be older than the request too, so the operator would move the member again.
-    if request.time > scene.now {
-        return wait(&format!("it is not {} yet", request.time));
-    }
     if scene.rollout.phase != Phase::Complete {
         return wait("the rollout comes first");
     }
+    if let Some(why) = only_voter(scene, seat) {
+        return wait(&why);
+    }
+    let new_bytes = thousandths(&scene.ensemble.spec.storage.size).map_or(u128::MAX, |(_, size)| size / 1000);
+    let old_bytes = scene.observed.volumes.get(&id).map_or(0, |volume| u128::from(volume.capacity));
+    let gives_room = seat.is_short_of_disk() && new_bytes > old_bytes;
+    let restart = if gives_room { gate::despite_disks } else { gate::check };
     let open = gate::whole(scene, |_| false, true)
-        .and_then(|()| gate::check(scene.ensemble, scene.view, scene.observed, id, scene.now))
+        .and_then(|()| restart(scene.ensemble, scene.view, scene.observed, id, scene.now))
         .and_then(|()| gate::spare_idle(scene, id));
     if let Err(closed) = open {
         return Turn::closed(id, WHAT, &closed);
     }
-    if seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0) {
+    if purpose == Purpose::Node && seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0)
+    {
         return wait("each node that can run it has a voter, so add a node");
     }
-    if outgrew_new_volume(scene, seat) {
+    // A new volume has the size in the resource, also if the old one has grown.
+    let percent = seat.facts().and_then(MemberFacts::disk_used_percent).unwrap_or_default();
+    if old_bytes / 100 * u128::from(percent) > new_bytes {
         return wait("its data does not fit into a new volume, so raise spec.storage.size");
     }
     if seat.leads() {
-        return leader_first(scene, id, WHAT, |_| true);
+        // From a node in trouble, the lead would come straight back.
+        return leader_first(scene, id, WHAT, |other| {
+            trouble(scene, other).is_none() || trouble(scene, id).is_some()
+        });
     }
-    Step::Move { member: id, uid: member.uid.clone() }.into()
+    let reason = match purpose {
+        Purpose::Node => "a user asked for it",
+        Purpose::Class => "the storage class has changed",
+    };
+    Step::Move { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into()
 }
 
 /// The state of a request. None while it is valid and the member has its old volume.
@@ -91,14 +122,4 @@ pub(crate) fn origin(scene: &Scene<'_>, request: &Timed) -> Option<String> {
 
 fn node(seat: &Seat<'_>) -> Option<String> {
     Some(seat.node()?.name.clone())
-}
-
-/// A new volume has the size in the resource, also if the old one has grown.
-fn outgrew_new_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
-    let used =
-        scene.observed.volumes.get(&seat.id).zip(seat.facts().and_then(MemberFacts::disk_used_percent));
-    let sizes = used.zip(thousandths(&scene.ensemble.spec.storage.size));
-    sizes.is_some_and(|((volume, percent), (_, size))| {
-        u128::from(volume.capacity / 100 * percent) > size / 1000
-    })
 }

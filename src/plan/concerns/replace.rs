@@ -12,9 +12,9 @@ use zk_crd::{REPLACE, RequestKind, RequestState};
 use zk_member_api::Past;
 
 use super::gate::{self, Closed};
-use super::requests;
 use super::scene::Scene;
 use super::turn::Turn;
+use super::{recovery, requests};
 use crate::membership::MemberId;
 use crate::observation::observed::Process;
 use crate::observation::view::{Seat, Standing};
@@ -25,7 +25,7 @@ const WHAT: &str = "for a new volume";
 
 /// Gives a new volume to the member that a user named, or to a member whose volume has been lost for long.
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    let open = requests::timed(scene.ensemble, REPLACE).and_then(Result::ok);
+    let open = requests::timed(scene.ensemble, REPLACE, scene.now).and_then(Result::ok);
     let asked = match open.filter(|request| progress(scene, request).is_none()) {
         // The new volume would be older than the request too, so the operator would replace it again.
         Some(request) if request.time > scene.now => {
@@ -44,8 +44,11 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     }
 }
 
-/// Gives a new volume to a member whose volume has been lost for longer than the resource allows.
+/// Gives a new volume to a member whose volume has been lost for longer than the resource allows, or was given up in a recovery.
 fn overdue(scene: &Scene<'_>) -> Turn {
+    if let Some(id) = recovery::given_up(scene).first().filter(|_| scene.view.leader().is_some()) {
+        return begin(scene, MemberId(*id), "a recovery gave up its volume").unwrap_or_else(Turn::Wait);
+    }
     let Some(limit) = scene.ensemble.spec.replace_after_seconds() else { return Turn::Idle };
     let overdue = |seat: &&Seat<'_>| {
         scene.observed.history.volume_lost_seconds(seat.id, scene.now).is_some_and(|lost| lost >= limit)
@@ -113,6 +116,8 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
     only_voter(scene, seat).map_or(Ok(()), Err)?;
     match &member.process {
         Process::Failed { .. } | Process::Stranded { .. } => {}
+        // Only a request leads here, and the user knows that the node is off.
+        Process::Lost { .. } if seat.cut_off.is_some() && !scene.view.counted(id) => {}
         Process::Lost { .. } => return Err(seat.lost(scene.ensemble).unwrap_or_default()),
         Process::Terminating => {
             return Err(format!("member {id} must wait {WHAT}: {}", Closed::Terminating(id)));

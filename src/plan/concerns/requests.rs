@@ -15,15 +15,10 @@ const VALID_SECONDS: i64 = 3600;
 /// Seconds by which the user's clock may be ahead of the operator's.
 const CLOCK_SECONDS: i64 = 300;
 
-/// A request to replace a member's data with the leader's.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Resync {
-    pub(crate) member: MemberId,
-    /// The annotation's value. It distinguishes one request from the next.
-    pub(crate) value: String,
-}
+pub(crate) const OLDER_THAN_RESOURCE: &str =
+    "it is older than this resource: if it is still wanted, ask again";
 
-/// A request about one member that the operator carries out once, within an hour.
+/// A request about one member that the operator carries out once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Timed {
     pub(crate) member: MemberId,
@@ -33,7 +28,7 @@ pub(crate) struct Timed {
 }
 
 impl Timed {
-    /// Why the request is not valid at `now`. None if it is.
+    /// Why a request that is valid for an hour is not valid at `now`. None if it is.
     pub(crate) fn untimely(&self, now: Timestamp) -> Option<String> {
         let (time, age) = (self.time, now.duration_since(self.time).as_secs());
         if age >= VALID_SECONDS {
@@ -60,15 +55,38 @@ pub(crate) fn fence(ensemble: &ZkEnsemble) -> Result<BTreeSet<MemberId>, String>
 }
 
 /// The member to resync, if the annotation names one.
-pub(crate) fn resync(ensemble: &ZkEnsemble) -> Option<Result<Resync, String>> {
-    let value = ensemble.annotation(RESYNC)?;
-    Some(id_at_time(value).map(|(member, _)| Resync { member, value: value.to_owned() }))
+pub(crate) fn resync(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Timed, String>> {
+    timed(ensemble, RESYNC, now)
 }
 
-/// The request in the annotation `key`, if there is one.
-pub(crate) fn timed(ensemble: &ZkEnsemble, key: &str) -> Option<Result<Timed, String>> {
+/// The request in the annotation `key`, if there is one. Tools apply old annotations again, so an old request is void.
+pub(crate) fn timed(ensemble: &ZkEnsemble, key: &str, now: Timestamp) -> Option<Result<Timed, String>> {
     let value = ensemble.annotation(key)?;
-    Some(id_at_time(value).map(|(member, time)| Timed { member, time, value: value.to_owned() }))
+    Some(id_at_time(value).and_then(|(member, time)| {
+        let last = last_value(ensemble, key);
+        let mut rows = ensemble.status.iter().flat_map(|status| &status.requests);
+        let is_known = rows.any(|row| {
+            // The row has the reason for which the last request was refused.
+            let is_valid = row.state != RequestState::Refused || last == Some(value);
+            key.ends_with(&format!("/{}", row.name)) && row.value == value && is_valid
+        });
+        let created = ensemble.metadata.creation_timestamp.as_ref();
+        // A time in the future must not block the requests that follow.
+        let is_passed = last.and_then(at).is_some_and(|(_, last)| time < last && last <= now);
+        match is_known {
+            false if created.is_some_and(|created| time < created.0) => Err(OLDER_THAN_RESOURCE.to_owned()),
+            false if last == Some(value) || is_passed => {
+                Err("the operator has handled this request or a later one: to repeat it, ask again"
+                    .to_owned())
+            }
+            _ => Ok(Timed { member, time, value: value.to_owned() }),
+        }
+    }))
+}
+
+/// The last value of the annotation `key` that the operator has acted on.
+fn last_value<'a>(ensemble: &'a ZkEnsemble, key: &str) -> Option<&'a str> {
+    ensemble.status.as_ref()?.last_requests.get(key).map(String::as_str)
 }
 
 /// The member whose data to keep, if the annotation names one and has not expired.
@@ -89,12 +107,15 @@ pub(crate) fn recover(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<Re
 
 /// Whether the request for a recovery is done. It must not give up writes again in the next outage.
 pub(crate) fn is_recovered(ensemble: &ZkEnsemble) -> bool {
+    let is_last =
+        ensemble.annotation(RECOVER).is_some_and(|value| last_value(ensemble, RECOVER) == Some(value));
     let mut rows = ensemble.status.iter().flat_map(|status| &status.requests);
-    rows.any(|row| {
-        row.name == RequestKind::Recover
-            && row.state == RequestState::Done
-            && Some(row.value.as_str()) == ensemble.annotation(RECOVER)
-    })
+    is_last
+        || rows.any(|row| {
+            row.name == RequestKind::Recover
+                && row.state == RequestState::Done
+                && Some(row.value.as_str()) == ensemble.annotation(RECOVER)
+        })
 }
 
 /// The member whose data to keep, if there is a valid recovery request.

@@ -79,22 +79,22 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
 }
 
 /// The member that a user asked to resync, unless that resync has begun or is done.
-pub(crate) fn requested(scene: &Scene<'_>) -> Option<Result<MemberId, String>> {
-    let request = match requests::resync(scene.ensemble)? {
-        Ok(request) => request,
-        Err(why) => return Some(Err(why)),
-    };
+pub(crate) fn requested(scene: &Scene<'_>) -> Option<MemberId> {
+    let request = requests::resync(scene.ensemble, scene.now)?.ok()?;
     let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
-    let taken = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
-    (!taken).then_some(Ok(request.member))
+    let taken = before.is_some_and(|before| before != RequestState::Waiting);
+    (!taken).then_some(request.member)
 }
 
 /// The state of a request. None while the operator has done nothing for it. A request that has begun keeps that state
 /// even if the member does not answer. Otherwise a missing answer would start the resync again.
-pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Resync) -> Option<(RequestState, String)> {
+pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(RequestState, String)> {
+    if let Some(ended) = scene.ended(RequestKind::Resync, &request.value) {
+        return Some(ended);
+    }
     let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
     let seat = scene.view.all().find(|seat| seat.id == request.member);
-    let begun = matches!(before, Some(RequestState::UnderWay | RequestState::Done));
+    let begun = before == Some(RequestState::UnderWay);
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {
         Some((_, facts)) if in_resync(facts) => Some((
             RequestState::UnderWay,
@@ -115,16 +115,20 @@ pub(crate) fn suspect(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     scene.found.divergent.contains(&seat.id)
         || seat.facts().is_some_and(|facts| in_resync(facts) || facts.no_history || has_faulty_files(facts))
         // The request for a new server takes effect when it is a member.
-        || scene.view.seat(seat.id).is_some() && requested(scene) == Some(Ok(seat.id))
+        || scene.view.seat(seat.id).is_some() && requested(scene) == Some(seat.id)
 }
 
 /// Starts with the member that a user named, or else with a member whose data differs.
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    match requested(scene) {
-        Some(Err(why)) => return Turn::Wait(why),
-        Some(Ok(id)) => return begin(scene, id),
-        None => {}
+    // A request that cannot be carried out does not hold up the repair of another member.
+    let asked = requested(scene).map(|id| begin(scene, id));
+    match (asked, of_divergent(scene)) {
+        (None, own) | (Some(Turn::Wait(_)), own @ Turn::Act(_)) => own,
+        (Some(asked), _) => asked,
     }
+}
+
+fn of_divergent(scene: &Scene<'_>) -> Turn {
     if let Some(zxid) = scene.found.undecided {
         return Turn::Wait(format!(
             "members differ at {zxid} and no majority agrees, so the operator resyncs no member by itself"
@@ -159,20 +163,29 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
 /// Whether an ensemble without a leader gains a vote from the resync of a damaged voter. That voter then votes for another
 /// that has all that it acknowledged, and copies its data.
 pub(crate) fn keeps_its_vote(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let voters = scene.view.seats.iter().filter(|other| other.voter).filter_map(Seat::facts);
+    let votes = voters.filter(|facts| has_data(facts) || facts.promised.is_some() && in_resync(facts));
+    seat.voter
+        && seat.unusable()
+        && matches!(scene.view.leadership, Leadership::None)
+        && votes.count() < scene.view.membership.quorum()
+        && is_covered(scene, seat)
+}
+
+/// Whether another voter has all that this one acknowledged before its files were damaged.
+pub(crate) fn is_covered(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     let Some(promised) = seat.facts().and_then(|facts| facts.promised) else { return false };
-    let voters = || scene.view.seats.iter().filter(|other| other.voter).filter_map(Seat::facts);
-    let has_data = |facts: &MemberFacts| !facts.no_history && !facts.fenced && facts.data_error.is_none();
-    let votes = voters().filter(|facts| has_data(facts) || facts.promised.is_some() && in_resync(facts));
     let covers = |facts: &MemberFacts| {
         let has = (facts.current_epoch, facts.zxid_logged);
         // The same zxid ends the same history, whatever the epochs are.
         has_data(facts) && (has.1 == promised.zxid || has >= (promised.epoch, promised.zxid))
     };
-    seat.voter
-        && seat.unusable()
-        && matches!(scene.view.leadership, Leadership::None)
-        && votes.count() < scene.view.membership.quorum()
-        && voters().any(covers)
+    scene.view.seats.iter().filter(|other| other.voter).filter_map(Seat::facts).any(covers)
+}
+
+/// Whether a member votes with a history of its own.
+pub(crate) fn has_data(facts: &MemberFacts) -> bool {
+    !facts.no_history && !facts.fenced && facts.data_error.is_none()
 }
 
 /// The first step, if the ensemble can do without the member.

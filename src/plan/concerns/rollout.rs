@@ -48,6 +48,9 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         let message = format!("the operator takes no steps while the annotation {PAUSE} is \"true\"");
         return Rollout::idle(Phase::Paused, None, message);
     }
+    if observed.hibernates(ensemble) {
+        return Rollout::idle(Phase::Hibernating, None, "no member is started while spec.hibernate is true");
+    }
     let lacking = observed.secrets_obstacle(ensemble, Stage::of(&view.target));
     let missing_secret = lacking.map(|why| Rollout::idle(Phase::Waiting, None, why));
     let refused = observed.refusals.get(&view.target);
@@ -293,11 +296,9 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     }
     if let Err(closed) = gate::check(ensemble, view, observed, next.id, now) {
         let current = closed.member().unwrap_or(next.id);
-        return Rollout::idle(
-            Phase::Waiting,
-            Some(current),
-            format!("member {} must wait: {closed}", next.id),
-        );
+        let waits =
+            Rollout::idle(Phase::Waiting, Some(current), format!("member {} must wait: {closed}", next.id));
+        return Rollout { waits_for_disk: matches!(closed, Closed::DiskPressure(_)), ..waits };
     }
     let leads = next.leads();
     if leads && ensemble.spec.rollout.supervised && ensemble.annotation(APPROVE) != Some(view.target.as_str())

@@ -19,11 +19,20 @@ pub struct Rollout {
     pub current: Option<MemberId>,
     /// The concern that the steps belong to.
     pub(crate) concern: Concern,
+    /// Whether only a disk that is nearly full holds up the next restart.
+    pub(crate) waits_for_disk: bool,
 }
 
 impl Rollout {
     pub(crate) fn idle(phase: Phase, current: Option<MemberId>, message: impl Into<String>) -> Self {
-        Self { phase, steps: Vec::new(), message: message.into(), current, concern: Concern::Rollout }
+        Self {
+            phase,
+            steps: Vec::new(),
+            message: message.into(),
+            current,
+            concern: Concern::Rollout,
+            waits_for_disk: false,
+        }
     }
 
     /// The steps, if they belong to `concern`.
@@ -59,7 +68,7 @@ impl Rollout {
     pub(crate) fn act(phase: Phase, steps: Vec<Step>) -> Self {
         let message = steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
         let current = steps.first().and_then(Step::member);
-        Self { phase, steps, message, current, concern: Concern::Rollout }
+        Self { phase, steps, message, current, concern: Concern::Rollout, waits_for_disk: false }
     }
 }
 

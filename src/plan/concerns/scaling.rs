@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use zk_crd::{MAX_VOTERS, ODD_MESSAGE, Phase};
 
-use super::fencing::leader_first;
+use super::fencing::hand_to;
 use super::gate::{self, Closed};
 use super::reconfigure::{change_part, reconfigure};
 use super::resync;
@@ -261,7 +261,10 @@ impl Scaling<'_> {
             return Turn::closed(id, WHAT, &closed);
         }
         if id == self.leader.my_id {
-            return leader_first(scene, id, WHAT, |other| self.wanted.contains(other));
+            let stays = |seat: &Seat<'_>| self.wanted.contains(seat.id);
+            // Of two voters, neither can restart for more room. So a full disk of the other one does not keep the leader.
+            let last = || scene.longest_log(stays).filter(|_| alone);
+            return hand_to(scene, id, WHAT, scene.successor(stays).or_else(last));
         }
         let change = Change::Leave { member: id };
         reconfigure(scene, self.leader, change, "the resource asks for fewer members").into()

@@ -25,6 +25,20 @@ pub(crate) struct Scene<'a> {
 }
 
 impl<'a> Scene<'a> {
+    /// The name of a member.
+    pub(crate) fn pod(&self, id: MemberId) -> String {
+        self.observed.layout.address(self.ensemble.name(), id).name
+    }
+
+    /// The names of members, as in `zoo-0, zoo-1 and zoo-2`.
+    pub(crate) fn pods(&self, ids: impl IntoIterator<Item = MemberId>) -> String {
+        let names: Vec<String> = ids.into_iter().map(|id| self.pod(id)).collect();
+        match names.split_last() {
+            Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
+            _ => names.concat(),
+        }
+    }
+
     /// Seconds for which a state must last before it counts.
     pub(crate) fn settle_seconds(&self) -> i64 {
         self.ensemble.spec.rollout.settle_seconds.into()
@@ -49,14 +63,14 @@ impl<'a> Scene<'a> {
     /// The voter that should take over from the leader: among the sound voters that `fits` accepts and whose disks have
     /// room, the one with the longest log.
     pub(crate) fn successor(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
+        self.longest_log(|seat| !seat.is_short_of_disk() && fits(seat))
+    }
+
+    /// The same, whether or not its disk has room.
+    pub(crate) fn longest_log(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
         let sound = self.sound();
         let able = self.view.seats.iter().filter(|seat| {
-            let roomy = seat.facts().is_some_and(|facts| !facts.disk_pressure());
-            seat.standing == Standing::Joined
-                && !seat.leads()
-                && roomy
-                && sound.contains(&seat.id)
-                && fits(seat)
+            seat.standing == Standing::Joined && !seat.leads() && sound.contains(&seat.id) && fits(seat)
         });
         able.max_by_key(|seat| (seat.facts().map(|facts| facts.zxid_logged), seat.id)).map(|seat| seat.id)
     }

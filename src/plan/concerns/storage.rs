@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_crd::{AutoExpandSpec, MemberStatus, Phase, Quantity, Reason, VolumesStatus, in_words};
+use zk_crd::{
+    AutoExpandSpec, FileSystemStatus, MemberStatus, Phase, Quantity, Reason, VolumesStatus, in_words,
+};
 use zk_member_api::DiskState;
 
 use super::fencing::leader_first;
@@ -43,11 +45,10 @@ fn row<'a>(scene: &Scene<'a>, id: MemberId) -> Option<&'a MemberStatus> {
 }
 
 fn purge(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Step> {
-    let pressed = seat.facts().is_some_and(MemberFacts::disk_pressure);
     let last = row(scene, seat.id).and_then(|row| row.purged_at.as_ref());
     let due = last.is_none_or(|last| scene.now.duration_since(last.0).as_secs() >= PURGE_SECONDS);
     let reason = "its disk is nearly full".to_owned();
-    (pressed && due).then_some(Step::Purge { member: seat.id, reason })
+    (seat.is_short_of_disk() && due).then_some(Step::Purge { member: seat.id, reason })
 }
 
 /// The number of bytes of a size in the resource.
@@ -55,11 +56,28 @@ fn bytes(size: &str) -> u64 {
     size.parse::<Quantity>().ok().and_then(|size| u64::try_from(size.bytes()).ok()).unwrap_or(u64::MAX)
 }
 
-/// The used share of the member's disk in percent. While the member does not answer, the last known value.
+/// The sizes to which the member's last reading of its disk refers.
+pub(crate) fn file_system(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<FileSystemStatus> {
+    let volume = scene.observed.volumes.get(&seat.id).filter(|volume| volume.capacity > 0)?;
+    let told = seat.facts().and_then(|facts| facts.disk_total_bytes);
+    Some(match (row(scene, seat.id).and_then(|row| row.file_system), told) {
+        (Some(before), Some(bytes)) if bytes != before.bytes => {
+            // A file system grows before its claim shows the new capacity.
+            let volume_bytes = if bytes > volume.capacity { volume.requested } else { volume.capacity };
+            FileSystemStatus { bytes, volume_bytes }
+        }
+        (Some(before), _) => before,
+        (None, _) => FileSystemStatus { bytes: told.unwrap_or_default(), volume_bytes: volume.capacity },
+    })
+}
+
+/// The used share of the member's present volume in percent. The last reading may be from before the volume grew.
 fn used(scene: &Scene<'_>, id: MemberId) -> Option<u64> {
-    let seat = scene.view.all().find(|seat| seat.id == id);
-    let told = seat.and_then(Seat::facts).and_then(MemberFacts::disk_used_percent);
-    told.or_else(|| row(scene, id)?.disk.as_ref()?.strip_suffix('%')?.parse().ok())
+    let seat = scene.view.all().find(|seat| seat.id == id)?;
+    let told = seat.facts().and_then(MemberFacts::disk_used_percent);
+    let percent = told.or_else(|| row(scene, id)?.disk.as_ref()?.strip_suffix('%')?.parse().ok())?;
+    let (then, now) = (file_system(scene, seat)?.volume_bytes, scene.observed.volumes.get(&id)?.capacity);
+    Some(percent.saturating_mul(then.min(now)) / now)
 }
 
 /// The size that a volume should have: the size in the resource, or more if the volume may grow automatically and is
@@ -105,7 +123,7 @@ pub(crate) fn refusal(view: &View<'_>) -> Option<(Reason, String)> {
 
 /// A message about the first member whose disk is nearly full.
 pub(crate) fn pressure(view: &View<'_>) -> Option<(Reason, String)> {
-    let id = view.all().find(|seat| seat.facts().is_some_and(MemberFacts::disk_pressure))?.id;
+    let id = view.all().find(|seat| seat.is_short_of_disk())?.id;
     Some((Reason::DiskPressure, format!("the disk of member {id} is nearly full: {REMEDY}")))
 }
 
@@ -166,14 +184,64 @@ pub(crate) fn late(scene: &Scene<'_>) -> Option<String> {
     })
 }
 
-/// Restarts a member whose file system grows only in a new pod, if no other restart is due.
+/// The volumes that the member's reading may be of. It reports the file system with less room, and only the size tells which one that is.
+fn measured<'a>(scene: &Scene<'a>, seat: &Seat<'_>) -> Vec<(Disk, &'a Volume)> {
+    let size = seat.facts().and_then(|facts| facts.disk_total_bytes).unwrap_or_default();
+    let all = [(Disk::Data, &scene.observed.volumes), (Disk::Log, &scene.observed.log_volumes)];
+    let mut own: Vec<_> =
+        all.into_iter().filter_map(|(disk, all)| Some((disk, all.get(&seat.id)?))).collect();
+    // A file system is somewhat smaller than its volume.
+    let fitting = own.iter().map(|(_, volume)| volume.capacity).filter(|capacity| *capacity >= size).min();
+    own.retain(|(_, volume)| fitting.is_none_or(|capacity| volume.capacity == capacity));
+    own
+}
+
+/// Whether the volume that the member reports is about to get larger without a user.
+pub(crate) fn will_grow(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let grows = |(disk, volume): (Disk, &Volume)| {
+        volume.grows() || disk == Disk::Data && expand(scene, seat.id, volume).is_some()
+    };
+    measured(scene, seat).into_iter().any(grows)
+}
+
+/// Twice the size of the largest volume of this kind, if one is nearly full and nothing but a larger size helps.
+pub(crate) fn needed_size(scene: &Scene<'_>, disk: Disk) -> Option<String> {
+    let needs = |seat: &Seat<'_>| {
+        let can_grow = |(kind, volume): (Disk, &Volume)| kind == disk && volume.expandable != Some(false);
+        seat.is_short_of_disk() && measured(scene, seat).into_iter().any(can_grow) && !will_grow(scene, seat)
+    };
+    let storage = &scene.ensemble.spec.storage;
+    let size = match disk {
+        Disk::Data => largest(&scene.observed.volumes).max(bytes(&storage.size)),
+        Disk::Log => largest(&scene.observed.log_volumes).max(bytes(&storage.log.as_ref()?.size)),
+    };
+    scene.view.all().any(needs).then(|| in_words(size.saturating_mul(2)))
+}
+
+/// Restarts a member whose file system grows only in a new pod, if no other restart is due or full disks hold it up.
 pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
     const WHAT: &str = "to be restarted, so that its file system grows";
-    if scene.rollout.phase != Phase::Complete {
-        return Turn::Idle;
-    }
+    // A full disk may be the reason why the member takes no part.
+    let is_out = |seat: &Seat<'_>| {
+        let has_no_leader = || scene.observed.history.leaderless_for_long(scene.view, scene.now);
+        let stops = scene.view.seats.iter().any(|other| other.standing == Standing::Terminating);
+        let is_apart =
+            seat.is_short_of_disk() && !seat.outdated && !seat.held() && !scene.view.counted(seat.id);
+        is_apart && !stops && (scene.view.leader().is_some() || has_no_leader())
+    };
+    // A member that an earlier template broke tries the new one first.
+    let has_strays =
+        scene.view.seats.iter().any(|seat| seat.standing != Standing::Lost && scene.view.stray(seat));
+    let has_turn = |seat: &&Seat<'_>| {
+        scene.rollout.phase == Phase::Complete
+            || is_out(seat)
+            || scene.rollout.waits_for_disk && seat.is_short_of_disk() && (!seat.outdated || !has_strays)
+    };
     let due = |seat: &&Seat<'_>| {
-        let Some(member) = seat.observed else { return false };
+        let Some(member) = seat.observed.filter(|_| !seat.stops() && !seat.lacks_volume() && !seat.held())
+        else {
+            return false;
+        };
         let disks = [(Disk::Data, &scene.observed.volumes), (Disk::Log, &scene.observed.log_volumes)];
         disks.into_iter().any(|(disk, volumes)| {
             let awaits =
@@ -185,12 +253,13 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
             })
         })
     };
-    let due = scene.view.seats.iter().filter(due).min_by_key(|seat| (seat.leads(), seat.voter, seat.id));
+    let order =
+        |seat: &&Seat<'_>| (!is_out(seat), !seat.is_short_of_disk(), seat.leads(), seat.voter, seat.id);
+    let due = scene.view.seats.iter().filter(has_turn).filter(due).min_by_key(order);
     let Some((seat, uid)) = due.and_then(|seat| Some((seat, seat.observed?.uid.clone()))) else {
         return Turn::Idle;
     };
-    // A full disk may be the reason why the member is down.
-    if seat.standing != Standing::Dead {
+    if seat.standing != Standing::Dead && !is_out(seat) {
         if let Err(closed) = gate::check(scene.ensemble, scene.view, scene.observed, seat.id, scene.now) {
             return Turn::closed(seat.id, WHAT, &closed);
         }

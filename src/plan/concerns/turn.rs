@@ -7,6 +7,8 @@ use crate::step::Step;
 pub enum Concern {
     /// The ensemble has no data yet.
     Bootstrap,
+    /// A user asked to stop all members.
+    Hibernation,
     /// Members that are down are started again. That cannot reduce the number of members that serve.
     LostMembers,
     /// A majority lost its data, and a user chose the member whose data to keep.
@@ -31,6 +33,8 @@ pub enum Concern {
     Scaling,
     /// A user asked to move a member to another node.
     Move,
+    /// Members get volumes of a new storage class.
+    StorageClass,
     /// A user asked for another leader.
     Lead,
     /// Members may soon have to leave the leader's node, and another member is on a healthy node.

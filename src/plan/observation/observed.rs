@@ -36,6 +36,10 @@ pub struct Observed {
     pub volumes: BTreeMap<MemberId, Volume>,
     /// The members' log volumes, if logs have their own.
     pub log_volumes: BTreeMap<MemberId, Volume>,
+    /// Members that do not run, and whose volumes only a node that does not answer can use, each with that node.
+    pub cut_off: BTreeMap<MemberId, String>,
+    /// Whether an agent still runs that copies the members' data.
+    pub agent_runs: bool,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
     pub missing_secrets: Vec<String>,
     /// The Certificates of [`crate::issuers`], by their Secrets. Empty if the platform requests none.
@@ -113,6 +117,8 @@ impl Observed {
             history: History::default(),
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
+            cut_off: BTreeMap::new(),
+            agent_runs: false,
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),
             release: Release::own().clone(),
@@ -128,6 +134,18 @@ impl Observed {
     pub fn migrates(&self, ensemble: &ZkEnsemble) -> bool {
         self.membership.is_none() && ensemble.spec.old_ensemble().is_some()
     }
+
+    /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members.
+    #[must_use]
+    pub fn hibernates(&self, ensemble: &ZkEnsemble) -> bool {
+        ensemble.spec.hibernate && self.membership.is_some()
+    }
+
+    /// Whether a file system of the member grows when its pod is created again.
+    pub(crate) fn grows_in_new_pod(&self, id: MemberId) -> bool {
+        let mut own = [&self.volumes, &self.log_volumes].into_iter().filter_map(|all| all.get(&id));
+        own.any(|volume| volume.grows() && volume.awaits_pod.is_some())
+    }
 }
 
 /// The volume of one member.
@@ -139,6 +157,8 @@ pub struct Volume {
     pub capacity: u64,
     /// Whether its storage class allows it to grow. None if that is unknown.
     pub expandable: Option<bool>,
+    /// Its storage class, if it has one.
+    pub class: Option<String>,
     /// When the volume was requested.
     pub created_at: Timestamp,
     /// Why it does not grow, as the platform reports it.

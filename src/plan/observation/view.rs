@@ -77,6 +77,8 @@ pub struct Seat<'a> {
     pub lag: Option<i64>,
     /// Whether it exists at another revision than the target.
     pub outdated: bool,
+    /// The node that alone can use its volume, if that node does not answer.
+    pub cut_off: Option<&'a str>,
 }
 
 /// The observed ensemble.
@@ -192,14 +194,9 @@ impl<'a> View<'a> {
     /// A message if too many voters lack a node for their volumes. `replace` does not help then, because it needs a leader.
     fn lost_majority(&self) -> Option<String> {
         let voters = || self.seats.iter().filter(|seat| seat.voter);
-        let stranded =
-            |seat: &&Seat<'_>| matches!(seat.observed.map(|m| &m.process), Some(Process::Stranded { .. }));
-        let ids: Vec<u64> = voters().filter(stranded).map(|seat| seat.id.0).collect();
-        let remedy = if ids.len() == voters().count() {
-            "restore a backup"
-        } else {
-            "delete the claims and pods of these members, and run `kubectl zk recover`"
-        };
+        let ids: Vec<u64> = voters().filter(|seat| seat.lacks_volume()).map(|seat| seat.id.0).collect();
+        let remedy =
+            if ids.len() == voters().count() { "restore a backup" } else { "run `kubectl zk recover`" };
         let too_few = voters().count() - ids.len() < self.membership.quorum();
         (self.leader().is_none() && !ids.is_empty() && too_few).then(|| {
             format!(
@@ -285,6 +282,10 @@ impl<'a> Seat<'a> {
     pub fn lost(&self, ensemble: &ZkEnsemble) -> Option<String> {
         let (id, zk, name) = (self.id, ensemble.plugin(), ensemble.name());
         match &self.observed?.process {
+            Process::Lost { node } if self.cut_off.is_some() => Some(format!(
+                "member {id} and its volume are on node {node}, which does not answer: bring the node back, or run \
+                 `{zk} replace {name} {id}` if it is gone for good"
+            )),
             Process::Lost { node } => Some(format!(
                 "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
                  is gone for good"
@@ -295,6 +296,17 @@ impl<'a> Seat<'a> {
             )),
             Process::Running | Process::Terminating | Process::Failed { .. } => None,
         }
+    }
+
+    /// Whether no node that answers can use its volume.
+    pub(crate) fn lacks_volume(&self) -> bool {
+        self.cut_off.is_some()
+            || self.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }))
+    }
+
+    /// Whether it says that its disk is full or nearly so.
+    pub(crate) fn is_short_of_disk(&self) -> bool {
+        self.facts().is_some_and(MemberFacts::disk_pressure)
     }
 
     /// Whether it was asked to stop.
@@ -465,7 +477,8 @@ fn seat<'a>(
         },
     };
     let outdated = member.is_some_and(|member| member.revision != *target);
-    Seat { id, voter, observed: member, standing, lag, outdated }
+    let cut_off = observed.cut_off.get(&id).map(String::as_str);
+    Seat { id, voter, observed: member, standing, lag, outdated, cut_off }
 }
 
 /// Whether a member that the leader counts as synced is close enough to the leader to have joined.

@@ -5,13 +5,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
-use super::{lost_writes, memory, settings, spread};
+use super::{lost_writes, memory, problems, settings, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
-use crate::concerns::{bootstrap, reload, resync, scaling, storage};
-use crate::membership::MemberId;
+use crate::concerns::{bootstrap, reload, resync, scaling, storage, storage_class};
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
 use crate::observation::history::Trouble;
@@ -19,16 +18,48 @@ use crate::observation::view::{Seat, Standing, View};
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
+    let verdicts = match scene.observed.hibernates(scene.ensemble) {
+        true => hibernating(scene, decision, status.lost_writes.as_ref()),
+        false => awake(scene, decision, status.lost_writes.as_ref()),
+    };
+    let paused = scene.ensemble.reconciliation_paused();
+    let reason = if paused { Reason::PausedByAnnotation } else { Reason::NotPaused };
+    let pause = (ConditionType::ReconciliationPaused, Some(paused), reason, String::new());
+    for (kind, holds, reason, message) in verdicts.into_iter().chain([pause]) {
+        status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
+    }
+}
+
+/// An ensemble whose members have stopped is as its spec asks. The conditions about members are absent.
+fn hibernating(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {
+    let has_stopped =
+        scene.view.all().all(|seat| matches!(seat.standing, Standing::Missing | Standing::Lost));
+    let (reason, text) = match has_stopped {
+        true => (Reason::Hibernated, "all members have stopped: to start them, set spec.hibernate to false"),
+        false => (Reason::Hibernating, decision.waits(Concern::Hibernation).unwrap_or("the members stop")),
+    };
+    let verdict = |kind, holds| (kind, Some(holds), reason, text.to_owned());
+    let (why, loss) = lost.map_or((Reason::AsExpected, String::new()), |lost| {
+        (Reason::WritesLost, lost_writes::describe(lost))
+    });
+    vec![
+        verdict(ConditionType::Ready, has_stopped),
+        verdict(ConditionType::Available, false),
+        verdict(ConditionType::Progressing, !has_stopped),
+        (ConditionType::Degraded, Some(lost.is_some()), why, loss),
+    ]
+}
+
+fn awake(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {
     let view = scene.view;
     let down: Vec<u64> =
         view.seats.iter().filter(|s| s.standing != Standing::Joined).map(|s| s.id.0).collect();
-    let paused = scene.ensemble.reconciliation_paused();
     let scale = scale(scene, decision);
     let verdicts: Vec<Verdict> = vec![
-        ready(scene, &down, &scale),
+        ready(scene, decision, &down, &scale),
         available(scene),
         progressing(scene.rollout),
-        degraded(scene, &down, status.lost_writes.as_ref()),
+        degraded(scene, &down, lost),
         synced(view),
         reachable(view),
         consistent(scene, decision),
@@ -36,12 +67,6 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
         of_all(ConditionType::MemoryHealthy, view, memory::trouble(scene), ""),
         epoch_files(scene, decision),
         scale,
-        (
-            ConditionType::ReconciliationPaused,
-            Some(paused),
-            if paused { Reason::PausedByAnnotation } else { Reason::NotPaused },
-            String::new(),
-        ),
     ];
     let unrestored = bootstrap::nothing_restored(scene.ensemble, view, scene.observed);
     let unrestored =
@@ -57,13 +82,11 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
     ]
     .into_iter()
     .flatten();
-    for (kind, holds, reason, message) in verdicts.into_iter().chain(optional) {
-        status.set(kind, (holds, reason, &message), scene.ensemble.status.as_ref(), Time(scene.now));
-    }
+    verdicts.into_iter().chain(optional).collect()
 }
 
 /// As for a Deployment, Ready becomes true only when the last member runs the current template.
-fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
+fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) -> Verdict {
     let view = scene.view;
     let (_, serves, why, text) = available(scene);
     let outdated: Vec<u64> = view.seats.iter().filter(|seat| seat.outdated).map(|seat| seat.id.0).collect();
@@ -85,6 +108,11 @@ fn ready(scene: &Scene<'_>, down: &[u64], scale: &Verdict) -> Verdict {
         (scale.2, scale.3.clone())
     } else if let Some(text) = reload::pending(scene.ensemble, view) {
         (Reason::SettingsPending, text)
+    } else if let ids @ [_, ..] =
+        &storage_class::outdated(scene).iter().map(|seat| seat.id.0).collect::<Vec<_>>()[..]
+    {
+        let text = format!("members {ids:?} have yet to get volumes of the new storage class");
+        and((Reason::VolumesOutdated, text), decision.waits(Concern::StorageClass).map(str::to_owned))
     } else {
         (Reason::AsExpected, "every member takes part and runs the current template".to_owned())
     };
@@ -117,6 +145,7 @@ fn progressing(rollout: &Rollout) -> Verdict {
         Phase::Paused => (false, Reason::RolloutPaused),
         Phase::Stalled => (false, Reason::RolloutStalled),
         Phase::AwaitingApproval => (false, Reason::ApprovalNeeded),
+        Phase::Hibernating => (false, Reason::Hibernating),
     };
     (ConditionType::Progressing, Some(holds), reason, rollout.message.clone())
 }
@@ -225,14 +254,7 @@ fn storage(scene: &Scene<'_>) -> Verdict {
 
 /// The first member whose files are faulty.
 fn files(view: &View<'_>) -> Option<(Reason, String)> {
-    // A migration gives members other ids, and only the resource remembers that.
-    let has_first_ids = view.membership.voters.contains(&MemberId(1));
-    let remedy = if has_first_ids && view.seats.iter().all(|seat| seat.unusable() || seat.facts().is_none()) {
-        ". If the volumes are those of a migrated ensemble, do not resync: set storage.reclaimPolicy to Retain, delete this \
-         resource, and create it again with its spec.bootstrap.ensemble"
-    } else {
-        ""
-    };
+    let remedy = problems::migrated_volumes(view).map(|remedy| format!(". {remedy}")).unwrap_or_default();
     let unusable = view.seats.iter().find_map(|seat| {
         let why = seat.facts()?.data_error.as_ref()?;
         Some((Reason::DataUnusable, (seat.id, format!("its data cannot be used: {why}{remedy}"))))

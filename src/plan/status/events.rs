@@ -139,8 +139,11 @@ fn of_condition(condition: &Condition, status: &ZkEnsembleStatus, now: Timestamp
 fn patience(condition: &Condition, status: &ZkEnsembleStatus) -> i64 {
     let alone = status.replicas == 1 && status.rollout.phase != Phase::Complete;
     let starts = status.rollout.last_completed.is_none() && status.migration.is_none() || alone;
-    if condition.because(Reason::TooFewNodes) {
-        // That is the usual state of a cluster for development. The alert reports it.
+    if [Reason::TooFewNodes, Reason::Hibernating, Reason::Hibernated]
+        .into_iter()
+        .any(|reason| condition.because(reason))
+    {
+        // Too few nodes are usual in a cluster for development, and the alert reports them.
         i64::MAX
     } else if condition.because(Reason::GateClosed) || condition.is(ConditionType::Available) && starts {
         START

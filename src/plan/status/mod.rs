@@ -9,12 +9,16 @@ pub mod events;
 mod lost_writes;
 mod memory;
 mod migration_status;
+mod next_command;
+mod problems;
 mod requests;
 mod settings;
 mod spread;
 pub mod summary;
+pub mod text;
+pub mod wording;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConfigurationStatus, MemberState, MemberStatus, Phase, RolloutStatus, Word, ZkEnsembleStatus};
@@ -23,7 +27,7 @@ use self::conditions::set_conditions;
 use crate::concerns::agenda::Decision;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
-use crate::concerns::{handover, recovery, reload, storage};
+use crate::concerns::{handover, recovery, reload, storage, storage_class};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::observed::{Hold, Process};
@@ -48,11 +52,15 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
     let restores = ensemble.spec.restores() && observed.first_members.is_some();
     let mut status = ZkEnsembleStatus {
         observed_generation: ensemble.metadata.generation,
+        // The adapter sets it when it writes the status.
+        renewed_at: None,
+        problems: problems::list(scene),
+        next_command: None,
         replicas: count(&|seat| seat.voter && seat.standing != Standing::Missing),
         ready_replicas: count(&|seat| seat.serves()),
         synced: count(&|seat| seat.voter && seat.standing == Standing::Joined),
         selector: selector_text(ensemble.name(), Some(Component::Voter)),
-        leader: leader.map(|facts| observed.layout.address(ensemble.name(), facts.my_id).name),
+        leader: leader.map(|facts| scene.pod(facts.my_id)),
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
         zxid: leader.map(|facts| facts.zxid_committed.to_string()),
@@ -62,13 +70,16 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         disk: view.seats.iter().filter_map(used).max().map(percent),
         memory: view.seats.iter().filter_map(memory::used).max().map(percent),
         volumes: storage::sizes(observed),
+        storage_classes: storage_class::remember(scene),
         activity: activity(scene, decision).map(|concern| concern.to_string()),
         configuration: observed.membership.is_some().then(|| configuration(&view.membership)),
         rollout: cursor(scene, &old),
         handover: handover::remember(ensemble, followed, steps, now),
         quorum_secret: stage_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         begun_empty: recovery::remember(scene, steps),
+        given_up: recovery::given_up(scene),
         requests: requests::status(scene, decision),
+        last_requests: BTreeMap::new(),
         refusal: None,
         // The adapter updates these two from the reports of the agents.
         backup: old.backup.clone().filter(|_| ensemble.spec.backup.is_some()),
@@ -79,10 +90,13 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         members: view.all().map(|seat| member(scene, seat, steps, &old)).collect(),
     };
     lost_writes::remember(scene, &old, &mut status);
+    status.last_requests = requests::remember(scene, &status.requests);
+    status.next_command = next_command::choose(scene, &status);
     set_conditions(scene, decision, &mut status);
     if observed.migrates(ensemble) {
         migration_status::describe(scene, &mut status);
     }
+    status.set_stalled(ensemble.status.as_ref(), Time(now));
     status
 }
 
@@ -90,7 +104,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
 fn activity(scene: &Scene<'_>, decision: &Decision) -> Option<Concern> {
     let waiting = decision.waiting.first().map(|(concern, _)| *concern);
     let rolling = match scene.rollout.phase {
-        Phase::Complete => None,
+        Phase::Complete | Phase::Hibernating => None,
         Phase::Bootstrapping => Some(Concern::Bootstrap),
         _ => Some(Concern::Rollout),
     };
@@ -143,7 +157,7 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
     let purged = steps.iter().any(purged).then_some(Time(scene.now));
     MemberStatus {
         id: seat.id.0,
-        name: scene.observed.layout.address(scene.ensemble.name(), seat.id).name,
+        name: scene.pod(seat.id),
         role: facts.map(|facts| Word::Known(facts.role)).unwrap_or_default(),
         state: state(scene, seat).into(),
         joined: seat.standing == Standing::Joined,
@@ -156,6 +170,8 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
             Some(facts) => facts.disk_used_percent().map(percent),
             None => before.and_then(|row| row.disk.clone()),
         },
+        file_system: storage::file_system(scene, seat),
+        acknowledged: facts.and_then(|facts| Some(facts.promised?.zxid.to_string())),
         voter: seat.voter,
         fenced: facts
             .filter(|facts| facts.fenced)
@@ -179,6 +195,7 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
         (_, Some(Process::Failed { detail })) => detail.clone(),
         (_, Some(Process::Lost { node })) => format!("node {node} is lost"),
         (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
+        (Standing::Missing, _) if scene.observed.hibernates(scene.ensemble) => "stopped".to_owned(),
         (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
         (Standing::Terminating, _) => "draining".to_owned(),
         (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),

@@ -1,17 +1,20 @@
 //! The state of the requests that users made by annotation.
 
+use std::collections::BTreeMap;
+
 use zk_crd::{
-    BACKUP, DRILL, FENCE, LEAD, MOVE, PAUSE, RECOVER, REPLACE, RESYNC, RequestKind, RequestState,
-    RequestStatus, Word,
+    BACKUP, DRILL, FENCE, KUBECTL_RESTARTED_AT, LEAD, MOVE, PAUSE, RECOVER, REPLACE, RESTARTED_AT, RESYNC,
+    RequestKind, RequestState, RequestStatus, Word,
 };
 
 use crate::concerns::agenda::Decision;
 use crate::concerns::requests::{self, Timed};
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
-use crate::concerns::{lead, relocation, replace, resync};
+use crate::concerns::{lead, recovery, relocation, replace, resync};
 use crate::membership::MemberId;
 use crate::observation::view::Seat;
+use crate::template::template_hash::restart_request;
 
 /// A state, and why the request is in it.
 type Progress = (RequestState, String);
@@ -21,7 +24,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     let waits = |concern| (RequestState::Waiting, why_waits(scene, decision, concern));
     let refused = |why: String| (RequestState::Refused, why);
     let timed = |key, concern, progress: fn(&Scene<'_>, &Timed) -> Option<Progress>| {
-        let request = requests::timed(ensemble, key)?;
+        let request = requests::timed(ensemble, key, scene.now)?;
         Some(
             request
                 .map_or_else(refused, |request| progress(scene, &request).unwrap_or_else(|| waits(concern))),
@@ -32,13 +35,10 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
         Ok(asked) if asked.iter().all(|id| fenced(scene, *id)) => (RequestState::Done, String::new()),
         Ok(_) => waits(Concern::Fencing),
     });
-    let resync = requests::resync(ensemble).map(|request| match request {
-        Err(why) => refused(why),
-        Ok(request) => resync::progress(scene, &request).unwrap_or_else(|| waits(Concern::Divergence)),
-    });
     let recovered = || (RequestState::Done, "a leader was elected".to_owned());
     let recover = requests::recover(ensemble, scene.now).map(|request| match request {
         Err(why) => refused(why),
+        _ if recovery::is_inherited(scene) => (RequestState::Done, requests::OLDER_THAN_RESOURCE.to_owned()),
         _ if scene.view.leader().is_some() => recovered(),
         _ => waits(Concern::Recovery),
     });
@@ -46,7 +46,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
     let all = [
         (RequestKind::Fence, FENCE, fence),
-        (RequestKind::Resync, RESYNC, resync),
+        (RequestKind::Resync, RESYNC, timed(RESYNC, Concern::Divergence, resync::progress)),
         (RequestKind::Replace, REPLACE, timed(REPLACE, Concern::Replacement, replace::progress)),
         (RequestKind::Recover, RECOVER, recover),
         (RequestKind::Move, MOVE, timed(MOVE, Concern::Move, relocation::progress)),
@@ -66,8 +66,9 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
         let (state, message) = progress?;
         let moves =
             name == RequestKind::Move && matches!(state, RequestState::Waiting | RequestState::UnderWay);
-        let node =
-            moves.then(|| relocation::origin(scene, &requests::timed(ensemble, MOVE)?.ok()?)).flatten();
+        let node = moves
+            .then(|| relocation::origin(scene, &requests::timed(ensemble, MOVE, scene.now)?.ok()?))
+            .flatten();
         Some(RequestStatus {
             name: Word::Known(name),
             value: ensemble.annotation(key)?.to_owned(),
@@ -77,6 +78,36 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
         })
     };
     all.into_iter().filter_map(row).collect()
+}
+
+/// The last value of each annotation that the operator has acted on, given the present `rows`.
+pub(super) fn remember(scene: &Scene<'_>, rows: &[RequestStatus]) -> BTreeMap<String, String> {
+    let ensemble = scene.ensemble;
+    let mut last = ensemble.status.as_ref().map(|status| status.last_requests.clone()).unwrap_or_default();
+    let once = [
+        (RequestKind::Resync, RESYNC),
+        (RequestKind::Replace, REPLACE),
+        (RequestKind::Recover, RECOVER),
+        (RequestKind::Move, MOVE),
+        (RequestKind::Lead, LEAD),
+    ];
+    let begun = once.into_iter().filter_map(|(name, key)| {
+        let row = rows.iter().find(|row| row.name == name)?;
+        let is_handled = match row.state {
+            RequestState::Waiting => false,
+            RequestState::UnderWay | RequestState::Done => true,
+            // A refusal is final. A void request must not displace the last one.
+            RequestState::Refused => {
+                key != RECOVER && matches!(requests::timed(ensemble, key, scene.now), Some(Ok(_)))
+            }
+        };
+        is_handled.then_some((key, row.value.as_str()))
+    });
+    let restarts = [RESTARTED_AT, KUBECTL_RESTARTED_AT]
+        .into_iter()
+        .filter_map(|key| Some((key, restart_request(ensemble, key)?)));
+    last.extend(begun.chain(restarts).map(|(key, value)| (key.to_owned(), value.to_owned())));
+    last
 }
 
 /// A step may fail. So a request waits until the members' answers show that it is done.
@@ -93,6 +124,7 @@ fn why_waits(scene: &Scene<'_>, decision: &Decision, concern: Concern) -> String
                 scene.ensemble.name()
             )
         }
+        _ if scene.observed.hibernates(scene.ensemble) => "spec.hibernate is true".to_owned(),
         _ if scene.observed.membership.is_none() => {
             "the operator first checks the members' data: see the condition Progressing".to_owned()
         }

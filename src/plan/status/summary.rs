@@ -1,11 +1,22 @@
 //! Summarises an ensemble's status in a few words. The status page and `kubectl zk` show the same ones.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
 use zk_crd::{
     ConditionExt as _, ConditionType, MemberState, MemberStatus, Phase, Reason, RequestKind, RequestState,
     ZkEnsemble, ZkEnsembleStatus,
 };
 use zk_plain::Plain;
+
+use super::problems;
+use super::wording::{age, with_pod_names};
+
+/// Seconds after which the operator writes an unchanged status again.
+pub const RENEW_SECONDS: i64 = 180;
+/// Seconds after which a status that was not renewed is out of date.
+const STALE_SECONDS: i64 = 300;
+/// Seconds for which a refused request is news. Its annotation may stay for years.
+const REFUSAL_SECONDS: i64 = 7200;
 
 /// How urgent a state is. Where it is shown as a colour, words say the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +31,21 @@ pub enum Mood {
 
 /// The state of an ensemble, in a word or two.
 #[must_use]
-pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
-    let Some(status) = &ensemble.status else { return (Mood::Busy, "not looked at yet") };
+pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Mood, &'static str) {
+    let Some(status) = ensemble.status.as_ref().filter(|status| !status.is_unseen()) else {
+        return (Mood::Busy, "not looked at yet");
+    };
     if status.has_reason(ConditionType::Ready, Reason::Invalid) {
         return (Mood::Bad, "invalid");
+    }
+    if stale_since(status, now).is_some() {
+        return (Mood::Bad, "unknown");
+    }
+    if status.has_reason(ConditionType::Ready, Reason::Hibernated) {
+        return (Mood::Good, "hibernated");
+    }
+    if status.has_reason(ConditionType::Ready, Reason::Hibernating) {
+        return (Mood::Busy, "stopping");
     }
     if status.has_reason(ConditionType::Available, Reason::MembersUnreachable) {
         return (Mood::Bad, "not reachable");
@@ -53,10 +75,20 @@ pub fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
     }
     match (status.is_true(ConditionType::Degraded), status.is_true(ConditionType::Ready)) {
         (true, _) => (Mood::Busy, "serving, degraded"),
+        _ if status.has_reason(ConditionType::StorageHealthy, Reason::DiskPressure) => {
+            (Mood::Bad, "serving, short of disk")
+        }
         (false, false) => (Mood::Busy, "serving, changing"),
         (false, true) if status.rollout.hold.is_some() => (Mood::Good, "ready, waits for an upgrade"),
         (false, true) => (Mood::Good, "ready"),
     }
+}
+
+/// When the operator last wrote a status that it should have renewed since. An earlier operator does not record that.
+fn stale_since(status: &ZkEnsembleStatus, now: Timestamp) -> Option<Timestamp> {
+    let renewed =
+        status.renewed_at.as_ref().filter(|_| !status.has_reason(ConditionType::Ready, Reason::Invalid))?;
+    (now.duration_since(renewed.0).as_secs() > STALE_SECONDS).then_some(renewed.0)
 }
 
 /// How many voters are synced, of those that the ensemble has now. While it is being scaled, that number differs from
@@ -112,12 +144,45 @@ pub fn of_member(member: &MemberStatus) -> Mood {
     }
 }
 
-/// The conditions and requests that the user should know of, each with its reason on one line.
+/// What the user should know of, worst first, with one line for each.
 #[must_use]
-pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
+pub fn concerns(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String)> {
+    let stale = stale_since(status, now).map(|since| {
+        let text = "The operator no longer renews this status";
+        (
+            Mood::Bad,
+            format!(
+                "{text} ({}), so all of it may be out of date. Check that the operator runs.",
+                age(since, now)
+            ),
+        )
+    });
+    let problems = status.problems.iter().map(|problem| {
+        let since =
+            problem.since.as_ref().map(|since| format!(" ({})", age(since.0, now))).unwrap_or_default();
+        let line = format!("{}{since}. {}", problem.message, problem.detail);
+        (if problem.urgent { Mood::Bad } else { Mood::Busy }, line.trim_end().to_owned())
+    });
+    let all = stale.into_iter().chain(problems).chain(of_conditions(status, now));
+    let mut all: Vec<_> =
+        all.map(|(mood, line)| (mood, Plain(&with_pod_names(&line, status)).to_string())).collect();
+    all.sort_by_key(|(mood, _)| *mood != Mood::Bad);
+    all
+}
+
+/// The conditions that no problem repeats, and the requests.
+fn of_conditions(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String)> {
+    let is_news = |(_, condition): &(Mood, &Condition)| {
+        let is_told = !status.problems.is_empty() && problems::covers(&condition.reason);
+        !is_told && !condition.because(Reason::Hibernated)
+    };
     // `data` shows the next step.
     let mut said: Vec<&str> = status.migration.iter().map(|migration| migration.next_step.as_str()).collect();
-    let specific = status.conditions.iter().filter_map(|condition| Some((concern(condition)?, condition)));
+    let specific = status
+        .conditions
+        .iter()
+        .filter_map(|condition| Some((concern(condition)?, condition)))
+        .filter(is_news);
     let mut shown = Vec::new();
     for (mood, condition) in specific {
         // Several conditions may have the same cause.
@@ -127,7 +192,7 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
         }
     }
     // A summary appears only with a cause that no other line has.
-    for (mood, summary) in summaries(status) {
+    for (mood, summary) in summaries(status).filter(is_news) {
         if !said.iter().any(|line| line.contains(&summary.message)) {
             said.push(&summary.message);
             shown.insert(0, (mood, summary));
@@ -135,15 +200,15 @@ pub fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
     }
     let line = |(mood, condition): (Mood, &Condition)| {
         let why = if condition.message.is_empty() { &condition.reason } else { &condition.message };
-        (mood, format!("{} is {}: {}", condition.type_, condition.status.to_lowercase(), Plain(why)))
+        let since = age(condition.last_transition_time.0, now);
+        (mood, format!("{} is {}: {why} ({since})", condition.type_, condition.status.to_lowercase()))
     };
     let refusal = status.refusal.iter().filter(|refusal| !said.iter().any(|line| line.contains(*refusal)));
     let others = refusal
         .map(|refusal| (Mood::Bad, format!("refused: {refusal}")))
         .chain(status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone())))
         .chain(status.members.iter().filter_map(last_end).map(|end| (Mood::Busy, end)));
-    let others = others.map(|(mood, text)| (mood, Plain(&text).to_string()));
-    shown.into_iter().map(line).chain(requests(status)).chain(others).collect()
+    shown.into_iter().map(line).chain(requests(status, now)).chain(others).collect()
 }
 
 /// How the member last ended, and where to look.
@@ -153,15 +218,18 @@ pub(super) fn last_end(member: &MemberStatus) -> Option<String> {
 }
 
 /// The requests that are open or were refused.
-fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
+fn requests(status: &ZkEnsembleStatus, now: Timestamp) -> impl Iterator<Item = (Mood, String)> {
     // A request to recover stays in its annotation after the recovery, and expires there.
     let relevant = status
         .requests
         .iter()
         .filter(|request| request.name != RequestKind::Recover || status.leader.is_none());
-    relevant.filter_map(|request| {
+    relevant.filter_map(move |request| {
+        let time = request.value.split_once('@').and_then(|(_, time)| time.parse::<Timestamp>().ok());
+        let is_old = time.is_some_and(|time| now.duration_since(time).as_secs() > REFUSAL_SECONDS);
         let (mood, state) = match request.state {
             RequestState::Done => return None,
+            RequestState::Refused if is_old => return None,
             RequestState::Waiting => (Mood::Busy, "waits"),
             RequestState::UnderWay => (Mood::Busy, "is under way"),
             RequestState::Refused => (Mood::Bad, "was refused"),
@@ -169,7 +237,7 @@ fn requests(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
         let colon = if request.message.is_empty() { "" } else { ": " };
         let line =
             format!("the request {}={} {state}{colon}{}", request.name, request.value, request.message);
-        Some((mood, Plain(&line).to_string()))
+        Some((mood, line))
     })
 }
 
@@ -188,7 +256,8 @@ fn summaries(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, &Conditio
 /// How urgent a condition is. None if there is nothing to report, or if it is one of the [`summaries`].
 fn concern(condition: &Condition) -> Option<Mood> {
     let holds = condition.holds();
-    if condition.is(ConditionType::Ready) || condition.is(ConditionType::Degraded) {
+    let repeats = [ConditionType::Ready, ConditionType::Degraded, ConditionType::Stalled];
+    if repeats.into_iter().any(|kind| condition.is(kind)) {
         return None;
     }
     if condition.is(ConditionType::Progressing) {
@@ -209,6 +278,18 @@ mod tests {
     use zk_crd::ConfigurationStatus;
 
     use super::*;
+
+    fn now() -> Timestamp {
+        "2026-01-01T00:00:05Z".parse().expect("a time")
+    }
+
+    fn of(ensemble: &ZkEnsemble) -> (Mood, &'static str) {
+        super::of(ensemble, now())
+    }
+
+    fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
+        super::concerns(status, now())
+    }
 
     fn ensemble(phase: &str, conditions: &[(&str, &str)]) -> ZkEnsemble {
         let conditions = conditions.iter().map(|(kind, status)| {
@@ -259,7 +340,7 @@ mod tests {
         let mut ensemble = ensemble("Complete", &[("Available", "True"), ("Ready", "False")]);
         let status = ensemble.status.as_mut().expect("a status");
         status.conditions[1].reason = "Invalid".to_owned();
-        assert_eq!(concerns(status), [(Mood::Bad, "Ready is false: Invalid".to_owned())]);
+        assert_eq!(concerns(status), [(Mood::Bad, "Ready is false: Invalid (5 s)".to_owned())]);
         assert_eq!(of(&ensemble), (Mood::Bad, "invalid"));
     }
 
@@ -274,15 +355,15 @@ mod tests {
             concerns(&status).into_iter().map(|(_, line)| line).collect::<Vec<_>>()
         };
         let (ready, degraded) = (("Ready", "False"), ("Degraded", "True"));
-        assert_eq!(shown("NodeLost", &[ready, degraded]), ["Degraded is true: do this"]);
-        assert_eq!(shown("MemberNotReady", &[ready]), ["Ready is false: do this"]);
+        assert_eq!(shown("NodeLost", &[ready, degraded]), ["Degraded is true: do this (5 s)"]);
+        assert_eq!(shown("MemberNotReady", &[ready]), ["Ready is false: do this (5 s)"]);
         assert_eq!(
             shown("MemberNotReady", &[ready, ("Available", "False")]),
-            ["Available is false: do this"]
+            ["Available is false: do this (5 s)"]
         );
         assert_eq!(shown("MemberDown", &[ready, degraded]), [""; 0]);
         for reason in ["ResyncFailed", "SecretMissing", "AReasonOfALaterOperator"] {
-            assert_eq!(shown(reason, &[degraded]), ["Degraded is true: do this"]);
+            assert_eq!(shown(reason, &[degraded]), ["Degraded is true: do this (5 s)"]);
         }
     }
 
@@ -301,10 +382,13 @@ mod tests {
         assert_eq!(told("StorageHealthy", "True"), []);
         assert_eq!(told("ReconciliationPaused", "False"), []);
         assert_eq!(told("Degraded", "False"), []);
-        assert_eq!(told("StorageHealthy", "False"), [(Mood::Bad, "StorageHealthy is false: R".to_owned())]);
+        assert_eq!(
+            told("StorageHealthy", "False"),
+            [(Mood::Bad, "StorageHealthy is false: R (5 s)".to_owned())]
+        );
         assert_eq!(
             told("EpochFilesHealthy", "Unknown"),
-            [(Mood::Busy, "EpochFilesHealthy is unknown: R".to_owned())]
+            [(Mood::Busy, "EpochFilesHealthy is unknown: R (5 s)".to_owned())]
         );
     }
 }

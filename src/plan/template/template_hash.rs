@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as K8sQuantity;
+use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConfigKey, KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
 
 use super::fnv::Fnv;
@@ -76,7 +77,7 @@ impl Revision {
             hash.value(&serde_json::json!(old));
         }
         for key in [RESTARTED_AT, KUBECTL_RESTARTED_AT] {
-            hash.field(ensemble.annotation(key).unwrap_or_default());
+            hash.field(restart_request(ensemble, key).unwrap_or_default());
         }
         if let Some(time) = ensemble.status.as_ref().and_then(|status| status.rollout.restarted_at.as_ref()) {
             hash.field(&time.0.as_second().to_string());
@@ -93,6 +94,20 @@ impl Revision {
         }
         Self::recorded(&(hash.text() + &stage.mark()))
     }
+}
+
+/// The value of the annotation `key` that asks for a restart. A tool that removes the annotation, or applies an earlier time
+/// again, asks for nothing.
+pub(crate) fn restart_request<'a>(ensemble: &'a ZkEnsemble, key: &str) -> Option<&'a str> {
+    const CLOCK_SECONDS: i64 = 300;
+    let (asked, status) = (ensemble.annotation(key), ensemble.status.as_ref());
+    let Some(last) = status.and_then(|status| status.last_requests.get(key)) else { return asked };
+    let time = |text: &str| text.parse::<Timestamp>().ok();
+    // A time in the future must not block the requests that follow.
+    let seen = status.and_then(|status| status.rollout.started_at.as_ref());
+    let past = time(last)
+        .filter(|last| seen.is_some_and(|seen| last.duration_since(seen.0).as_secs() <= CLOCK_SECONDS));
+    asked.filter(|asked| time(asked).zip(past).is_none_or(|(asked, last)| asked >= last)).or(Some(last))
 }
 
 type Amounts<'a> = Option<&'a BTreeMap<String, K8sQuantity>>;

@@ -54,6 +54,18 @@ fn in_words(rule: &NodeSelectorRequirement) -> String {
     }
 }
 
+/// Whether `required` names single nodes, as for a local disk, and not a zone or a region. Drivers have their own labels for that.
+#[must_use]
+pub fn names_a_node(required: &NodeSelector) -> bool {
+    required.node_selector_terms.iter().all(|term| {
+        let mut keys =
+            term.match_expressions.iter().chain(&term.match_fields).flatten().map(|rule| rule.key.as_str());
+        keys.any(|key| {
+            ["hostname", "node", "nodename", "metadata.name"].contains(&key.rsplit('/').next().unwrap_or(key))
+        })
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

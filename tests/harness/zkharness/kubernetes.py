@@ -66,13 +66,13 @@ class Namespace:
     def kubectl(self, *arguments, **options):
         return kubectl("--namespace", self.name, *arguments, **options)
 
-    def zk(self, *arguments, code=0, stdin=None):
+    def zk(self, *arguments, code=0, stdin=None, timeout_s=CALL_TIMEOUT_S):
         """`kubectl zk` as people run it; returns what it printed."""
         # kubectl finds its plugins on the path.
         path = f"{Path(server_binary()).parent}:{os.environ['PATH']}"
         environment = dict(os.environ, PATH=path, KUBECONFIG=os.environ["E2E_KUBECONFIG"])
         command = ["kubectl", "zk", *map(str, arguments), "--namespace", self.name]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=CALL_TIMEOUT_S, env=environment)
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s, env=environment)
         assert done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
 

@@ -12,7 +12,7 @@ use super::{Fake, FakeMember, State};
 impl Fake {
     pub(crate) fn check_causes(&self, status: &ZkEnsembleStatus) {
         if let Err(fault) = self.judge(status) {
-            panic!("oracle: {fault}\n{:#?}\n{}", summary::concerns(status), self.picture());
+            panic!("oracle: {fault}\n{:#?}\n{}", summary::concerns(status, self.now), self.picture());
         }
     }
 
@@ -21,11 +21,14 @@ impl Fake {
         let is_well =
             |row: &MemberStatus| row.state == MemberState::InSync && row.revision == status.rollout.revision;
         let target = Revision::recorded(&status.rollout.revision);
-        let as_asked = self.wanted().agrees_with(&Membership::wanted(&self.ensemble.spec))
-            && self.wanted().ids().all(|id| {
-                self.members.get(&id).is_some_and(|m| m.state == State::Synced && m.revision == target)
-            });
-        let lines = summary::concerns(status);
+        let sleeps =
+            self.ensemble.spec.hibernate && self.members.values().all(|m| m.node_lost || m.store.stranded);
+        let as_asked = sleeps
+            || self.wanted().agrees_with(&Membership::wanted(&self.ensemble.spec))
+                && self.wanted().ids().all(|id| {
+                    self.members.get(&id).is_some_and(|m| m.state == State::Synced && m.revision == target)
+                });
+        let lines = summary::concerns(status, self.now);
         if !as_asked
             && (status.is_true(ConditionType::Ready)
                 || lines.is_empty() && status.members.iter().all(is_well))

@@ -181,9 +181,8 @@ impl Fake {
         for id in ids {
             self.tick_member(id);
         }
-        for volume in self.volumes.values_mut() {
-            volume.capacity = volume.requested.min(self.volume_limit);
-        }
+        self.tick_disks();
+        self.last_copy = self.last_copy.saturating_sub(1);
         self.restore();
         self.follow_old();
         self.check_leader();
@@ -202,6 +201,7 @@ impl Fake {
         let follows_old = self.members.get(&id).is_some_and(|member| self.follows_old(member));
         let leader = self.leader.filter(|_| !follows_old).and_then(|id| self.members.get(&id));
         let leader = leader.map(|leader| (leader.store.data, leader.revision.clone()));
+        let leader = leader.filter(|_| !self.is_full(id));
         let Some(member) = self.members.get_mut(&id) else { return };
         let leaders_data =
             leader.filter(|(_, revision)| understand(revision, &member.revision)).map(|(data, _)| data);

@@ -6,17 +6,21 @@ mod admission;
 mod begin;
 mod causes;
 mod clock;
+mod disks;
 mod life;
 mod observe;
 mod origin;
+mod person;
+mod requests;
 mod restarts;
 mod settings;
+mod sleep;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_crd::{ConditionType, Phase, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_member_api::Promised;
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::{
@@ -26,6 +30,7 @@ use zk_plan::{
 
 use self::clock::Clock;
 pub(crate) use self::clock::OUTAGE_SECONDS;
+pub(crate) use self::disks::Disks;
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 pub(crate) use self::settings::REFUSED;
 
@@ -169,6 +174,7 @@ pub(crate) struct Fake {
     pub(crate) log_volumes: BTreeMap<MemberId, Volume>,
     /// The size beyond which no volume grows.
     pub(crate) volume_limit: u64,
+    pub(crate) disks: Disks,
     /// Bytes of memory that the data takes.
     pub(crate) data_bytes: u64,
     /// The memory limits of the templates that have one.
@@ -222,8 +228,12 @@ pub(crate) struct Fake {
     pub(crate) refusals: u32,
     /// Every step carried out, in words.
     pub(crate) log: Vec<String>,
-    /// The last request for a resync that was carried out.
-    met_resync: Option<String>,
+    /// The requests for a resync that were carried out.
+    met_resyncs: BTreeSet<String>,
+    /// The requests that a status has shown as done, as `KIND=VALUE`.
+    finished: BTreeSet<String>,
+    /// Ticks until the backup agent has made its last copy.
+    pub(crate) last_copy: u32,
     election: u32,
     uids: u64,
     repeated: (String, u32),
@@ -257,6 +267,9 @@ fn check_memory(observed: &Observed, planned: &Plan, now: Timestamp) {
     let mut kills = observed.members.values().filter_map(|member| member.oom_killed_at);
     let due =
         memory.is_some_and(|memory| memory.full) || kills.any(|at| now.duration_since(at).as_secs() < 3600);
+    if planned.status.rollout.phase == Phase::Hibernating {
+        return;
+    }
     let told = planned.status.condition(ConditionType::MemoryHealthy).expect("it is computed");
     assert_eq!(told.status == "False", due, "{told:?}");
 }
@@ -273,6 +286,7 @@ impl Fake {
             volumes: BTreeMap::new(),
             volume_limit: u64::MAX,
             log_volumes: BTreeMap::new(),
+            disks: Disks::default(),
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             reloads: true,
@@ -303,7 +317,9 @@ impl Fake {
             local: false,
             refusals: 0,
             log: Vec::new(),
-            met_resync: None,
+            met_resyncs: BTreeSet::new(),
+            finished: BTreeSet::new(),
+            last_copy: 0,
             election: 0,
             uids: 0,
             repeated: (String::new(), 0),
@@ -456,6 +472,7 @@ impl Fake {
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
+        self.check_requests(&planned.status);
         check_memory(&observed, &planned, self.now);
         if self.audits {
             self.check_causes(&planned.status);
@@ -469,6 +486,7 @@ impl Fake {
         for step in &planned.steps {
             self.carry_out(step);
         }
+        self.stop_for(planned.awake);
         if observed.membership.is_some() {
             self.recorded = Some(planned.membership.clone());
         }
@@ -505,6 +523,7 @@ impl Fake {
                 && member.faults.is_empty()
         };
         let calm = self.refusals == 0
+            && !self.ensemble.spec.hibernate
             && self.members.keys().copied().eq(members.ids().collect::<BTreeSet<_>>())
             && self.members.values().all(well);
         self.even = if calm && members.voters.len().is_multiple_of(2) { self.even + 1 } else { 0 };

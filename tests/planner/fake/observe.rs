@@ -32,6 +32,8 @@ impl Fake {
             history: self.history.clone(),
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
+            cut_off: self.cut_off(),
+            agent_runs: self.last_copy > 0,
             missing_secrets,
             certificates: self.certificates.clone(),
             release: self.release.clone(),
@@ -176,6 +178,7 @@ impl Fake {
             decided_ms_ago: elapsed(since),
             ..ResyncFacts::default()
         });
+        self.tell_disk(id, &mut facts);
         facts.self_check = Some(self_check(member, facts.resync.as_ref()));
         if self.ensemble.spec.old_ensemble().is_some() {
             self.migrating(member, &mut facts);

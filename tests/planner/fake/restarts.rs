@@ -50,8 +50,14 @@ impl Fake {
             self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
             return;
         }
+        let gets_room = grows && member.store.disk_low;
+        if gets_room && member.state == State::Looking && member.revision == target {
+            // It takes no part already, and it keeps its template.
+            self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
+            return;
+        }
         if self.leader.is_some() {
-            self.check_health(id);
+            self.check_health(id, gets_room || member.state != State::Synced);
         }
         if member.state == State::Synced {
             self.take_down(id);
@@ -168,6 +174,8 @@ impl Fake {
                 .values()
                 .any(|other| other.epoch_files_error.is_some() || other.store.data != leader.store.data);
         let leaves = leader.node_trouble.is_some()
+            || self.has_other_class(id)
+            || self.ensemble.spec.hibernate && successor.ordinal().0 == 0
             || !Membership::wanted(&self.ensemble.spec).voters.contains(&id)
             || self.wanted().voters.len().is_multiple_of(2);
         is_asked || needs_room || needs_repair || leaves
@@ -200,8 +208,9 @@ impl Fake {
         );
     }
 
-    /// No live member is restarted while those that stay differ, or the quorum among them rests on a full disk.
-    fn check_health(&self, id: MemberId) {
+    /// No live member is restarted while those that stay differ, or the quorum among them rests on a full disk. A member `is_exempt` from
+    /// that if it gets room on its own full disk, or if it takes no part.
+    fn check_health(&self, id: MemberId, is_exempt: bool) {
         let members = self.wanted();
         let heard = |m: &&FakeMember| {
             let sound = m.unreachable == 0 && m.lag == 0 && m.epoch_files_error.is_none();
@@ -218,7 +227,7 @@ impl Fake {
         let mut others =
             members.voters.iter().filter(|other| **other != id).filter_map(|id| self.members.get(id));
         assert!(
-            !others.any(|m| heard(&m) && m.store.disk_low),
+            is_exempt || !others.any(|m| heard(&m) && m.store.disk_low),
             "member {id} is restarted while the quorum rests on a disk that is nearly full"
         );
     }

@@ -40,7 +40,7 @@ impl Fake {
                 .and_then(|member| member.settings.0.get(KEY))
                 .is_none_or(|has| has == wanted)
         };
-        let ready = planned.status.is_true(ConditionType::Ready);
+        let ready = planned.status.is_true(ConditionType::Ready) && !self.ensemble.spec.hibernate;
         assert!(
             !ready || planned.membership.ids().all(has),
             "ready without the settings:\n{}",

@@ -1,8 +1,8 @@
 //! Carries steps out on the fake ensemble, and holds each to the planner's promises against the truth. Restarts are in
 //! `restarts`.
 
-use zk_crd::{FENCE, RESYNC};
-use zk_plan::{Change, MemberId, ResyncPhase, Revision, Step, Zxid};
+use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC};
+use zk_plan::{Change, MemberId, Membership, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, State, Store};
 
@@ -41,15 +41,7 @@ impl Fake {
             }
             Step::Purge { member, .. } => self.member(member.0).store.disk_low = false,
             Step::Zone { member, zone } => self.member(member.0).zone = Some(zone.clone()),
-            Step::Expand { member, bytes, .. } => {
-                let volume = self.volumes.get_mut(member).expect("only a volume that exists grows");
-                assert!(*bytes > volume.capacity, "Kubernetes refuses anything less");
-                assert!(
-                    *bytes < volume.requested || volume.expandable != Some(false),
-                    "it grows where it can"
-                );
-                volume.requested = *bytes;
-            }
+            Step::Expand { member, bytes, .. } => self.expand(*member, *bytes),
         }
     }
 
@@ -57,14 +49,38 @@ impl Fake {
     fn replace(&mut self, id: MemberId, uid: &str) {
         let member = &self.members[&id];
         assert_eq!(member.uid.to_string(), uid, "a step names the instance that it is for");
+        let recovers = self.leader.is_none() && self.ensemble.annotation(RECOVER).is_some();
+        let is_off = self.cut_off().contains_key(&id)
+            && (self.ensemble.annotation(RECOVER).is_some() || self.is_named(REPLACE, id));
         let down = matches!(member.state, State::Dead(_)) && !member.node_lost;
-        assert!(down, "only what cannot run any more loses its volume:\n{}", self.picture());
-        let leader = self.leader.expect("there is a leader to copy from");
-        assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
-        self.check_no_member_copies(id);
-        self.check_source(id, leader);
+        assert!(down || is_off, "only what cannot run any more loses its volume:\n{}", self.picture());
+        if recovers {
+            let can_run = |other: &&MemberId| {
+                !self.cut_off().contains_key(other)
+                    && self
+                        .members
+                        .get(*other)
+                        .is_some_and(|it| !it.store.stranded && it.store.fenced.is_none())
+            };
+            let left = self.wanted().voters.iter().filter(can_run).count();
+            assert!(
+                left < self.wanted().quorum(),
+                "a recovery deletes a volume that no quorum needs:\n{}",
+                self.picture()
+            );
+            assert!(
+                is_off || member.store.stranded,
+                "a recovery deletes a volume that a node can use:\n{}",
+                self.picture()
+            );
+        } else {
+            let leader = self.leader.expect("there is a leader to copy from");
+            assert!(self.synced() >= self.wanted().quorum(), "there is a quorum to copy from");
+            self.check_no_member_copies(id);
+            self.check_source(id, leader);
+        }
         self.members.remove(&id);
-        self.volumes.get_mut(&id).expect("only a volume that exists is replaced").created_at = self.now;
+        self.renew_volume(id);
         self.shelf.insert(id, Store { no_history: true, ..Store::default() });
     }
 
@@ -79,7 +95,7 @@ impl Fake {
         let store = Store { no_history: true, node: Some(90 + id.0), ..Store::default() };
         let member = self.member(id.0);
         (member.state, member.store) = (State::Terminating(2), store);
-        self.volumes.get_mut(&id).expect("only a volume that exists is replaced").created_at = self.now;
+        self.renew_volume(id);
         self.check_quorum(before, self.wanted().quorum());
     }
 
@@ -118,7 +134,9 @@ impl Fake {
         assert_eq!(self.leader, Some(id), "only the leader hands over");
         let next = &self.members[&successor];
         assert!(successor != id && next.state == State::Synced && self.wanted().voters.contains(&successor));
-        assert!(!next.store.disk_low && !next.store.disk_critical, "a successor has room");
+        let is_full = |id| self.members[&id].store.disk_low || self.members[&id].store.disk_critical;
+        let leaves = !Membership::wanted(&self.ensemble.spec).contains(id);
+        assert!(!is_full(successor) || leaves && self.wanted().voters.len() == 2, "a successor has room");
         if !self.has_other_cause(id, successor) {
             self.check_leader_last(id);
             self.check_successor(id, successor);
@@ -194,7 +212,8 @@ impl Fake {
 
     /// Whether a person asked for the member's data to be replaced, whatever others hold. A request counts once.
     fn resync_asked(&self, id: MemberId) -> bool {
-        self.is_named(RESYNC, id) && self.ensemble.annotation(RESYNC) != self.met_resync.as_deref()
+        self.is_named(RESYNC, id)
+            && self.ensemble.annotation(RESYNC).is_some_and(|value| !self.met_resyncs.contains(value))
     }
 
     /// Checks that only the member that gives up its data is away.
@@ -287,7 +306,7 @@ impl Fake {
             );
         }
         if self.is_named(RESYNC, id) {
-            self.met_resync = self.ensemble.annotation(RESYNC).map(str::to_owned);
+            self.met_resyncs.extend(self.ensemble.annotation(RESYNC).map(str::to_owned));
         }
         let now = self.now;
         self.member(id.0).store.resync = Some((ResyncPhase::MovingAside, now));
@@ -298,6 +317,10 @@ impl Fake {
         let kept = &self.members[&beside].store;
         assert!(!kept.no_history && !kept.empty, "the survivor has data");
         let store = &mut self.member(id.0).store;
+        if store.unusable || store.no_history && store.copies_since().is_some() {
+            *store = Store { no_history: true, node: store.node, ..Store::default() };
+            return;
+        }
         assert!(store.no_history, "only who lost all data begins empty");
         (store.no_history, store.empty) = (false, true);
     }

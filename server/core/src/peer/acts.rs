@@ -63,6 +63,7 @@ impl Peer {
                 };
                 self.finish_act(parts, result);
             }
+            Act::Initialize { beside: Some(_) } if self.must_give_up() => self.inquire(parts),
             Act::Initialize { .. } if self.unusable().is_some() => {
                 self.finish_act(parts, refused("this member has data, which cannot be used"));
             }
@@ -101,6 +102,12 @@ impl Peer {
                 Err(refusal) => self.finish_act(parts, Err(refusal)),
             },
         }
+    }
+
+    /// Whether files or the mark of a resync keep this member from claiming an empty history.
+    fn must_give_up(&self) -> bool {
+        self.unusable().is_some()
+            || self.base.no_history() && self.base.resync.as_ref().is_some_and(Resync::is_syncing)
     }
 
     fn snapshot(&mut self, parts: &mut CtxParts<'_>) {
@@ -241,7 +248,8 @@ impl Peer {
                 }
             }
             Act::Initialize { .. } => {
-                self.finish_act(parts, Ok(Done::Initialized));
+                let done = if self.must_give_up() { Done::GaveUp } else { Done::Initialized };
+                self.finish_act(parts, Ok(done));
                 // The mark counts when the directory is read.
                 self.base.journal.mark_dirty();
                 self.leave(parts, "told to begin with an empty history");
@@ -391,7 +399,12 @@ impl Peer {
                 (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
             }
             Act::Initialize { beside: Some(beside) } => {
-                (inquiry.may_begin_beside(*beside, quorum, now.mono), Mark::Initialize)
+                let mark = if self.must_give_up() {
+                    Mark::GiveUp { since_ms: now.wall_ms }
+                } else {
+                    Mark::Initialize
+                };
+                (inquiry.may_begin_beside(*beside, quorum, now.mono), mark)
             }
             _ => (inquiry.may_initialize(quorum, now.mono), Mark::Initialize),
         };

@@ -71,6 +71,11 @@ impl Resync {
         Some(Self { phase, quarantine: Some(quarantine), error, ..Self::begun(since_ms) })
     }
 
+    /// Whether the member waits for a leader's snapshot.
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.phase == ResyncPhase::Syncing
+    }
+
     /// The leader's snapshot is durable.
     pub(crate) fn installed(&mut self) {
         if self.phase == ResyncPhase::Syncing {

@@ -40,6 +40,12 @@ impl World {
                 self.oracles.fences.lifted(id);
                 self.node_mut(id).wiped = true;
             }
+            // A person has declared its data lost. The second request gives the vote.
+            Ok(Done::GaveUp) => {
+                self.oracles.fences.lifted(id);
+                self.oracles.wiped(id);
+                self.node_mut(id).vouched_for = false;
+            }
             Err(_) => self.node_mut(id).vouched_for = false,
             _ => {}
         }

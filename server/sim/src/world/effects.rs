@@ -1,5 +1,6 @@
 //! Carries out the effects of a peer, and writes them to the transcript of a scenario.
 
+use zk_core::acts::Mark;
 use zk_core::effect::{ClientMessage, Effect, Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::input::{LinkEvent, LinkId};
@@ -145,7 +146,7 @@ impl World {
         {
             self.oracles.proposed(id, &Entry::new(*zxid, bytes), self.options.standalone, self.agenda.now());
         }
-        if matches!(&op, zk_core::effect::PersistOp::Mark(zk_core::acts::Mark::Resync { .. })) {
+        if matches!(&op, zk_core::effect::PersistOp::Mark(Mark::Resync { .. } | Mark::GiveUp { .. })) {
             self.node_mut(id).wiped = true;
         }
         let holds_tree = |process: &crate::node::Proc| {

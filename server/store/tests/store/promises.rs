@@ -172,6 +172,35 @@ fn what_a_member_owes_outlives_its_data_and_each_power_cut() {
 }
 
 #[test]
+fn a_member_that_gives_up_owes_nothing_and_keeps_its_files_through_each_power_cut() {
+    for (after, is_in_resync) in (1..150).flat_map(|after| [(after, false), (after, true)]) {
+        let disk = two_logs();
+        flip(&disk, LAST_LOG, 40);
+        if is_in_resync {
+            let mut store = Store::open(disk.clone(), config());
+            assert!(store.recover(Image::default).is_err());
+            store.begin_resync(0, "", None).expect("a mark");
+        }
+        let give_up = |disk: &MemDisk| {
+            let mut store = Store::open(disk.clone(), config());
+            match store.recover(Image::default) {
+                Ok(found) if found.resync.is_none() => Ok(found),
+                _ => store.give_up(0).and_then(|()| store.recover(Image::default)),
+            }
+        };
+        disk.fail_after(after);
+        let is_done = give_up(&disk).is_ok();
+        assert!(is_done || after < 149, "the last cut comes after the end");
+        disk.power_cut(Survival::Nothing);
+        let found = give_up(&disk).expect("nothing fails");
+        assert_eq!((found.owed, found.resync, found.last_logged), (None, None, Zxid::ZERO), "after {after}");
+        let kept = zk_store::kept_histories(&disk, &config()).expect("a list");
+        let has_log = |dir: &std::path::PathBuf| disk.open(&dir.join(LAST_LOG), false).is_ok();
+        assert!(kept.iter().any(has_log), "after {after}: {kept:?}");
+    }
+}
+
+#[test]
 fn a_server_without_fsyncs_keeps_no_record() {
     let disk = two_logs();
     recovered_with(&disk, StoreConfig { force_sync: false, ..config() });

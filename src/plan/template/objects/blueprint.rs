@@ -35,6 +35,8 @@ pub struct Blueprint<'a> {
     pub assigned_ids: bool,
     /// The node that a member is moving away from.
     pub avoided_node: Option<String>,
+    /// Whether a voter has joined and its pod is not ready, as with a failing sidecar.
+    pub has_unready_voter: bool,
 }
 
 /// A kind of object, with the names that API paths and manifests use.

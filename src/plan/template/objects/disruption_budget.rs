@@ -9,16 +9,18 @@ use super::{Blueprint, Component, labels};
 /// The budget uses `minAvailable` with a number. With `maxUnavailable`, the base shrinks as members leave, and
 /// Kubernetes allows one drain after the other until the quorum is lost. A pod of the voters' StatefulSet may have no
 /// vote, for example before the member gets one. Such a pod does not help the quorum and must not count for it.
+///
+/// It allows one eviction at a time, so that five voters still survive a failure during a drain.
 pub(super) fn body(blueprint: &Blueprint<'_>) -> Option<Value> {
     let members = &blueprint.members;
     let voteless = members.observers.iter().filter(|id| Component::of(**id) == Component::Voter).count();
     let wanted = blueprint.ensemble.spec.pod_disruption_budget.enabled;
     (wanted && members.voters.len() > 1).then(|| {
         json!({ "spec": {
-            "minAvailable": members.quorum() + voteless,
+            "minAvailable": members.quorum().max(members.voters.len() - 1) + voteless,
             // A pod that is not ready serves no client. If the budget protected such pods too, their nodes could not be
-            // drained until the pods are repaired.
-            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+            // drained until the pods are repaired. But a voter with a failing sidecar is part of the quorum.
+            "unhealthyPodEvictionPolicy": if blueprint.has_unready_voter { "IfHealthyBudget" } else { "AlwaysAllow" },
             "selector": { "matchLabels": labels::selector(blueprint.ensemble.name(), Some(Component::Voter)) },
         }})
     })

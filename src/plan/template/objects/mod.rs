@@ -12,6 +12,7 @@ mod certificate;
 mod config_map;
 mod disruption_budget;
 mod labels;
+mod names;
 mod network_policy;
 mod normal;
 mod pod;
@@ -38,13 +39,17 @@ pub use self::config_map::{put_settings, recorded, revision_of_config};
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
 };
+pub use self::names::{has_labels_of, was_made_for};
 pub use self::normal::normal;
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
 pub use self::secret::{session_secret, token_secret, token_secret_name};
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
-pub use self::stateful_set::{DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, stateful_set};
+pub use self::stateful_set::{
+    Awake, DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, STORAGE_CLASSES, stateful_set,
+    storage_classes,
+};
 use super::revision::Revision;
 use super::server_image::ServerImage;
 use super::stage::Stage;
@@ -65,6 +70,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], Stri
         secure: false,
         assigned_ids: false,
         avoided_node: None,
+        has_unready_voter: false,
     };
     let pods = Component::ALL.map(|component| pod::template(&blueprint, component));
     (pods, pod_settings(ensemble, stage, CONFIG_DIR))

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
+use zk_crd::ZkEnsemble;
 
 use super::labels::{self, OWNER_UID, stateful_set_name};
 use super::spread::spread;
@@ -16,6 +17,8 @@ use crate::membership::MemberId;
 /// Annotation with the pending restarts: the stopped instances whose successors need the template that the set holds
 /// now.
 pub const PENDING_RESTARTS: &str = "zkensemble.dev/stakes";
+/// Annotation with the [`storage_classes`] for which the set was created.
+pub const STORAGE_CLASSES: &str = "zkensemble.dev/storage-classes";
 /// Name of the claim for the volume with the data. The name of the pod follows it.
 pub const DATA_CLAIM: &str = "data";
 /// Name of the claim for the separate volume for logs.
@@ -44,6 +47,28 @@ impl std::fmt::Display for PendingRestarts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let entries: Vec<String> = self.0.iter().map(|(id, uid)| format!("{id}={uid}")).collect();
         f.write_str(&entries.join(","))
+    }
+}
+
+/// The members that may run while an ensemble goes into hibernation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Awake {
+    All,
+    Voters,
+    /// The first voter.
+    First,
+    None,
+}
+
+impl Awake {
+    /// The most pods that the StatefulSet of `component` may have. None if there is no such limit.
+    #[must_use]
+    pub fn limit(self, component: Component) -> Option<u64> {
+        match (self, component) {
+            (Self::All, _) | (Self::Voters, Component::Voter) => None,
+            (Self::First, Component::Voter) => Some(1),
+            _ => Some(0),
+        }
     }
 }
 
@@ -78,9 +103,18 @@ pub fn stateful_set(
         },
     });
     if !pending.0.is_empty() {
-        body["metadata"]["annotations"] = json!({ PENDING_RESTARTS: pending.to_string() });
+        body["metadata"]["annotations"][PENDING_RESTARTS] = pending.to_string().into();
     }
+    body["metadata"]["annotations"][STORAGE_CLASSES] = storage_classes(ensemble).into();
     blueprint.manifest::<StatefulSet>(&stateful_set_name(ensemble.name(), component), body)
+}
+
+/// The classes that the resource names for data and logs, with a comma between them.
+#[must_use]
+pub fn storage_classes(ensemble: &ZkEnsemble) -> String {
+    let storage = &ensemble.spec.storage;
+    let log = storage.log.as_ref().and_then(|log| log.storage_class_name.as_deref());
+    format!("{},{}", storage.storage_class_name.as_deref().unwrap_or_default(), log.unwrap_or_default())
 }
 
 /// A volume claim template.

@@ -48,6 +48,7 @@ impl Ctx<'_> {
             }
             IoKind::Members(members) => base.configured(Arc::clone(members), self.out),
             IoKind::Load
+            | IoKind::Mark(Mark::GiveUp { .. })
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate

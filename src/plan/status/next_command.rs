@@ -1,0 +1,200 @@
+//! Chooses the one command that the ensemble needs from a user. There is none while the operator can go on alone, or while
+//! it carries out that command. The random walk of `tests/planner` gives only these commands, and must end healthy.
+
+use serde_json::{Value, json};
+use zk_crd::{
+    ACKNOWLEDGE, FENCE, NextCommand, Phase, Quantity, RequestKind, RequestState, ResyncPolicy,
+    ZkEnsembleStatus,
+};
+
+use super::problems::migrated_volumes;
+use crate::concerns::scene::Scene;
+use crate::concerns::{recovery, requests, resync, storage};
+use crate::membership::MemberId;
+use crate::observation::facts::{has_faulty_files, in_resync};
+use crate::observation::history::Disk;
+use crate::observation::observed::Process;
+use crate::observation::view::{Leadership, Seat, Standing};
+
+pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<NextCommand> {
+    let advisor = Advisor { scene, status };
+    if scene.ensemble.reconciliation_paused() {
+        return advisor.plugin("To let the operator act again", "resume", None);
+    }
+    if scene.observed.membership.is_none() || scene.observed.hibernates(scene.ensemble) {
+        return None;
+    }
+    let first = match scene.view.leadership {
+        Leadership::One(_) => advisor.replace().or_else(|| advisor.resync()),
+        Leadership::None if !scene.view.may_serve() => advisor.elect(),
+        _ => None,
+    };
+    // A member that gets back its volume on another node may make the other commands needless.
+    advisor.delete_nodes().or(first).or_else(|| advisor.grow()).or_else(|| advisor.release())
+}
+
+struct Advisor<'a> {
+    scene: &'a Scene<'a>,
+    status: &'a ZkEnsembleStatus,
+}
+
+impl Advisor<'_> {
+    fn plugin(&self, purpose: &str, verb: &str, member: Option<MemberId>) -> Option<NextCommand> {
+        let ensemble = self.scene.ensemble;
+        let pod = member.map(|id| format!(" {}", self.scene.pod(id))).unwrap_or_default();
+        let command = format!("{} {verb} {}{pod}", ensemble.plugin(), ensemble.name());
+        Some(NextCommand { purpose: purpose.to_owned(), command })
+    }
+
+    fn kubectl(&self, purpose: &str, verb: &str, rest: &str) -> Option<NextCommand> {
+        let ensemble = self.scene.ensemble;
+        let command = format!("{} {verb} zke {} {rest}", ensemble.in_namespace("kubectl"), ensemble.name());
+        Some(NextCommand { purpose: purpose.to_owned(), command })
+    }
+
+    fn patch(&self, purpose: &str, spec: &Value) -> Option<NextCommand> {
+        self.kubectl(purpose, "patch", &format!("--type merge -p '{}'", json!({ "spec": spec })))
+    }
+
+    /// Whether an open request of this kind names the member.
+    fn is_asked(&self, kind: RequestKind, id: MemberId) -> bool {
+        let is_open = |state| matches!(state, RequestState::Waiting | RequestState::UnderWay);
+        let mut rows = self.status.requests.iter();
+        rows.any(|row| row.name == kind && is_open(row.state) && row.value.starts_with(&format!("{id}@")))
+    }
+
+    /// The command for the first of `members`. A second request of a kind would replace one that is open.
+    fn ask(&self, purpose: &str, kind: RequestKind, members: &[MemberId]) -> Option<NextCommand> {
+        let first = members.first().filter(|_| !members.iter().any(|id| self.is_asked(kind, *id)))?;
+        self.plugin(purpose, &kind.to_string(), Some(*first))
+    }
+
+    fn ids(&self, is: impl Fn(&Seat<'_>) -> bool) -> Vec<MemberId> {
+        self.scene.view.all().filter(|seat| is(seat)).map(|seat| seat.id).collect()
+    }
+
+    fn delete_nodes(&self) -> Option<NextCommand> {
+        let node = |seat: &Seat<'_>| match &seat.observed?.process {
+            Process::Lost { node } if seat.cut_off.is_none() => Some(node.clone()),
+            _ => None,
+        };
+        let mut nodes: Vec<String> = self.scene.view.all().filter_map(node).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        let purpose =
+            if nodes.len() > 1 { "If the nodes are gone for good" } else { "If the node is gone for good" };
+        let command = format!("kubectl delete node {}", nodes.join(" "));
+        (!nodes.is_empty()).then(|| NextCommand { purpose: purpose.to_owned(), command })
+    }
+
+    fn replace(&self) -> Option<NextCommand> {
+        let is_automatic = self.scene.ensemble.spec.replace_after_seconds().is_some();
+        let mut lost = self.ids(|seat| seat.cut_off.is_some() || seat.lacks_volume() && !is_automatic);
+        lost.retain(|id| !self.status.given_up.contains(&id.0));
+        self.ask("If the volume is gone for good", RequestKind::Replace, &lost)
+    }
+
+    fn resync(&self) -> Option<NextCommand> {
+        let scene = self.scene;
+        if scene.found.undecided.is_some() {
+            return self.plugin("To see what differs", "diff", None);
+        }
+        let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
+        let free = |seat: &Seat<'_>| {
+            is_manual && seat.facts().is_some_and(|facts| !in_resync(facts) && !facts.fenced)
+        };
+        // The other resyncs wait until these members take part.
+        let mut members = self.ids(|seat| free(seat) && seat.unusable());
+        if members.is_empty() {
+            let is_faulty = |seat: &Seat<'_>| {
+                scene.found.divergent.contains(&seat.id) || seat.facts().is_some_and(has_faulty_files)
+            };
+            members = self.ids(|seat| free(seat) && is_faulty(seat));
+        }
+        // A member that needs another template first must not take the place of the others.
+        members.retain(|id| {
+            scene.view.seat(*id).is_some_and(|seat| !(seat.unusable() && scene.view.stray(seat)))
+        });
+        self.ask("To give it the leader's data", RequestKind::Resync, &members)
+    }
+
+    /// The way to a leader.
+    fn elect(&self) -> Option<NextCommand> {
+        let scene = self.scene;
+        if let Some(unfence) = self.unfence() {
+            return Some(unfence);
+        }
+        let Some(newest) = recovery::newest(scene) else {
+            let all_lost = recovery::lost_majority(scene)?.len() == scene.view.membership.voters.len();
+            let restores = all_lost && migrated_volumes(scene.view).is_none();
+            return self
+                .plugin("To choose a backup for a new ensemble", "backups", None)
+                .filter(|_| restores);
+        };
+        let mut voters = scene.view.seats.iter().filter(|seat| seat.voter);
+        // A voter that is about to answer may decide without a user, or have newer data.
+        if voters
+            .any(|seat| matches!(seat.standing, Standing::Missing | Standing::Terminating | Standing::Silent))
+        {
+            return None;
+        }
+        if recovery::lost_majority(scene).is_some() {
+            let purpose = format!("If their data is gone for good, go on with that of {}", scene.pod(newest));
+            return self.ask(&purpose, RequestKind::Recover, &[newest]);
+        }
+        let in_doubt: Vec<MemberId> = scene.found.in_doubt.iter().copied().collect();
+        if in_doubt.contains(&newest) {
+            let purpose = "To see what differs, and to choose the data of this or another member";
+            let is_asked = in_doubt.iter().any(|id| self.is_asked(RequestKind::Lead, *id));
+            return self.plugin(purpose, "lead", Some(newest)).filter(|_| !is_asked);
+        }
+        let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
+        let covered = self.ids(|seat| is_manual && !seat.held() && resync::keeps_its_vote(scene, seat));
+        self.ask("To let it vote again, without a loss", RequestKind::Resync, &covered)
+    }
+
+    fn grow(&self) -> Option<NextCommand> {
+        let mut storage = Value::Null;
+        if let Some(size) = storage::needed_size(self.scene, Disk::Data) {
+            let bytes = |text: &str| text.parse::<Quantity>().ok();
+            let auto = self.scene.ensemble.spec.storage.auto_expand.as_ref();
+            if auto.is_some_and(|auto| bytes(&auto.max) < bytes(&size)) {
+                storage["autoExpand"]["max"] = json!(size);
+            }
+            storage["size"] = json!(size);
+        }
+        if let Some(size) = storage::needed_size(self.scene, Disk::Log) {
+            storage["log"]["size"] = json!(size);
+        }
+        self.patch("To double the volumes", &json!({ "storage": storage })).filter(|_| !storage.is_null())
+    }
+
+    fn unfence(&self) -> Option<NextCommand> {
+        match requests::fence(self.scene.ensemble) {
+            Ok(ids) if ids.is_empty() => None,
+            Ok(_) => self.plugin("To let the fenced members take part again", "unfence", None),
+            Err(_) => {
+                self.kubectl("To remove the annotation that cannot be read", "annotate", &format!("{FENCE}-"))
+            }
+        }
+    }
+
+    /// Ends a wait that a user has asked for.
+    fn release(&self) -> Option<NextCommand> {
+        let of_rollout = match self.scene.rollout.phase {
+            Phase::AwaitingApproval => self.plugin("To restart the leader", "approve", None),
+            Phase::Paused => {
+                self.patch("To continue the rollout", &json!({ "rollout": { "paused": false } }))
+            }
+            _ => None,
+        };
+        self.unfence().or(of_rollout).or_else(|| {
+            let lost = self.status.lost_writes.as_ref()?;
+            self.kubectl(
+                "To acknowledge the loss",
+                "annotate",
+                &format!("--overwrite {ACKNOWLEDGE}={}", lost.committed),
+            )
+        })
+    }
+}

@@ -1,0 +1,212 @@
+//! Lists what is wrong with the members and their disks, in one short sentence each. It names members by their pods.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use zk_crd::{Problem, Reason, ResyncPolicy};
+use zk_member_api::DiskState;
+
+use crate::concerns::gate::{self, Closed};
+use crate::concerns::scene::Scene;
+use crate::concerns::{recovery, resync, storage};
+use crate::membership::MemberId;
+use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::observed::Process;
+use crate::observation::view::{Leadership, Seat, Standing, View};
+
+/// The kinds of problems, worst first, and whether each is urgent.
+const KINDS: [(Reason, bool); 11] = [
+    (Reason::NoLeader, true),
+    (Reason::NoMajority, true),
+    (Reason::DiskFull, true),
+    (Reason::MembersDivergent, true),
+    (Reason::DataUnusable, true),
+    (Reason::DataInDoubt, true),
+    (Reason::NodeLost, true),
+    (Reason::DiskPressure, true),
+    (Reason::MemberDown, false),
+    (Reason::Resyncing, false),
+    (Reason::VotersNotSynced, false),
+];
+/// The most characters of a member's own words. The conditions have all of them.
+const CAUSE_MAX: usize = 100;
+
+/// A kind, the message and the detail.
+type Found = (Reason, String, String);
+
+/// Whether the problems say all that a condition with this reason says.
+pub(super) fn covers(reason: &str) -> bool {
+    let mut reasons = KINDS.into_iter().map(|(reason, _)| reason).chain([Reason::NoFacts]);
+    reasons.any(|covered| covered.to_string() == reason)
+}
+
+pub(super) fn list(scene: &Scene<'_>) -> Vec<Problem> {
+    if scene.observed.membership.is_none() || scene.observed.hibernates(scene.ensemble) {
+        return Vec::new();
+    }
+    let of_all = [no_leader(scene), no_majority(scene), disks(scene)].into_iter().flatten();
+    let of_members =
+        scene.view.seats.iter().filter_map(|seat| Some((Some(scene.pod(seat.id)), of_member(scene, seat)?)));
+    let mut all: Vec<_> = of_all.map(|found| (None, found)).chain(of_members).collect();
+    all.sort_by_key(|(_, (reason, ..))| KINDS.iter().position(|(kind, _)| kind == reason));
+    let problem = |(member, (kind, message, detail)): (Option<String>, Found)| {
+        let reason = kind.to_string();
+        let mut before = scene.ensemble.status.iter().flat_map(|status| &status.problems);
+        let since =
+            before.find(|old| old.reason == reason && old.member == member).and_then(|old| old.since.clone());
+        let urgent = KINDS.contains(&(kind, true));
+        Problem { reason, member, urgent, message, detail, since: since.or(Some(Time(scene.now))) }
+    };
+    all.into_iter().map(problem).collect()
+}
+
+fn no_leader(scene: &Scene<'_>) -> Option<Found> {
+    let view = scene.view;
+    let (voters, quorum) = (view.membership.voters.len(), view.membership.quorum());
+    let detail = match recovery::lost_majority(scene) {
+        Some(lost) => format!(
+            "A quorum is {quorum} of {voters} voters, and the data of {} is not available.",
+            scene.pods(lost)
+        ),
+        None => format!("A quorum is {quorum} of {voters} voters."),
+    };
+    let is_certain = matches!(view.leadership, Leadership::None) && !view.may_serve();
+    is_certain.then(|| (Reason::NoLeader, "No member leads, so no client is served".to_owned(), detail))
+}
+
+fn no_majority(scene: &Scene<'_>) -> Option<Found> {
+    let message = format!("The members have different data at {}", scene.found.undecided?);
+    let detail = "No majority agrees. Run `lead` for the member with the right data, and `resync` for each of the others.";
+    Some((Reason::NoMajority, message, detail.to_owned()))
+}
+
+fn disks(scene: &Scene<'_>) -> Option<Found> {
+    let short: Vec<MemberId> =
+        scene.view.all().filter(|seat| seat.is_short_of_disk()).map(|seat| seat.id).collect();
+    let pods = scene.pods(short.iter().copied());
+    let (reason, message) =
+        match (scene.view.leader().filter(|leader| leader.disk() == DiskState::Critical), &short[..]) {
+            (_, []) => return None,
+            (Some(_), [_]) => {
+                (Reason::DiskFull, format!("The disk of {pods} is full, so it refuses new data"))
+            }
+            (Some(_), _) => {
+                (Reason::DiskFull, format!("The disks of {pods} are full, so the leader refuses new data"))
+            }
+            (None, [_]) => (Reason::DiskPressure, format!("The disk of {pods} is nearly full")),
+            (None, _) => (Reason::DiskPressure, format!("The disks of {pods} are nearly full")),
+        };
+    let any = |is: &dyn Fn(MemberId) -> bool| short.iter().copied().any(is);
+    let detail = if any(&|id| {
+        scene.observed.volumes.get(&id).is_some_and(|volume| volume.expandable == Some(false))
+    }) {
+        "The storage class lets no volume grow. Delete znodes, or name another class and a larger size."
+            .to_owned()
+    } else if any(&|id| scene.observed.grows_in_new_pod(id)) {
+        "A file system grows only in a new pod, so the operator restarts the members in turn.".to_owned()
+    } else if let Some(late) = storage::late(scene) {
+        format!("Growth is late: {late}.")
+    } else if scene.view.all().any(|seat| seat.is_short_of_disk() && !storage::will_grow(scene, seat)) {
+        "Delete znodes, or raise the size of the volumes.".to_owned()
+    } else {
+        "The operator has asked for more space.".to_owned()
+    };
+    Some((reason, message, detail))
+}
+
+fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
+    let (reason, state) = state(scene, seat)?;
+    let detail = match (reason, seat.observed.map(|member| &member.process)) {
+        (_, Some(Process::Stranded { needs })) => format!("No node has {needs}."),
+        (Reason::MemberDown, Some(Process::Failed { detail })) => format!("Cause: {detail}."),
+        (Reason::MembersDivergent, _) => repair(scene, seat),
+        (Reason::DataUnusable, _) => {
+            let why = seat.facts().and_then(|facts| facts.data_error.as_deref()).unwrap_or_default();
+            let first = why.split(". ").next().unwrap_or_default();
+            let cut = if first.chars().count() > CAUSE_MAX { ".." } else { "" };
+            format!(
+                "Cause: {}{cut}. {}",
+                first.chars().take(CAUSE_MAX).collect::<String>(),
+                repair(scene, seat)
+            )
+        }
+        _ => String::new(),
+    };
+    Some((reason, format!("{} {state}", scene.pod(seat.id)), detail))
+}
+
+/// What is wrong with the member, as the rest of a sentence that begins with its name.
+fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<(Reason, String)> {
+    let found = |reason, text: &str| Some((reason, text.to_owned()));
+    if let Some(node) = seat.cut_off {
+        return Some((Reason::NodeLost, format!("has its volume on node {node}, which does not answer")));
+    }
+    match (seat.observed.map(|member| &member.process), seat.facts()) {
+        (None, _) => found(Reason::MemberDown, "has no pod"),
+        (Some(Process::Stranded { .. }), _) => found(Reason::NodeLost, "has lost its volume"),
+        (Some(Process::Lost { node }), _) => {
+            Some((Reason::NodeLost, format!("is on node {node}, which does not answer")))
+        }
+        (Some(Process::Failed { .. }), _) => found(Reason::MemberDown, "does not run"),
+        (Some(Process::Terminating), _) => found(Reason::MemberDown, "is stopping"),
+        (Some(Process::Running), None) => found(Reason::MemberDown, "does not answer"),
+        (Some(Process::Running), Some(facts)) => {
+            told(scene, seat, facts).and_then(|(reason, text)| found(reason, text))
+        }
+    }
+}
+
+/// The same for a member that answers.
+fn told(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<(Reason, &'static str)> {
+    Some(if in_resync(facts) {
+        (Reason::Resyncing, "replaces its data with the leader's")
+    } else if scene.found.wrong().contains(&seat.id) {
+        (Reason::MembersDivergent, "has wrong data")
+    } else if seat.unusable() {
+        (Reason::DataUnusable, "cannot use its data")
+    } else if facts.fenced {
+        (Reason::VotersNotSynced, "is fenced")
+    } else if facts.doubt.is_some() {
+        (Reason::DataInDoubt, "takes no clients until other members confirm their data")
+    } else if facts.no_history {
+        (Reason::VotersNotSynced, "has no data")
+    } else if seat.standing == Standing::Joined || scene.view.leader().is_none() {
+        return None;
+    } else if facts.disk_slow == Some(true) {
+        (Reason::VotersNotSynced, "has a disk that is far behind those of the others")
+    } else {
+        (Reason::VotersNotSynced, "is not in sync with the leader")
+    })
+}
+
+/// What the resync of the member waits for.
+fn repair(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
+    let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual
+        && resync::requested(scene) != Some(seat.id);
+    let open = if resync::keeps_its_vote(scene, seat) { Ok(()) } else { gate::spare(scene, seat.id) };
+    let is_away =
+        |other: &&Seat<'_>| other.id != seat.id && other.voter && other.standing != Standing::Joined;
+    let awaited = open.as_ref().err().and_then(|closed| match closed.member() {
+        Some(id) => scene.view.seat(id),
+        None => scene.view.seats.iter().find(is_away),
+    });
+    let awaited = awaited.and_then(|other| Some((scene.pod(other.id), state(scene, other)?.1)));
+    match (migrated_volumes(scene.view), open, awaited) {
+        (Some(remedy), ..) => format!("{remedy}."),
+        _ if scene.ensemble.reconciliation_paused() => {
+            "Its repair waits while the ensemble is paused.".to_owned()
+        }
+        (_, Err(Closed::NoLeader), _) => "Its repair waits for a leader.".to_owned(),
+        (_, Err(_), Some((pod, state))) => format!("Its repair waits for {pod}, which {state}."),
+        _ if is_manual => "Its repair waits for you, because spec.resync.policy is Manual.".to_owned(),
+        _ => "The operator repairs it.".to_owned(),
+    }
+}
+
+/// A warning if no member can use its data. A migration gives members other ids, and only the resource remembers that.
+pub(super) fn migrated_volumes(view: &View<'_>) -> Option<&'static str> {
+    let has_first_ids = view.membership.voters.contains(&MemberId(1));
+    let are_unusable = view.seats.iter().all(|seat| seat.unusable() || seat.facts().is_none());
+    (has_first_ids && are_unusable && view.seats.iter().any(Seat::unusable)).then_some(
+        "If the volumes are those of a migrated ensemble, do not resync: set storage.reclaimPolicy to Retain, delete this \
+         resource, and create it again with its spec.bootstrap.ensemble",
+    )
+}

@@ -1,0 +1,44 @@
+"""`spec.hibernate` stops an ensemble, and keeps all that it needs to go on."""
+
+import time
+
+import pytest
+from zkharness.agents import VOLUME
+from zkharness.prometheus import Prometheus
+from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
+from zkharness.writers import assert_nothing_lost, writing
+
+CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}}
+
+
+def stops(namespace):
+    """The pods whose containers a kubelet has stopped, each with the time."""
+    events = namespace.list("events", "--field-selector", "reason=Killing").values()
+    return {event["involvedObject"]["name"]: event["firstTimestamp"] for event in events}
+
+
+@pytest.mark.timeout(600)
+def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operator, namespace, tmp_path):
+    namespace.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": CLAIM})
+    zoo = ZkEnsemble(namespace, observers=1, backup=VOLUME).apply().wait_rolled_out().wait("BackupHealthy")
+    assert "done" in namespace.zk("lead", "zoo", "zoo-2", "--wait")
+    address, agent = zoo.address(), next(name for name in namespace.list("pods") if name.startswith("zoo-backup"))
+    with Prometheus(operator, tmp_path) as prometheus, writing(address, 1, outage=True) as writers:
+        prometheus.wait_silent("QuorumLost")
+        with namespace.last_words(agent) as lines:
+            zoo.apply(hibernate=True)
+        assert any("last copy done" in line for line in lines), lines
+        zoo.wait_reason("Ready", "Hibernated")
+        assert not namespace.list("pods") and "hibernated" in namespace.zk("status", "zoo")
+        times = stops(namespace)
+        assert times[agent] <= times["zoo-observer-0"] <= min(times["zoo-1"], times["zoo-2"]) and times["zoo-2"] <= times["zoo-0"], times
+        # Longer than the rules of this Prometheus wait.
+        time.sleep(8)
+        assert prometheus.query('zk_ensemble_rollout_phase{phase="Hibernating"} == 1')
+        assert prometheus.query('ALERTS{ensemble="zoo"}') == []
+        zoo.apply(hibernate=None).wait_rolled_out().wait("BackupHealthy")
+        before = writers[0].history.acknowledged()
+        wait_until(lambda: writers[0].history.acknowledged() > before + 30, 60, "writes go on")
+    assert (zoo.address(), zoo.restarted(), zoo.condition("Degraded")["status"]) == (address, [], "False")
+    assert_nothing_lost(address, [writer.history for writer in writers])

@@ -1,0 +1,115 @@
+//! The volumes of the fake ensemble: how they fill and grow, and what members read of them.
+
+use std::collections::BTreeMap;
+
+use zk_crd::Quantity;
+use zk_plan::{DiskState, MemberFacts, MemberId, Volume};
+
+use super::{Fake, State};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disks {
+    /// The bytes that each member stores. With 0, only the flags of a store say how full its disk is.
+    pub(crate) stored: u64,
+    /// Whether a file system grows only in a new pod.
+    pub(crate) grow_offline: bool,
+    /// Whether each volume is on a disk of its node.
+    pub(crate) are_local: bool,
+    /// Members measure their disks only every so many ticks.
+    pub(crate) measured_every: u64,
+    /// The size that each member last measured.
+    pub(super) measured: BTreeMap<MemberId, u64>,
+    ticks: u64,
+}
+
+impl Fake {
+    pub(super) fn tick_disks(&mut self) {
+        let disks = &mut self.disks;
+        disks.ticks += 1;
+        for (id, volume) in &mut self.volumes {
+            let member = self.members.get_mut(id);
+            let awaits =
+                (disks.grow_offline && volume.grows()).then(|| *volume.awaits_pod.get_or_insert(self.now));
+            if awaits.is_none_or(|since| member.as_ref().is_none_or(|member| member.created_at >= since)) {
+                volume.capacity = volume.requested.min(self.volume_limit);
+                volume.awaits_pod.take_if(|_| disks.grow_offline);
+            }
+            let Some(member) = member.filter(|_| disks.stored > 0) else { continue };
+            if disks.ticks.is_multiple_of(disks.measured_every.max(1))
+                || matches!(member.state, State::Booting(_))
+            {
+                disks.measured.insert(*id, volume.capacity);
+            }
+            let size = *disks.measured.entry(*id).or_insert(volume.capacity);
+            member.store.disk_low = disks.stored >= size / 10 * 9;
+        }
+    }
+
+    /// Puts the member's last measurement into its facts.
+    pub(super) fn tell_disk(&self, id: MemberId, facts: &mut MemberFacts) {
+        let Some(size) = self.disks.measured.get(&id).filter(|_| self.disks.stored > 0) else { return };
+        (facts.disk_total_bytes, facts.disk_free_bytes) =
+            (Some(*size), Some(size.saturating_sub(self.disks.stored)));
+        if facts.disk_state == DiskState::Unknown && self.members[&id].store.disk_low {
+            facts.disk_state = DiskState::Low;
+        }
+    }
+
+    /// Whether the member has no room for the leader's transactions.
+    pub(super) fn is_full(&self, id: MemberId) -> bool {
+        self.disks.stored > 0
+            && self.volumes.get(&id).is_some_and(|volume| volume.capacity <= self.disks.stored)
+    }
+
+    fn size_in_spec(&self) -> u64 {
+        let size: Quantity = self.ensemble.spec.storage.size.parse().expect("a size");
+        size.bytes().try_into().expect("a small size")
+    }
+
+    pub(super) fn expand(&mut self, id: MemberId, bytes: u64) {
+        let is_automatic = bytes > self.size_in_spec();
+        let threshold =
+            self.ensemble.spec.storage.auto_expand.as_ref().map_or(0, |auto| auto.threshold.unsigned_abs());
+        let volume = self.volumes.get_mut(&id).expect("only a volume that exists grows");
+        assert!(bytes > volume.capacity, "Kubernetes refuses anything less");
+        assert!(bytes < volume.requested || volume.expandable != Some(false), "it grows where it can");
+        // The planner rounds a share up to whole percent.
+        let has_room = self.disks.stored > 0
+            && self.disks.stored * 100 < volume.capacity * u64::from(threshold).saturating_sub(1);
+        assert!(
+            !is_automatic || bytes < volume.requested || !has_room,
+            "a volume with room grows by an old reading: {volume:?}"
+        );
+        volume.requested = bytes;
+    }
+
+    /// The member gets a claim from the present resource. It keeps its size, as if the user had raised that first.
+    pub(super) fn renew_volume(&mut self, id: MemberId) {
+        let (size, class) = (self.size_in_spec(), self.ensemble.spec.storage.storage_class_name.clone());
+        let volume = self.volumes.get_mut(&id).expect("only a volume that exists is replaced");
+        let size = size.max(volume.requested);
+        *volume = Volume {
+            requested: size,
+            capacity: size,
+            created_at: self.now,
+            class,
+            awaits_pod: None,
+            ..volume.clone()
+        };
+    }
+
+    /// Whether the member's volume has another class than the resource names.
+    pub(super) fn has_other_class(&self, id: MemberId) -> bool {
+        let class = &self.ensemble.spec.storage.storage_class_name;
+        class.is_some() && self.volumes.get(&id).is_some_and(|volume| volume.class != *class)
+    }
+
+    /// The members whose volumes are on a node that does not answer.
+    pub(super) fn cut_off(&self) -> BTreeMap<MemberId, String> {
+        let lost = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.node_lost && member.state == State::Terminating(0));
+        lost.filter(|_| self.disks.are_local).map(|(id, _)| (*id, format!("node-{id}"))).collect()
+    }
+}

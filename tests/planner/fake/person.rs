@@ -1,0 +1,61 @@
+//! A user who pastes the command that the status names.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use zk_crd::{FENCE, LEAD, PAUSE, RECOVER, REPLACE, RESYNC};
+use zk_plan::MemberId;
+
+use super::Fake;
+
+fn merge(into: &mut Value, patch: Value) {
+    match patch {
+        Value::Object(fields) => fields.into_iter().for_each(|(name, value)| merge(&mut into[name], value)),
+        other => *into = other,
+    }
+}
+
+impl Fake {
+    /// The command in the last status.
+    pub(crate) fn next_command(&self) -> Option<String> {
+        Some(self.ensemble.status.as_ref()?.next_command.as_ref()?.command.clone())
+    }
+
+    /// Does what `command` does on a cluster.
+    pub(crate) fn obey(&mut self, command: &str) {
+        let mut words: Vec<&str> = command.split(' ').collect();
+        if let Some(at) = words.iter().position(|word| *word == "-n") {
+            assert_eq!(words.drain(at..at + 2).nth(1), self.ensemble.metadata.namespace.as_deref());
+        }
+        let id = |pod: &str| {
+            let mut rows = self.ensemble.status.iter().flat_map(|status| &status.members);
+            rows.find(|row| row.name == pod).expect("the command names a member").id
+        };
+        match words[1..] {
+            ["zk", "resync", "zoo", pod] => self.annotate(RESYNC, &format!("{}@{}", id(pod), self.now)),
+            ["zk", "replace", "zoo", pod] => self.annotate(REPLACE, &format!("{}@{}", id(pod), self.now)),
+            ["zk", "lead", "zoo", pod] => self.annotate(LEAD, &format!("{}@{}", id(pod), self.now)),
+            ["zk", "recover", "zoo", pod] => {
+                self.annotate(RECOVER, &format!("{}@{}", id(pod), self.now + Duration::from_secs(3600)));
+            }
+            ["zk", "unfence", "zoo"] | ["annotate", "zke", "zoo", "zkensemble.dev/fence-"] => {
+                self.annotate(FENCE, "[]")
+            }
+            ["zk", "resume", "zoo"] => self.annotate(PAUSE, "false"),
+            ["delete", "node", ..] => {
+                for node in &words[3..] {
+                    self.delete(MemberId(
+                        node.trim_start_matches("node-").parse().expect("a node of a member"),
+                    ));
+                }
+            }
+            ["patch", "zke", "zoo", "--type", "merge", "-p", patch] => {
+                let mut resource = serde_json::json!(self.ensemble);
+                merge(&mut resource, serde_json::from_str(patch.trim_matches('\'')).expect("JSON"));
+                self.ensemble = serde_json::from_value(resource).expect("a resource");
+                assert_eq!(zk_crd::validate::validate(&self.ensemble), [], "{command}");
+            }
+            _ => panic!("the status names a command that heals nothing: {command}\n{}", self.picture()),
+        }
+    }
+}

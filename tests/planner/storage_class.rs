@@ -1,0 +1,46 @@
+//! Stories about a change of the storage class.
+
+use zk_crd::{ConditionType, Reason};
+use zk_plan::{MemberId, Room};
+
+use crate::disk::{GI, with_volumes};
+use crate::fake::Fake;
+
+fn moved(fake: &Fake) -> Vec<&str> {
+    fake.acts().into_iter().filter_map(|act| act.strip_prefix("move member ")?.split(' ').next()).collect()
+}
+
+#[test]
+fn a_new_class_reaches_the_members_in_turn_without_a_spare_node() {
+    let mut fake = with_volumes(None);
+    fake.room = Some(Room { spare_nodes: 0, zones: 3 });
+    fake.pass();
+    fake.crash(MemberId(3), 30);
+    fake.spec().storage.storage_class_name = Some("fast".to_owned());
+    fake.run(30);
+    assert_eq!(moved(&fake), [""; 0], "a member is down");
+    assert!(fake.run(8).status.has_reason(ConditionType::Ready, Reason::VolumesOutdated));
+    assert!(fake.run(100).status.is_true(ConditionType::Ready));
+    assert_eq!(moved(&fake), ["2", "3", "1"]);
+}
+
+/// Risk: users create claims of another class by hand, and a new operator would delete them.
+#[test]
+fn volumes_stay_unless_the_spec_changes() {
+    let mut fake = with_volumes(None);
+    fake.spec().storage.storage_class_name = Some("fast".to_owned());
+    fake.recreate();
+    fake.run(50);
+    assert_eq!(moved(&fake), [""; 0]);
+}
+
+#[test]
+fn full_disks_that_cannot_grow_move_to_larger_ones() {
+    let mut fake = with_volumes(Some(false));
+    fake.disks.stored = 19 * GI;
+    fake.run(2);
+    (fake.spec().storage.storage_class_name, fake.spec().storage.size) =
+        (Some("large".to_owned()), "40Gi".to_owned());
+    assert!(fake.run(100).status.is_true(ConditionType::StorageHealthy), "{}", fake.picture());
+    assert_eq!(moved(&fake), ["2", "3", "1"]);
+}
