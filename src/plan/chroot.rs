@@ -137,7 +137,8 @@ fn unlabelled_secret(node: &ZkNode) -> String {
 fn is_stalled(ready: &Condition, now: Timestamp) -> bool {
     const DEADLINE_SECONDS: i64 = 600;
     let is_late = now.duration_since(ready.last_transition_time.0).as_secs() >= DEADLINE_SECONDS;
-    ready.holds() == Some(false) && (is_late || ready.reason.ends_with("Refused"))
+    let is_refused = ["QuotaRefused", "LimitsRefused", "LoginRefused"].contains(&ready.reason.as_str());
+    ready.holds() == Some(false) && (is_late || is_refused)
 }
 
 /// Why the ensemble would refuse the application, which has the Secret and the logins of `spec.acl`.
