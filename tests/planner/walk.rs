@@ -266,6 +266,12 @@ fn walks_that_made_no_progress_end() {
     [301, 1004, 1260].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
 }
 
+/// Fault: a leader that restarted for more room handed over to a full follower, although another one had room (220). In 392, none has.
+#[test]
+fn a_restarted_leader_prefers_a_successor_with_room() {
+    [220, 392].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
+}
+
 #[test]
 fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());

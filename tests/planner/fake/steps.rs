@@ -136,7 +136,13 @@ impl Fake {
         assert!(successor != id && next.state == State::Synced && self.wanted().voters.contains(&successor));
         let is_full = |id| self.members[&id].store.disk_low || self.members[&id].store.disk_critical;
         let leaves = !Membership::wanted(&self.ensemble.spec).contains(id);
-        assert!(!is_full(successor) || leaves && self.wanted().voters.len() == 2, "a successor has room");
+        let voters = self.wanted().voters;
+        let has_room = |other: &MemberId| {
+            self.members.get(other).is_some_and(|it| it.state == State::Synced) && !is_full(*other)
+        };
+        // If all disks are full, the leader still has to restart for its room.
+        let has_no_choice = if leaves { voters.len() == 2 } else { !voters.iter().any(has_room) };
+        assert!(!is_full(successor) || has_no_choice, "a successor has room");
         if !self.has_other_cause(id, successor) {
             self.check_leader_last(id);
             self.check_successor(id, successor);
