@@ -173,6 +173,14 @@ impl Access {
         self.spec.secrets().into_iter().map(read).collect()
     }
 
+    /// The file from which Google's credentials were read.
+    fn google_file(&self) -> PathBuf {
+        match &self.origin {
+            Origin::Pod { root, .. } => root.join(SECRETS).join(GOOGLE_KEY),
+            Origin::Command(_) => std::env::var(self.name(GOOGLE_KEY)).unwrap_or_default().trim().into(),
+        }
+    }
+
     fn open(&self, secrets: Secrets) -> Result<Connection, Wrong> {
         // It fails only if it was done before.
         let _ = Arc::unwrap_or_clone(zk_probe::provider()).install_default();
@@ -207,7 +215,9 @@ impl Access {
                 }
                 Arc::new(build(for_data)?)
             }
-            ("gs", ..) => Arc::new(settings.google(host)?.build().map_err(|_| unusable(GOOGLE_KEY))?),
+            ("gs", ..) => Arc::new(
+                settings.google(host, &self.google_file())?.build().map_err(|_| unusable(GOOGLE_KEY))?,
+            ),
             ("https", ..) => {
                 let container;
                 (container, path) = path.split_once('/').unwrap_or((path, ""));
@@ -312,13 +322,21 @@ impl<'a> Settings<'a> {
             .with_retry(self.retry))
     }
 
-    fn google(self, bucket: &str) -> Result<GoogleCloudStorageBuilder, Wrong> {
+    fn google(self, bucket: &str, file: &std::path::Path) -> Result<GoogleCloudStorageBuilder, Wrong> {
         let inherits = self.spec.google_credentials.as_ref().is_some_and(|own| own.inherit_from_iam_role);
         let key = self.secrets.get(GOOGLE_KEY);
         self.exactly_one(key.is_some(), inherits, "googleCredentials", "applicationCredentials")?;
-        let builder = key
-            .into_iter()
-            .fold(GoogleCloudStorageBuilder::new(), GoogleCloudStorageBuilder::with_service_account_key);
+        let is_login = |key: &str| {
+            serde_json::from_str::<serde_json::Value>(key).is_ok_and(|key| key["type"] == "authorized_user")
+        };
+        let builder = match key {
+            // The library reads the login of a user only from a file.
+            Some(key) if is_login(key) => {
+                GoogleCloudStorageBuilder::new().with_application_credentials(file.to_string_lossy())
+            }
+            Some(key) => GoogleCloudStorageBuilder::new().with_service_account_key(key),
+            None => GoogleCloudStorageBuilder::new(),
+        };
         let builder = self.endpoint.into_iter().fold(builder, GoogleCloudStorageBuilder::with_base_url);
         Ok(builder.with_bucket_name(bucket).with_client_options(self.client).with_retry(self.retry))
     }
@@ -387,5 +405,23 @@ mod tests {
             let why = access.connect(None).err().expect(expected);
             assert!(why.starts_with(&format!("spec.{expected}")), "{why}");
         }
+    }
+
+    /// Fault: the file of `gcloud auth application-default login` had "the wrong form".
+    #[test]
+    fn the_login_of_a_google_user_is_accepted() {
+        let root = tempfile::tempdir().expect("a directory");
+        let key = json!({ "applicationCredentials": { "name": "gcs", "key": "file" } });
+        let spec = json!({ "destinationPath": "gs://b", "googleCredentials": key });
+        let access = Access::of_pod("spec", &serde_json::from_value(spec).expect("a spec"), root.path());
+        std::fs::create_dir_all(root.path().join(SECRETS)).expect("a directory");
+        let mut login = json!({ "type": "authorized_user", "client_id": "i", "client_secret": "s" });
+        let connects = |login: &serde_json::Value| {
+            std::fs::write(access.google_file(), login.to_string()).expect("a file");
+            access.connect(None).is_ok()
+        };
+        assert!(!connects(&login), "it has no token");
+        login["refresh_token"] = json!("t");
+        assert!(connects(&login));
     }
 }

@@ -133,6 +133,31 @@ pub enum RequestKind {
     Drill,
 }
 
+impl RequestKind {
+    /// The annotation that carries such a request.
+    #[must_use]
+    pub const fn annotation(self) -> &'static str {
+        match self {
+            Self::Fence => crate::FENCE,
+            Self::Resync => crate::RESYNC,
+            Self::Replace => crate::REPLACE,
+            Self::Recover => crate::RECOVER,
+            Self::Move => crate::MOVE,
+            Self::Lead => crate::LEAD,
+            Self::Backup => crate::BACKUP,
+            Self::Drill => crate::DRILL,
+        }
+    }
+}
+
+impl Word<RequestKind> {
+    /// Whether the annotation `key` carries requests of this kind.
+    #[must_use]
+    pub fn is_in(&self, key: &str) -> bool {
+        matches!(self, Self::Known(kind) if kind.annotation() == key)
+    }
+}
+
 impl Display for RequestKind {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.serialize(f)

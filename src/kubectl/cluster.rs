@@ -15,7 +15,7 @@ use super::cli::Scope;
 use super::edits::Edit;
 
 /// The field manager of this program's changes.
-const MANAGER: &str = "kubectl-zk";
+pub(super) const MANAGER: &str = "kubectl-zk";
 /// Longest wait for the answer of a pod.
 const ASK_LIMIT: Duration = Duration::from_secs(15);
 

@@ -18,6 +18,7 @@ mod forward;
 mod incident;
 mod recover;
 mod report;
+mod retain;
 mod shell;
 mod status;
 mod transfer;
@@ -106,7 +107,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         }
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
-            recover::confirm(&ensemble, &args)?;
+            recover::prepare(&cluster, &ensemble, &args).await?;
             ask(&cluster, &args.name, scope.output, |ensemble| recover::edit(ensemble, &args, now)).await?;
         }
         Command::Drain { name, member } => {

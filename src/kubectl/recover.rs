@@ -14,6 +14,7 @@ use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
 use super::cluster::Cluster;
 use super::edits::{Edit, member, seconds};
 use super::incident;
+use super::retain::Volumes;
 
 /// The explanation that the user has to confirm.
 fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
@@ -52,7 +53,7 @@ fn fate(status: &ZkEnsembleStatus, member: &MemberStatus) -> String {
     };
     match &member.zxid {
         // The request stays valid, and a node counts as lost only after some minutes.
-        None if member.role.is_empty() && member.voter => {
+        None if is_silent_voter(member) => {
             "does not answer: if its volume is on a lost node, which must be off, its claims are deleted"
                 .to_owned()
         }
@@ -66,12 +67,28 @@ fn fate(status: &ZkEnsembleStatus, member: &MemberStatus) -> String {
     }
 }
 
-/// Asks the user to type the ensemble's name.
+fn is_silent_voter(member: &MemberStatus) -> bool {
+    member.zxid.is_none() && member.role.is_empty() && member.voter
+}
+
+/// Asks the user to type the ensemble's name. Then it keeps the volumes that the recovery may replace.
 ///
 /// # Errors
-/// The user typed another word, or there is nothing to recover.
-pub(super) fn confirm(ensemble: &ZkEnsemble, args: &RecoverArgs) -> anyhow::Result<()> {
-    ask(ensemble, &warning(ensemble, &args.survivor)?, args.confirm.as_deref())
+/// The user typed another word, there is nothing to recover, or the API server refused.
+pub(super) async fn prepare(
+    cluster: &Cluster,
+    ensemble: &ZkEnsemble,
+    args: &RecoverArgs,
+) -> anyhow::Result<()> {
+    let members = ensemble.status.iter().flat_map(|status| &status.members);
+    let silent = members.filter(|member| is_silent_voter(member)).map(|member| member.name.as_str());
+    let volumes = Volumes::of(cluster, silent).await;
+    confirm(ensemble, args, &volumes)?;
+    volumes.retain(cluster).await
+}
+
+fn confirm(ensemble: &ZkEnsemble, args: &RecoverArgs, volumes: &Volumes) -> anyhow::Result<()> {
+    ask(ensemble, &(warning(ensemble, &args.survivor)? + &volumes.fate()), args.confirm.as_deref())
 }
 
 /// If `lead` chooses the data of a member, lists what differs and asks the user to type the ensemble's name.
@@ -162,14 +179,16 @@ mod tests {
 
     #[test]
     fn only_the_ensembles_own_name_confirms_it() {
-        confirm(&ensemble("False"), &args("zoo\n")).expect("confirmed");
-        let error = confirm(&ensemble("False"), &args("yes")).expect_err("refused").to_string();
+        confirm(&ensemble("False"), &args("zoo\n"), &Volumes::default()).expect("confirmed");
+        let error =
+            confirm(&ensemble("False"), &args("yes"), &Volumes::default()).expect_err("refused").to_string();
         assert_eq!(error, "\"yes\" is not \"zoo\": nothing was asked");
     }
 
     #[test]
     fn an_ensemble_that_serves_is_never_recovered() {
-        let error = confirm(&ensemble("True"), &args("zoo")).expect_err("refused").to_string();
+        let error =
+            confirm(&ensemble("True"), &args("zoo"), &Volumes::default()).expect_err("refused").to_string();
         assert!(error.contains("nothing to recover"), "{error}");
     }
 

@@ -66,10 +66,7 @@ fn progress(asked: &ZkEnsemble, ensemble: &ZkEnsemble, edit: &Edit) -> Progress 
     if edit.annotation == RESTARTED_AT {
         return of_restart(asked, &status, value);
     }
-    let row = status
-        .requests
-        .iter()
-        .find(|row| edit.annotation.ends_with(&format!("/{}", row.name)) && row.value == value);
+    let row = status.requests.iter().find(|row| row.name.is_in(edit.annotation) && row.value == value);
     match row.map(|row| (row.state, row.message.clone())) {
         Some((RequestState::Done, _)) => Progress::Done,
         Some((RequestState::Refused, why)) => {

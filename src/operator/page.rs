@@ -67,7 +67,7 @@ fn section(ensemble: &ZkEnsemble) -> Markup {
                 span .pill .(class(mood)) { (word) }
             }
             (figures(ensemble, &status))
-            (concerns(&status))
+            (concerns(ensemble, &status))
             @if !status.members.is_empty() { .scroll { (members(&status)) } }
             @if !status.elections.is_empty() { .scroll { (elections(&status)) } }
         }
@@ -98,8 +98,8 @@ fn figures(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
     }
 }
 
-fn concerns(status: &ZkEnsembleStatus) -> Markup {
-    let found = summary::concerns(status, Timestamp::now());
+fn concerns(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
+    let found = summary::concerns(status, &ensemble.in_namespace("kubectl"), Timestamp::now());
     html! { @if !found.is_empty() { ul { @for (mood, text) in found { li .(class(mood)) { (text) } } } }
         @if let Some(next) = &status.next_command { p { (next.purpose) ": " code { (next.command) } } }
     }

@@ -7,6 +7,7 @@ from zkharness.clients import client
 from zkharness.kubernetes import kubectl, machine
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
+from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, writing
 
 # Stops the server of one pod where it stands, as a hung disk would. Other pods of the node have servers too.
@@ -55,6 +56,18 @@ def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_i
                 drain_node(nodes[other], zoo, limit_s=8)
             assert zk.exists("/"), "two members serve"
     zoo.wait_rolled_out()
+
+
+def test_five_voters_allow_one_eviction_at_a_time(operator, namespace):
+    """Fault: two drains at once left five voters without any tolerance."""
+    zoo = ZkEnsemble(namespace, replicas=5).apply().wait_rolled_out()
+    first, second = [name for name in sorted(zoo.pods()) if name != zoo.leader()][:2]
+    with Volume(namespace, first).offline():
+        wait_until(lambda: namespace.get("pdb", "zoo")["status"]["currentHealthy"] == 4, 60, "the budget counts four", pause_s=0.5)
+        assert "cannot be spared now" in namespace.zk("drain", "zoo", second, code=1)
+    zoo.wait_rolled_out()
+    wait_until(lambda: namespace.get("pdb", "zoo")["status"]["disruptionsAllowed"] == 1, 60, "the budget allows one", pause_s=0.5)
+    namespace.zk("drain", "zoo", second)
 
 
 def test_a_member_that_cannot_drain_is_killed_in_time_and_that_is_told(operator, namespace):

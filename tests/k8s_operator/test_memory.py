@@ -23,7 +23,7 @@ def test_each_kill_is_reported_until_the_limit_is_raised(operator: Operator, nam
         zoo.wait_rolled_out()
     shown = namespace.zk("status", "zoo")
     print(shown)
-    assert "kubectl logs zoo-0 --previous" in shown, shown
+    assert f"kubectl -n {namespace.name} logs zoo-0 --previous" in shown, shown
     assert "serving, degraded" in shown and "(OOMKilled)" in shown and "spec.resources" in shown, shown
     assert "zk_ensemble_member_oom_killed_timestamp_seconds{" in operator.get("/metrics")
     zoo.apply(resources={"limits": {"memory": "256Mi"}}).wait_rolled_out()

@@ -50,6 +50,8 @@ def uids(namespace, kinds):
 def as_restored(item):
     """Velero keeps only these parts of the metadata, and no status."""
     metadata = {key: value for key, value in item["metadata"].items() if key in ("name", "labels", "annotations")}
+    if item["kind"] == "Service" and item["spec"]["clusterIP"] != "None":
+        item = item | {"spec": {key: value for key, value in item["spec"].items() if not key.startswith("clusterIP")}}
     return {key: value for key, value in item.items() if key != "status"} | {"metadata": metadata}
 
 
@@ -79,16 +81,43 @@ def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_the
 
 
 @pytest.mark.timeout(600)
-def test_full_disks_that_grow_only_in_a_new_pod_take_one_command(operator, namespace):
+def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, namespace):
+    """Fault: only the status knew that the members had reloaded a setting, so all of them restarted."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    zoo.apply(config={"maxCnxns": "321"}).wait_rolled_out()
+    with writing(zoo.address(), 1) as before:
+        wait_until(lambda: before[0].history.acknowledged() > 30, 60, "writes")
+    revision, resource = zoo.status()["rollout"]["revision"], as_restored(zoo.get())
+    saved = [as_restored(item) for item in json.loads(namespace.kubectl("get", OWNED, "-o", "json"))["items"]]
+    zoo.delete()
+    wait_until(lambda: not namespace.list("statefulset,service,pdb,pod"), 90, "only the claims are left", pause_s=1)
+    namespace.kubectl("apply", "--server-side", "--field-manager=velero", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": saved}))
+    namespace.wait_ready(3)
+    pods = uids(namespace, "pods")
+    assert_nothing_lost(zoo.address(), [writer.history for writer in before])
+    with client(zoo.address()) as zk:
+        namespace.apply(resource)
+        wait_healed(zoo.wait_rolled_out())
+        assert (uids(namespace, "pods"), zoo.status()["rollout"]["revision"]) == (pods, revision)
+        zk.create("/restored")
+    assert "3/3 restarted" in namespace.zk("restart", "zoo", "--wait", timeout_s=180)
+    assert_nothing_lost(zoo.address(), [writer.history for writer in before])
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("auto", [None, {"threshold": 80, "step": "128Mi", "max": "512Mi"}], ids=["one-command", "none-with-autoExpand"])
+def test_full_disks_that_grow_only_in_a_new_pod(operator, namespace, auto):
     """Fault: each restart waited for the full disks of the other members."""
-    zoo = ZkEnsemble(namespace, storage={"storageClassName": "offline"}).apply().wait_rolled_out()
+    zoo = ZkEnsemble(namespace, storage={"storageClassName": "offline", "autoExpand": auto}).apply().wait_rolled_out()
     with writing(zoo.address(), 1) as writers:
         for pod in zoo.pods():
             Volume(namespace, pod).fill(free_kib=7000)
-        obey(zoo, '"size":"256Mi"')
-        assert "short of disk" in namespace.zk("status", "zoo")
+        wait_until(lambda: "short of disk" in namespace.zk("status", "zoo"), 60, "the status shows the disks", pause_s=1)
+        if not auto:
+            obey(zoo, '"size":"256Mi"')
         wait_healed(zoo)
     assert sorted(zoo.restarted()) == [1, 2, 3]
+    assert {claim["status"]["capacity"]["storage"] for claim in namespace.list("pvc").values()} == {"256Mi"}
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
@@ -120,13 +149,17 @@ def test_two_lost_nodes_take_one_command(operator, namespace):
     leader, pods = zoo.leader(), zoo.pods()
     nodes = {pod["spec"]["nodeName"] for name, pod in pods.items() if name != leader}
     assert len(nodes - {pods[leader]["spec"]["nodeName"]}) == 2
+    lost = [namespace.get("pvc", f"data-{name}")["spec"]["volumeName"] for name in pods if name != leader]
     try:
         with writing(f"{pods[leader]['status']['podIP']}:2181", 1, outage=True) as writers:
             wait_until(lambda: writers[0].history.acknowledged() > 30, 60, "writes")
             for node in nodes:
                 machine("power-off", node)
-            assert "its claims are deleted" in obey(zoo, f"recover zoo {leader}")
+            printed = obey(zoo, f"recover zoo {leader}")
+            assert all(part in printed for part in ["its claims are deleted", *lost]), printed
             wait_healed(zoo)
+        kept = [namespace.get("pv", name) for name in lost]
+        assert {(volume["spec"]["persistentVolumeReclaimPolicy"], volume["status"]["phase"]) for volume in kept} == {("Retain", "Released")}
         assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     finally:
         for node in nodes:

@@ -86,6 +86,8 @@ def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
     assert "Kubernetes sends them no clients: container proxy" in namespace.zk("status", "zoo")
     assert zoo.condition("Available")["status"] == "True"
     assert len(zoo.restarted()) == 1
+    # The member votes, so the budget protects it although its pod is not ready, once another pod is away.
+    assert namespace.get("pdb", "zoo")["spec"]["unhealthyPodEvictionPolicy"] == "IfHealthyBudget"
     zoo.apply(podTemplate=None).wait_rolled_out()
 
 

@@ -7,7 +7,10 @@ use zk_plan::{Hold, MemberId, Timestamp};
 use crate::fake::{Fake, Quality, ensemble};
 
 fn shown(status: &ZkEnsembleStatus) -> String {
-    summary::concerns(status, Timestamp::UNIX_EPOCH).into_iter().map(|(_, line)| line + "\n").collect()
+    summary::concerns(status, "kubectl", Timestamp::UNIX_EPOCH)
+        .into_iter()
+        .map(|(_, line)| line + "\n")
+        .collect()
 }
 
 fn warnings(fake: &Fake) -> Vec<&str> {

@@ -24,7 +24,7 @@ fn members_stop_after_the_last_copy_with_the_leader_last_and_wake_with_their_dat
     assert!(fake.members.is_empty() && status.is_true(ConditionType::Ready), "{}", fake.picture());
     assert!(status.has_reason(ConditionType::Available, Reason::Hibernated));
     assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Good, "hibernated"));
-    assert_eq!(summary::concerns(&status, fake.now), []);
+    assert_eq!(summary::concerns(&status, "kubectl", fake.now), []);
     assert!(fake.events.iter().all(|event| !event.warning), "{:?}", fake.events);
     fake.spec().hibernate = false;
     let status = fake.run(30).status;

@@ -23,7 +23,7 @@ fn limited() -> Fake {
 fn told(fake: &mut Fake) -> (String, Vec<String>) {
     let status = fake.pass().status;
     let reason = status.condition(ConditionType::MemoryHealthy).expect("it is computed").reason.clone();
-    (reason, summary::concerns(&status, fake.now).into_iter().map(|(_, line)| line).collect())
+    (reason, summary::concerns(&status, "kubectl", fake.now).into_iter().map(|(_, line)| line).collect())
 }
 
 #[test]

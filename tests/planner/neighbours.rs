@@ -18,6 +18,7 @@ impl Neighbours {
     pub(crate) fn new(seed: u64, fake: &mut Fake) -> Self {
         let mut random = Random(!seed);
         (fake.disks.grow_offline, fake.disks.measured_every) = (random.one_in(2), random.pick(&[1, 5]));
+        fake.disks.resized_every = 1 + seed / 3 % 3 * 10;
         Self { random, saved: None }
     }
 

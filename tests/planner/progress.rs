@@ -107,6 +107,19 @@ fn each_incident_takes_at_most_one_command() {
     }
 }
 
+/// Fault: a pod that was created between the request and the resize never restarted, and its disk stayed full.
+#[test]
+fn a_pod_from_before_the_resize_is_restarted() {
+    let mut fake = with_volumes(None);
+    disks_fill(&mut fake);
+    (fake.disks.resized_every, fake.spec().storage.size) = (10_000, "40Gi".to_owned());
+    fake.run(3);
+    fake.delete(MemberId(2));
+    fake.run(10);
+    fake.disks.resized_every = 1;
+    assert_eq!(heal_by_status(&mut fake), [""; 0]);
+}
+
 fn names_no_command(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut planned = plan(ensemble, observed, now);
     planned.status.next_command = None;

@@ -272,6 +272,13 @@ fn a_restarted_leader_prefers_a_successor_with_room() {
     [220, 392].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
 }
 
+/// Faults: a resource that was created again forgot which templates had worked (707), and a new member got the last completed
+/// template, with TLS, after an outage had ended TLS (824).
+#[test]
+fn a_missing_member_gets_a_template_that_works() {
+    [707, 824].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
+}
+
 #[test]
 fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());

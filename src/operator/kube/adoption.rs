@@ -1,12 +1,13 @@
 //! Takes over the objects of an earlier resource of the same name. They have no owner after a restore by Velero, or after a
 //! deletion with `--cascade=orphan`. Their members may still serve.
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
-use tracing::info;
-use zk_crd::ZkEnsemble;
-use zk_plan::template::objects::{Kind, MANAGER, has_labels_of, was_made_for};
+use tracing::{info, warn};
+use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::template::objects::{Kind, MANAGER, has_labels_of, members_name, saved_hints, was_made_for};
 
 use super::Error;
 use super::apply::{Applier, controller};
@@ -54,6 +55,24 @@ impl Applier {
         Ok(true)
     }
 
+    /// The hints that an earlier resource of this name has left with its members.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn inherited_hints(&self) -> Result<Option<ZkEnsembleStatus>, Error> {
+        let configs: Api<ConfigMap> = Api::namespaced(self.client.clone(), &self.namespace);
+        let found = configs.get_opt(&members_name(&self.ensemble)).await?;
+        let Some(members) = found.filter(|found| self.may_use(&found.metadata)) else { return Ok(None) };
+        Ok(saved_hints(&members).unwrap_or_else(|error| {
+            warn!(namespace = self.namespace, ensemble = self.ensemble, %error, "the saved hints cannot be read");
+            None
+        }))
+    }
+
+    fn may_use(&self, found: &ObjectMeta) -> bool {
+        controller(found).is_some_and(|owner| owner.uid == self.owner) || self.is_orphan(found)
+    }
+
     /// Whether the object has the labels of this ensemble, and no controller.
     pub(super) fn is_orphan(&self, found: &ObjectMeta) -> bool {
         controller(found).is_none()
@@ -67,9 +86,7 @@ impl Applier {
     /// The API server refused.
     pub(super) async fn is_ours_or_orphan(&self, kind: Kind, name: &str) -> Result<bool, Error> {
         let found = self.api(kind).get_metadata_opt(name).await?.map(|found| found.metadata);
-        Ok(found.is_some_and(|found| {
-            controller(&found).is_some_and(|owner| owner.uid == self.owner) || self.is_orphan(&found)
-        }))
+        Ok(found.is_some_and(|found| self.may_use(&found)))
     }
 
     /// The reference to the resource, unless it is being deleted. The watch may be late, and the garbage collector would

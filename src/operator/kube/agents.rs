@@ -63,7 +63,8 @@ impl<'a> Agents<'a> {
             applied.map_err(|error| format!("Deployment {name}: {error}"))?;
             self.deployed.0.insert(name.clone(), (manifest, Instant::now()));
         }
-        let pod = pod.ok_or_else(|| format!("Deployment {name} has no current pod yet: if this stays, see `kubectl describe deployment {name}`"))?;
+        let kubectl = ensemble.in_namespace("kubectl");
+        let pod = pod.ok_or_else(|| format!("Deployment {name} has no current pod yet: if this stays, see `{kubectl} describe deployment {name}`"))?;
         if let Some(why) = pods::why_not_ready(pod) {
             return Err(format!("pod {}: {why}", pod.name_any()));
         }

@@ -64,6 +64,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
         members: Membership::default(),
         record: None,
+        hints: None,
         secure: false,
         assigned_ids: false,
         avoided_node: None,

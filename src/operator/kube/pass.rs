@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{debug, info};
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::events::Announced;
-use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record};
+use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record, lasting_hints};
 use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Room, Step, Timestamp, plan, upgrade};
 
 use super::admission::Admission;
@@ -87,6 +87,10 @@ impl Cluster {
                 memory.published = Self::published(&ensemble);
                 // An earlier process has reported that status.
                 ensemble.status.iter().for_each(|status| drop(memory.announced.news(status, now)));
+                if !ensemble.has_begun() {
+                    let inherited = self.applier(&ensemble).inherited_hints().await?;
+                    ensemble.status = inherited.or(ensemble.status);
+                }
             }
         }
         let sets = self
@@ -317,6 +321,7 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
         layout,
         members,
         record,
+        hints: seen.observed.membership.is_some().then(|| lasting_hints(&plan.status)),
         secure,
         assigned_ids,
         avoided_node,

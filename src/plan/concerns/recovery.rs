@@ -43,7 +43,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
 
 /// Whether the resource was created again for members that have begun, and this is its first pass.
 pub(crate) fn is_inherited(scene: &Scene<'_>) -> bool {
-    scene.ensemble.status.is_none() && scene.observed.membership.is_some()
+    !scene.ensemble.has_begun() && scene.observed.membership.is_some()
 }
 
 fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {

@@ -68,7 +68,7 @@ pub(crate) fn timed(ensemble: &ZkEnsemble, key: &str, now: Timestamp) -> Option<
         let is_known = rows.any(|row| {
             // The row has the reason for which the last request was refused.
             let is_valid = row.state != RequestState::Refused || last == Some(value);
-            key.ends_with(&format!("/{}", row.name)) && row.value == value && is_valid
+            row.name.is_in(key) && row.value == value && is_valid
         });
         let created = ensemble.metadata.creation_timestamp.as_ref();
         // A time in the future must not block the requests that follow.

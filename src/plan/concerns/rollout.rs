@@ -372,14 +372,11 @@ fn leaderless(
     Some(Rollout::act(Phase::Progressing, restart(idle, None, reason).into_iter().collect()))
 }
 
-/// The synced follower with the longest log. It has the least to catch up on when it becomes the leader. Followers whose
-/// disks have room come first, because a full leader refuses new data.
+/// The best of the synced followers.
 fn successor(view: &View<'_>, leader: MemberId) -> Option<MemberId> {
     let followers =
         view.seats.iter().filter(|seat| seat.voter && seat.id != leader && seat.standing == Standing::Joined);
-    followers
-        .max_by_key(|seat| (!seat.is_short_of_disk(), seat.facts().map(|facts| facts.zxid_logged), seat.id))
-        .map(|seat| seat.id)
+    followers.max_by_key(|seat| seat.rank_as_successor()).map(|seat| seat.id)
 }
 
 fn restart(seat: &Seat<'_>, successor: Option<MemberId>, reason: &str) -> Option<Step> {

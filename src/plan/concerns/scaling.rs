@@ -263,8 +263,8 @@ impl Scaling<'_> {
         if id == self.leader.my_id {
             let stays = |seat: &Seat<'_>| self.wanted.contains(seat.id);
             // Of two voters, neither can restart for more room. So a full disk of the other one does not keep the leader.
-            let last = || scene.longest_log(stays).filter(|_| alone);
-            return hand_to(scene, id, WHAT, scene.successor(stays).or_else(last));
+            let successor = if alone { scene.any_successor(stays) } else { scene.successor(stays) };
+            return hand_to(scene, id, WHAT, successor);
         }
         let change = Change::Leave { member: id };
         reconfigure(scene, self.leader, change, "the resource asks for fewer members").into()

@@ -63,16 +63,16 @@ impl<'a> Scene<'a> {
     /// The voter that should take over from the leader: among the sound voters that `fits` accepts and whose disks have
     /// room, the one with the longest log.
     pub(crate) fn successor(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
-        self.longest_log(|seat| !seat.is_short_of_disk() && fits(seat))
+        self.any_successor(|seat| !seat.is_short_of_disk() && fits(seat))
     }
 
-    /// The same, whether or not its disk has room.
-    pub(crate) fn longest_log(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
+    /// The same, or a voter with a full disk if none has room.
+    pub(crate) fn any_successor(&self, fits: impl Fn(&Seat<'_>) -> bool) -> Option<MemberId> {
         let sound = self.sound();
         let able = self.view.seats.iter().filter(|seat| {
             seat.standing == Standing::Joined && !seat.leads() && sound.contains(&seat.id) && fits(seat)
         });
-        able.max_by_key(|seat| (seat.facts().map(|facts| facts.zxid_logged), seat.id)).map(|seat| seat.id)
+        able.max_by_key(|seat| seat.rank_as_successor()).map(|seat| seat.id)
     }
 
     /// The outcome of a request that is done or was refused. It is final.

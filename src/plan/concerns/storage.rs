@@ -242,14 +242,12 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
         else {
             return false;
         };
-        let disks = [(Disk::Data, &scene.observed.volumes), (Disk::Log, &scene.observed.log_volumes)];
-        disks.into_iter().any(|(disk, volumes)| {
+        [&scene.observed.volumes, &scene.observed.log_volumes].into_iter().any(|volumes| {
             let awaits =
                 volumes.get(&seat.id).filter(|volume| volume.grows()).and_then(|volume| volume.awaits_pod);
-            let since = scene.observed.history.growing_since(seat.id, disk);
             // One restart for each request. If it does not help, another one would not either.
-            awaits.zip(since).is_some_and(|(awaits, since)| {
-                member.created_at < awaits.min(since) && scene.now.duration_since(awaits).as_secs() >= ONLINE
+            awaits.is_some_and(|awaits| {
+                member.created_at < awaits && scene.now.duration_since(awaits).as_secs() >= ONLINE
             })
         })
     };

@@ -45,7 +45,7 @@ impl CertificateFault {
             }
             Self::NotReady(why) => format!(
                 "cert-manager has yet to issue Certificate {name} ({why}): if this stays, check that the issuer of issuerRef exists and is \
-                 ready, and see `kubectl describe certificate {name}`"
+                 ready, and read the events of the Certificate"
             ),
         }
     }

@@ -103,14 +103,9 @@ struct Mismatches {
 }
 
 impl History {
-    /// Since when a volume has had less space than was requested.
-    pub(crate) fn growing_since(&self, id: MemberId, disk: Disk) -> Option<Timestamp> {
-        self.growing.get(&(id, disk)).map(|growing| growing.since)
-    }
-
     /// For how many seconds a volume has had less space than was requested.
     pub fn growing_seconds(&self, id: MemberId, disk: Disk, now: Timestamp) -> i64 {
-        self.growing_since(id, disk).map_or(0, |since| now.duration_since(since).as_secs())
+        self.growing.get(&(id, disk)).map_or(0, |growing| now.duration_since(growing.since).as_secs())
     }
 
     /// For how many seconds no node has been able to use the member's volume. None if one can.

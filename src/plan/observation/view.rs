@@ -14,6 +14,7 @@ use super::observed::{Node, Observed, ObservedMember, Process};
 use super::{stage_progress, upgrade};
 use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
+use crate::template::stage::Stage;
 
 /// Which member leads, according to the members that answered.
 #[derive(Clone, Debug)]
@@ -176,7 +177,17 @@ impl<'a> View<'a> {
         let members = |revision: &&Revision| {
             self.seats.iter().filter(|seat| seat.revision() == Some(*revision)).count()
         };
-        self.completed.as_ref().or_else(|| self.joined.iter().max_by_key(members))
+        let fits = |revision: &&Revision| self.understands(revision);
+        self.completed.as_ref().filter(fits).or_else(|| self.joined.iter().filter(fits).max_by_key(members))
+    }
+
+    /// Whether a member with `revision` could connect to those that serve, or to any member if none serves. After a long outage,
+    /// the members may have left TLS in one step.
+    fn understands(&self, revision: &Revision) -> bool {
+        let own = Stage::of(revision).tls;
+        let peers = self.seats.iter().filter(|seat| self.leader().is_none() || self.counted(seat.id));
+        let mut levels = peers.filter_map(Seat::revision).map(|other| Stage::of(other).tls).peekable();
+        levels.peek().is_none() || levels.any(|level| (own.below()..=own.above()).contains(&level))
     }
 
     /// The member called `id`.
@@ -307,6 +318,12 @@ impl<'a> Seat<'a> {
     /// Whether it says that its disk is full or nearly so.
     pub(crate) fn is_short_of_disk(&self) -> bool {
         self.facts().is_some_and(MemberFacts::disk_pressure)
+    }
+
+    /// Of the followers that may take over, the greatest does. A full leader refuses new data, and the longest log has the
+    /// least to catch up on.
+    pub(crate) fn rank_as_successor(&self) -> impl Ord + use<> {
+        (!self.is_short_of_disk(), self.facts().map(|facts| facts.zxid_logged), self.id)
     }
 
     /// Whether it was asked to stop.

@@ -100,7 +100,7 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
         let ended = member
             .last_end
             .as_ref()
-            .and_then(|end| notice(true, "MemberEnded", super::summary::last_end(member)?, end));
+            .and_then(|end| notice(true, "MemberEnded", super::summary::last_end(member, "kubectl")?, end));
         all.push((member.name.clone(), ended));
     }
     for election in status.elections.iter().filter(|one| now.duration_since(one.time.0).as_secs() <= RECENT) {

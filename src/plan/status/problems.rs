@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{Problem, Reason, ResyncPolicy};
 use zk_member_api::DiskState;
 
+use super::wording::shortened;
 use crate::concerns::gate::{self, Closed};
 use crate::concerns::scene::Scene;
 use crate::concerns::{recovery, resync, storage};
@@ -121,12 +122,7 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
         (Reason::DataUnusable, _) => {
             let why = seat.facts().and_then(|facts| facts.data_error.as_deref()).unwrap_or_default();
             let first = why.split(". ").next().unwrap_or_default();
-            let cut = if first.chars().count() > CAUSE_MAX { ".." } else { "" };
-            format!(
-                "Cause: {}{cut}. {}",
-                first.chars().take(CAUSE_MAX).collect::<String>(),
-                repair(scene, seat)
-            )
+            format!("Cause: {}. {}", shortened(first, CAUSE_MAX, ".."), repair(scene, seat))
         }
         _ => String::new(),
     };

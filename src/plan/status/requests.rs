@@ -45,24 +45,16 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     let recover = recover.or_else(|| requests::is_recovered(ensemble).then(recovered));
     let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
     let all = [
-        (RequestKind::Fence, FENCE, fence),
-        (RequestKind::Resync, RESYNC, timed(RESYNC, Concern::Divergence, resync::progress)),
-        (RequestKind::Replace, REPLACE, timed(REPLACE, Concern::Replacement, replace::progress)),
-        (RequestKind::Recover, RECOVER, recover),
-        (RequestKind::Move, MOVE, timed(MOVE, Concern::Move, relocation::progress)),
-        (RequestKind::Lead, LEAD, timed(LEAD, Concern::Lead, lead::progress)),
-        (
-            RequestKind::Backup,
-            BACKUP,
-            of_agent(scene, BACKUP, backup.and_then(|backup| backup.request.as_deref())),
-        ),
-        (
-            RequestKind::Drill,
-            DRILL,
-            of_agent(scene, DRILL, backup.and_then(|backup| backup.drill.as_deref())),
-        ),
+        (RequestKind::Fence, fence),
+        (RequestKind::Resync, timed(RESYNC, Concern::Divergence, resync::progress)),
+        (RequestKind::Replace, timed(REPLACE, Concern::Replacement, replace::progress)),
+        (RequestKind::Recover, recover),
+        (RequestKind::Move, timed(MOVE, Concern::Move, relocation::progress)),
+        (RequestKind::Lead, timed(LEAD, Concern::Lead, lead::progress)),
+        (RequestKind::Backup, of_agent(scene, BACKUP, backup.and_then(|backup| backup.request.as_deref()))),
+        (RequestKind::Drill, of_agent(scene, DRILL, backup.and_then(|backup| backup.drill.as_deref()))),
     ];
-    let row = |(name, key, progress): (RequestKind, &str, Option<Progress>)| {
+    let row = |(name, progress): (RequestKind, Option<Progress>)| {
         let (state, message) = progress?;
         let moves =
             name == RequestKind::Move && matches!(state, RequestState::Waiting | RequestState::UnderWay);
@@ -71,7 +63,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
             .flatten();
         Some(RequestStatus {
             name: Word::Known(name),
-            value: ensemble.annotation(key)?.to_owned(),
+            value: ensemble.annotation(name.annotation())?.to_owned(),
             state,
             message,
             node,
@@ -85,14 +77,14 @@ pub(super) fn remember(scene: &Scene<'_>, rows: &[RequestStatus]) -> BTreeMap<St
     let ensemble = scene.ensemble;
     let mut last = ensemble.status.as_ref().map(|status| status.last_requests.clone()).unwrap_or_default();
     let once = [
-        (RequestKind::Resync, RESYNC),
-        (RequestKind::Replace, REPLACE),
-        (RequestKind::Recover, RECOVER),
-        (RequestKind::Move, MOVE),
-        (RequestKind::Lead, LEAD),
+        RequestKind::Resync,
+        RequestKind::Replace,
+        RequestKind::Recover,
+        RequestKind::Move,
+        RequestKind::Lead,
     ];
-    let begun = once.into_iter().filter_map(|(name, key)| {
-        let row = rows.iter().find(|row| row.name == name)?;
+    let begun = once.into_iter().filter_map(|name| {
+        let (key, row) = (name.annotation(), rows.iter().find(|row| row.name == name)?);
         let is_handled = match row.state {
             RequestState::Waiting => false,
             RequestState::UnderWay | RequestState::Done => true,

@@ -144,9 +144,9 @@ pub fn of_member(member: &MemberStatus) -> Mood {
     }
 }
 
-/// What the user should know of, worst first, with one line for each.
+/// What the user should know of, worst first, with one line for each. `kubectl` is that command with its namespace.
 #[must_use]
-pub fn concerns(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String)> {
+pub fn concerns(status: &ZkEnsembleStatus, kubectl: &str, now: Timestamp) -> Vec<(Mood, String)> {
     let stale = stale_since(status, now).map(|since| {
         let text = "The operator no longer renews this status";
         (
@@ -163,7 +163,8 @@ pub fn concerns(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String)
         let line = format!("{}{since}. {}", problem.message, problem.detail);
         (if problem.urgent { Mood::Bad } else { Mood::Busy }, line.trim_end().to_owned())
     });
-    let all = stale.into_iter().chain(problems).chain(of_conditions(status, now));
+    let ends = status.members.iter().filter_map(|member| Some((Mood::Busy, last_end(member, kubectl)?)));
+    let all = stale.into_iter().chain(problems).chain(of_conditions(status, now)).chain(ends);
     let mut all: Vec<_> =
         all.map(|(mood, line)| (mood, Plain(&with_pod_names(&line, status)).to_string())).collect();
     all.sort_by_key(|(mood, _)| *mood != Mood::Bad);
@@ -206,15 +207,14 @@ fn of_conditions(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String
     let refusal = status.refusal.iter().filter(|refusal| !said.iter().any(|line| line.contains(*refusal)));
     let others = refusal
         .map(|refusal| (Mood::Bad, format!("refused: {refusal}")))
-        .chain(status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone())))
-        .chain(status.members.iter().filter_map(last_end).map(|end| (Mood::Busy, end)));
+        .chain(status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone())));
     shown.into_iter().map(line).chain(requests(status, now)).chain(others).collect()
 }
 
 /// How the member last ended, and where to look.
-pub(super) fn last_end(member: &MemberStatus) -> Option<String> {
+pub(super) fn last_end(member: &MemberStatus, kubectl: &str) -> Option<String> {
     let (name, end) = (&member.name, member.last_end.as_ref()?);
-    Some(format!("{name} {end}: see `kubectl logs {name} --previous`"))
+    Some(format!("{name} {end}: see `{kubectl} logs {name} --previous`"))
 }
 
 /// The requests that are open or were refused.
@@ -288,7 +288,7 @@ mod tests {
     }
 
     fn concerns(status: &ZkEnsembleStatus) -> Vec<(Mood, String)> {
-        super::concerns(status, now())
+        super::concerns(status, "kubectl", now())
     }
 
     fn ensemble(phase: &str, conditions: &[(&str, &str)]) -> ZkEnsemble {

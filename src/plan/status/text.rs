@@ -7,7 +7,7 @@ use zk_crd::{MemberStatus, Phase, ZkEnsemble};
 use zk_plain::{Plain, table};
 
 use super::summary;
-use super::wording::with_pod_names;
+use super::wording::{shortened, with_pod_names};
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
 const OUTDATED: &str = "the operator has not processed the last change: if this stays, check that its pod is ready, and read its log";
@@ -43,7 +43,7 @@ pub fn text(ensemble: &ZkEnsemble, now: Timestamp) -> String {
     if status.observed_generation < ensemble.metadata.generation {
         let _ = writeln!(text, "  {OUTDATED}");
     }
-    for (_, concern) in summary::concerns(&status, now) {
+    for (_, concern) in summary::concerns(&status, &ensemble.in_namespace("kubectl"), now) {
         let _ = writeln!(text, "  {concern}");
     }
     for (name, value) in summary::data(&status) {
@@ -63,8 +63,6 @@ fn row(member: &MemberStatus) -> [String; 11] {
     fn shown<T: ToString>(value: Option<T>) -> String {
         value.map_or_else(|| "-".to_owned(), |value| value.to_string())
     }
-    let state = member.state.to_string();
-    let cut = if state.chars().count() > STATE_MAX { "..." } else { "" };
     [
         member.name.clone(),
         member.id.to_string(),
@@ -76,7 +74,7 @@ fn row(member: &MemberStatus) -> [String; 11] {
         member.revision.clone(),
         member.restarts.to_string(),
         shown(member.node.as_ref()),
-        state.chars().take(STATE_MAX).chain(cut.chars()).collect(),
+        shortened(&member.state.to_string(), STATE_MAX, "..."),
     ]
 }
 

@@ -14,6 +14,11 @@ pub fn age(since: Timestamp, now: Timestamp) -> String {
     }
 }
 
+/// The first `max` characters of `text`, and `mark` if it has more.
+pub(super) fn shortened(text: &str, max: usize, mark: &str) -> String {
+    text.char_indices().nth(max).map_or_else(|| text.to_owned(), |(at, _)| format!("{}{mark}", &text[..at]))
+}
+
 /// Puts the names of pods in place of `member 2`, and of the ids in `members [1, 2]` and `voters [1, 2]`. Messages of conditions
 /// have ids, as the logs of the servers do.
 #[must_use]

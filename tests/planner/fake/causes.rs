@@ -12,7 +12,11 @@ use super::{Fake, FakeMember, State};
 impl Fake {
     pub(crate) fn check_causes(&self, status: &ZkEnsembleStatus) {
         if let Err(fault) = self.judge(status) {
-            panic!("oracle: {fault}\n{:#?}\n{}", summary::concerns(status, self.now), self.picture());
+            panic!(
+                "oracle: {fault}\n{:#?}\n{}",
+                summary::concerns(status, "kubectl", self.now),
+                self.picture()
+            );
         }
     }
 
@@ -28,7 +32,7 @@ impl Fake {
                 && self.wanted().ids().all(|id| {
                     self.members.get(&id).is_some_and(|m| m.state == State::Synced && m.revision == target)
                 });
-        let lines = summary::concerns(status, self.now);
+        let lines = summary::concerns(status, "kubectl", self.now);
         if !as_asked
             && (status.is_true(ConditionType::Ready)
                 || lines.is_empty() && status.members.iter().all(is_well))

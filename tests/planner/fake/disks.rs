@@ -13,6 +13,8 @@ pub(crate) struct Disks {
     pub(crate) stored: u64,
     /// Whether a file system grows only in a new pod.
     pub(crate) grow_offline: bool,
+    /// The controller resizes such volumes only every so many ticks. A pod from before that does not help.
+    pub(crate) resized_every: u64,
     /// Whether each volume is on a disk of its node.
     pub(crate) are_local: bool,
     /// Members measure their disks only every so many ticks.
@@ -28,9 +30,13 @@ impl Fake {
         disks.ticks += 1;
         for (id, volume) in &mut self.volumes {
             let member = self.members.get_mut(id);
-            let awaits =
-                (disks.grow_offline && volume.grows()).then(|| *volume.awaits_pod.get_or_insert(self.now));
-            if awaits.is_none_or(|since| member.as_ref().is_none_or(|member| member.created_at >= since)) {
+            let is_resized = disks.ticks.is_multiple_of(disks.resized_every.max(1));
+            let needs_pod = disks.grow_offline && volume.grows();
+            if needs_pod && is_resized {
+                volume.awaits_pod.get_or_insert(self.now);
+            }
+            let is_mounted_anew = |since| member.as_ref().is_none_or(|member| member.created_at >= since);
+            if !needs_pod || volume.awaits_pod.is_some_and(is_mounted_anew) {
                 volume.capacity = volume.requested.min(self.volume_limit);
                 volume.awaits_pod.take_if(|_| disks.grow_offline);
             }

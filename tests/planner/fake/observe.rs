@@ -70,7 +70,8 @@ impl Fake {
             created_at: member.created_at,
             restarts: member.restarts,
             oom_killed_at: member.oom_killed_at,
-            last_end: (member.restarts > 0).then(|| format!("ended {} times", member.restarts)),
+            last_end: (member.restarts > 0)
+                .then(|| format!("ended with exit code 1 at 2027-01-15T08:00:{:02}Z", member.restarts % 60)),
             unready: match self.sidecar_fault(member) {
                 None if server_ready => None,
                 None => Some("it does not answer".to_owned()),

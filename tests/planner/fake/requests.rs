@@ -3,8 +3,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{RequestKind, RequestState, ZkEnsembleStatus};
 use zk_plan::History;
+use zk_plan::template::objects::lasting_hints;
 
-use super::{Fake, State};
+use super::Fake;
 
 impl Fake {
     /// A request that was done is never open again. A fence lasts for as long as its annotation, so it does not count.
@@ -23,18 +24,11 @@ impl Fake {
         }
     }
 
-    /// Creates the resource again with its annotations and without its status. The adapter adopts the record of the members.
+    /// Creates the resource again with its annotations and without its status. The adapter adopts the record of the members, and
+    /// the hints beside it.
     pub(crate) fn recreate(&mut self) {
-        (self.ensemble.status, self.history) = (None, History::default());
+        let saved = self.ensemble.status.take().filter(|status| status.configuration.is_some());
+        (self.ensemble.status, self.history) = (saved.as_ref().map(lasting_hints), History::default());
         self.ensemble.metadata.creation_timestamp = Some(Time(self.now));
-        // Only the status has recorded which templates worked.
-        self.joined = self
-            .members
-            .values()
-            .filter(|member| member.state == State::Synced)
-            .map(|member| member.revision.clone())
-            .collect();
-        // A restore takes longer than members take to measure their disks.
-        self.disks.measured = self.volumes.iter().map(|(id, volume)| (*id, volume.capacity)).collect();
     }
 }

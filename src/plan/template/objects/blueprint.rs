@@ -3,7 +3,7 @@
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zk_crd::ZkEnsemble;
+use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 use super::labels;
 use crate::layout::Layout;
@@ -29,6 +29,8 @@ pub struct Blueprint<'a> {
     pub members: Membership,
     /// The membership as it was recorded, if it was.
     pub record: Option<Record>,
+    /// The hints to save for a later resource of this name.
+    pub hints: Option<ZkEnsembleStatus>,
     /// Whether a member that runs, or that may be started from an earlier template, has a port for TLS with clients.
     pub secure: bool,
     /// Whether the cluster assigns the user ids of pods and refuses pods that set their own.

@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 
+use super::hints::HINTS;
 use super::{Blueprint, CONFIG_DIR, Manifest, Record};
 use crate::template::reloaded::Reloaded;
 use crate::template::revision::Revision;
@@ -28,7 +29,8 @@ pub(super) fn template_name(ensemble: &str, revision: &Revision) -> String {
 }
 
 /// Name of the ConfigMap with the members.
-pub(super) fn members_name(ensemble: &str) -> String {
+#[must_use]
+pub fn members_name(ensemble: &str) -> String {
     format!("{ensemble}-members")
 }
 
@@ -70,6 +72,9 @@ pub(super) fn members(blueprint: &Blueprint<'_>) -> Manifest {
     if let Some(record) = &blueprint.record {
         // Serialising plain numbers cannot fail.
         data[RECORD] = serde_json::to_string(record).unwrap_or_default().into();
+    }
+    if let Some(hints) = &blueprint.hints {
+        data[HINTS] = json!(hints).to_string().into();
     }
     blueprint.manifest::<ConfigMap>(&members_name(blueprint.ensemble.name()), json!({ "data": data }))
 }

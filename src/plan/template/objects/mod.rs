@@ -11,6 +11,7 @@ mod blueprint;
 mod certificate;
 mod config_map;
 mod disruption_budget;
+mod hints;
 mod labels;
 mod names;
 mod network_policy;
@@ -35,7 +36,8 @@ pub use self::agent::{AGENT, agent, runs_agent};
 pub(crate) use self::blueprint::CONFIG_DIR;
 pub use self::blueprint::{Blueprint, Kind, Manifest, Record};
 pub use self::certificate::CERTIFICATE_KIND;
-pub use self::config_map::{put_settings, recorded, revision_of_config};
+pub use self::config_map::{members_name, put_settings, recorded, revision_of_config};
+pub use self::hints::{lasting_hints, saved_hints};
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
 };
@@ -67,6 +69,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], Stri
         layout: Layout::Cluster { namespace: String::new(), domain: String::new() },
         members: Membership::default(),
         record: None,
+        hints: None,
         secure: false,
         assigned_ids: false,
         avoided_node: None,

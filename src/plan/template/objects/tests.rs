@@ -49,6 +49,7 @@ fn blueprint(ensemble: &ZkEnsemble) -> Blueprint<'_> {
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: ensemble.spec.cluster_domain.clone() },
         members: Membership::wanted(&ensemble.spec),
         record: None,
+        hints: None,
         secure: false,
         assigned_ids: false,
         avoided_node: None,

@@ -1,0 +1,45 @@
+//! The hints of a status that outlast their resource. Velero and `kubectl apply` create a resource without its status, and
+//! the members cannot tell which templates have worked. So the ConfigMap with the members has a copy.
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use zk_crd::{MemberStatus, RolloutStatus, ZkEnsembleStatus};
+
+/// Key of the copy.
+pub(super) const HINTS: &str = "hints.json";
+
+/// The hints of `status` that the operator cannot find again. They change seldom. The last zxid is not among them, because
+/// restored volumes may be older on purpose.
+#[must_use]
+pub fn lasting_hints(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
+    let rollout = RolloutStatus {
+        phase: Default::default(),
+        updated: String::new(),
+        current: None,
+        progressed_at: None,
+        last_step: None,
+        hold: None,
+        ..status.rollout.clone()
+    };
+    let member =
+        |row: &MemberStatus| MemberStatus { id: row.id, file_system: row.file_system, ..Default::default() };
+    ZkEnsembleStatus {
+        rollout,
+        members: status.members.iter().map(member).collect(),
+        lost_writes: status.lost_writes.clone(),
+        storage_classes: status.storage_classes.clone(),
+        quorum_secret: status.quorum_secret.clone(),
+        begun_empty: status.begun_empty.clone(),
+        last_requests: status.last_requests.clone(),
+        restore: status.restore.clone(),
+        ..ZkEnsembleStatus::default()
+    }
+}
+
+/// Reads the copy back. None if an earlier operator wrote the ConfigMap.
+///
+/// # Errors
+/// The copy cannot be read.
+pub fn saved_hints(members: &ConfigMap) -> Result<Option<ZkEnsembleStatus>, serde_json::Error> {
+    let text = members.data.as_ref().and_then(|data| data.get(HINTS));
+    text.map(|text| serde_json::from_str(text)).transpose()
+}
