@@ -104,6 +104,8 @@ pub enum Reason {
     Invalid,
     /// `spec.replicas` is even, or not from 1 to 7.
     InvalidSize,
+    /// The backups were not healthy when the ensemble began to hibernate. The last writes may be only on the volumes.
+    LastCopyMissed,
     /// Several members report that they lead.
     ManyLeaders,
     /// A member is not running, or has not joined the leader.

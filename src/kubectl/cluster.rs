@@ -32,13 +32,15 @@ impl Cluster {
     /// There is no usable kubeconfig, or it does not have the context.
     pub(super) async fn connect(scope: &Scope) -> anyhow::Result<Self> {
         let options = KubeConfigOptions { context: scope.context.clone(), ..KubeConfigOptions::default() };
-        let config = match (&scope.kubeconfig, &scope.context) {
+        let mut config = match (&scope.kubeconfig, &scope.context) {
             (Some(file), _) => Config::from_custom_kubeconfig(Kubeconfig::read_from(file)?, &options).await?,
             (None, Some(_)) => Config::from_kubeconfig(&options).await?,
             (None, None) => {
                 Config::infer().await.context("no cluster is configured: set $KUBECONFIG or --kubeconfig")?
             }
         };
+        // The library would repeat an eviction that a budget refuses, for minutes and without a message.
+        config.default_retry = false;
         let namespace = scope.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
         Ok(Self { client: Client::try_from(config)?, namespace })
     }

@@ -73,7 +73,8 @@ pub(super) fn promote(ensemble: &ZkEnsemble, cancel: bool) -> anyhow::Result<Edi
         "the members go on following the old ensemble, unless the promotion has begun".to_owned()
     } else {
         format!(
-            "the members take over when no old voter runs; for the next step, see: kubectl zk status {} --watch",
+            "the members take over when no old voter runs; for the next step, see: {} status {} --watch",
+            ensemble.plugin(),
             ensemble.name()
         )
     };
@@ -139,10 +140,10 @@ pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyh
     let member = member(ensemble, word)?;
     ensure!(
         !member.joined,
-        "{} takes part and can use its volume: to replace only its data, run `kubectl zk resync {} {}`",
+        "{0} takes part and can use its volume: to replace only its data, run `{1} resync {2} {0}`",
         member.name,
-        ensemble.name(),
-        member.id
+        ensemble.plugin(),
+        ensemble.name()
     );
     let told = format!(
         "{} gets a new volume if a quorum of the others has all data within an hour; see: {} status {} --watch",

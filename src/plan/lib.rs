@@ -70,7 +70,7 @@ pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};
 /// The objects that should exist, the steps to take now, and the status to publish.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The members that should exist, each with its whole configuration.
+    /// The members that should exist.
     pub objects: Objects,
     /// The revision from which a lost member is created. Platforms that create lost members by themselves hold it.
     pub template: Revision,
@@ -97,6 +97,9 @@ pub struct Objects {
     pub revision: Revision,
     /// The members, in the order of their configuration.
     pub members: Vec<DesiredMember>,
+    /// The configuration without guests.
+    committed: Membership,
+    layout: Layout,
 }
 
 /// One member that should exist.
@@ -108,25 +111,21 @@ pub struct DesiredMember {
     pub voter: bool,
     /// The host, ports and directories of the member.
     pub address: Address,
-    /// Its whole `zoo.cfg`.
-    pub zoo_cfg: String,
 }
 
 impl Objects {
     /// The objects that `ensemble` asks for at `revision`, for the members in `membership`.
     #[must_use]
     pub fn of(ensemble: &ZkEnsemble, revision: Revision, membership: &Membership, layout: &Layout) -> Self {
-        let stage = Stage::of(&revision);
         let members = membership
             .ids()
             .map(|id| DesiredMember {
                 id,
                 voter: membership.voters.contains(&id),
                 address: layout.address(ensemble.name(), id),
-                zoo_cfg: zoo_cfg(ensemble, stage, membership, layout, id),
             })
             .collect();
-        Self { revision, members }
+        Self { revision, members, committed: membership.clone(), layout: layout.clone() }
     }
 
     /// The membership that these objects describe.
@@ -137,26 +136,25 @@ impl Objects {
         Membership { voters: ids(true).collect(), observers: ids(false).collect(), version: Zxid::default() }
     }
 
-    /// Adds `guests`, which exist without being members. The configuration of each lists the members, and the guest
-    /// itself as an observer.
-    fn with(
-        mut self,
-        guests: BTreeSet<MemberId>,
-        ensemble: &ZkEnsemble,
-        plan: (&Membership, &Layout),
-    ) -> Self {
-        let (members, layout) = plan;
-        let stage = Stage::of(&self.revision);
-        self.members.extend(guests.into_iter().map(|id| {
-            let mut own = members.clone();
-            own.observers.insert(id);
+    /// Adds `guests`, which exist without being members.
+    fn with(mut self, guests: BTreeSet<MemberId>, ensemble: &ZkEnsemble) -> Self {
+        let guest =
+            |id| DesiredMember { id, voter: false, address: self.layout.address(ensemble.name(), id) };
+        self.members.extend(guests.into_iter().map(guest));
+        self
+    }
+
+    /// The whole `zoo.cfg` of a member. That of a guest lists the members, and the guest itself as an observer.
+    #[must_use]
+    pub fn zoo_cfg(&self, ensemble: &ZkEnsemble, id: MemberId) -> String {
+        let mut members = self.committed.clone();
+        if !members.contains(id) {
+            members.observers.insert(id);
             // No leader committed this configuration. Its version is below the committed one, so that the leader's
             // replaces it.
-            own.version = Zxid((own.version.0 - 1).max(0));
-            let zoo_cfg = zoo_cfg(ensemble, stage, &own, layout, id);
-            DesiredMember { id, voter: false, address: layout.address(ensemble.name(), id), zoo_cfg }
-        }));
-        self
+            members.version = Zxid((members.version.0 - 1).max(0));
+        }
+        zoo_cfg(ensemble, Stage::of(&self.revision), &members, &self.layout, id)
     }
 
     /// The member with this id.
@@ -199,10 +197,9 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     }
     let scene = Scene { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
     let status = status::status(&scene, &decision, &steps);
-    let layout = &observed.layout;
-    let objects = Objects::of(ensemble, view.target.clone(), &view.membership, layout);
+    let objects = Objects::of(ensemble, view.target.clone(), &view.membership, &observed.layout);
     Plan {
-        objects: objects.with(guests, ensemble, (&view.membership, layout)),
+        objects: objects.with(guests, ensemble),
         template: rollout::for_lost(ensemble, &view, observed, now).1.clone(),
         settings: reload::settings(ensemble, &view),
         awake: hibernation::awake(&scene),

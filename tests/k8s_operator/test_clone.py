@@ -2,11 +2,15 @@
 
 import contextlib
 
+import pytest
 from zkharness.clients import client
-from zkharness.kubernetes import machine
+from zkharness.kubernetes import Namespace, machine
+from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
+from zkharness.velero import restore_objects, saved_objects
 from zkharness.volumes import Volume
+from zkharness.writers import assert_nothing_lost, writing
 
 PODS = range(3)
 
@@ -51,6 +55,37 @@ def test_a_copy_becomes_an_ensemble_of_its_own(operator, namespace):
         assert config(ensemble).count(f".{ensemble.name}-headless.") == 3
         for pod in (f"{ensemble.name}-{pod}" for pod in PODS):
             assert (ensemble.served_by(pod, "/both"), ensemble.served_by(pod, "/own")) == (b"copied", ensemble.name.encode())
+
+
+@pytest.mark.timeout(600)
+def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_original(operator, namespace, tmp_path):
+    """Fault: the restored ConfigMap named the pods of the original. The copy joined them, and the original lost writes."""
+    with contextlib.ExitStack() as stack:
+        drill = Namespace("drill")
+        stack.callback(drill.delete)
+        stack.callback(Operator(drill, tmp_path / "drill.log").start().stop)
+        # The first run of the copy only makes its claims.
+        zoo, copy = ZkEnsemble(namespace).apply(), ZkEnsemble(drill).apply()
+        with client(zoo.wait_rolled_out().address()) as zk:
+            zk.create("/both", b"copied")
+        for pod in zoo.pods():
+            zoo.served_by(pod, "/both")
+        volumes = volumes_of(copy.wait_rolled_out())
+        copy.delete()
+        wait_until(lambda: not drill.list("statefulset,service,pdb"), 60, "only the claims are left", pause_s=1)
+        restore(volumes, archives_of(volumes_of(zoo)))
+        with writing(zoo.address(), 1) as writers:
+            restore_objects(drill, saved_objects(namespace))
+            drill.wait_ready(3)
+            with client(copy.address()) as zk:
+                zk.create("/own")
+                assert sorted(zk.get_children("/")) == ["both", "own", "zookeeper"]
+            zoo.hand_over()
+            copy.apply().wait_rolled_out()
+        assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+        with client(zoo.address()) as original, client(copy.address()) as restored:
+            assert not original.exists("/own")
+            wait_until(lambda: restored.get("/zookeeper/config")[0].count(drill.name.encode()) == 3, 60, "its own host names", pause_s=0.5)
 
 
 def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowledges_it(operator, namespace):

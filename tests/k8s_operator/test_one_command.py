@@ -12,10 +12,9 @@ from zkharness.clients import client
 from zkharness.kubernetes import kubectl, machine
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
 from zkharness.servers import server_binary, wait_until
+from zkharness.velero import OWNED, as_restored, restore_objects, saved_objects
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, writing
-
-OWNED = "statefulset,service,configmap,secret,serviceaccount,pdb"
 
 
 def obey(zoo, expected):
@@ -45,14 +44,6 @@ def wait_healed(zoo):
 
 def uids(namespace, kinds):
     return {name: item["metadata"]["uid"] for name, item in namespace.list(kinds).items()}
-
-
-def as_restored(item):
-    """Velero keeps only these parts of the metadata, and no status."""
-    metadata = {key: value for key, value in item["metadata"].items() if key in ("name", "labels", "annotations")}
-    if item["kind"] == "Service" and item["spec"]["clusterIP"] != "None":
-        item = item | {"spec": {key: value for key, value in item["spec"].items() if not key.startswith("clusterIP")}}
-    return {key: value for key, value in item.items() if key != "status"} | {"metadata": metadata}
 
 
 def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_them(operator, namespace):
@@ -88,10 +79,10 @@ def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, n
     with writing(zoo.address(), 1) as before:
         wait_until(lambda: before[0].history.acknowledged() > 30, 60, "writes")
     revision, resource = zoo.status()["rollout"]["revision"], as_restored(zoo.get())
-    saved = [as_restored(item) for item in json.loads(namespace.kubectl("get", OWNED, "-o", "json"))["items"]]
+    saved = saved_objects(namespace)
     zoo.delete()
     wait_until(lambda: not namespace.list("statefulset,service,pdb,pod"), 90, "only the claims are left", pause_s=1)
-    namespace.kubectl("apply", "--server-side", "--field-manager=velero", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": saved}))
+    restore_objects(namespace, saved)
     namespace.wait_ready(3)
     pods = uids(namespace, "pods")
     assert_nothing_lost(zoo.address(), [writer.history for writer in before])

@@ -81,14 +81,14 @@ peerType=observer
 server.1=127.0.0.1:2381:2481:participant;127.0.0.1:2181
 server.101=127.0.0.1:2391:2491:observer;127.0.0.1:2191
 ";
-    assert_eq!(objects.member(MemberId(101)).expect("the observer").zoo_cfg, expected);
+    assert_eq!(objects.zoo_cfg(&with_observer(), MemberId(101)), expected);
 }
 
 #[test]
 fn on_a_cluster_members_are_known_by_host_name() {
     let layout = Layout::Cluster { namespace: "prod".to_owned(), domain: "cluster.local".to_owned() };
     let objects = objects(&layout);
-    let cfg = &objects.member(MemberId(1)).expect("the voter").zoo_cfg;
+    let cfg = &objects.zoo_cfg(&with_observer(), MemberId(1));
     for line in [
         "server.1=zoo-0.zoo-headless.prod.svc.cluster.local:2888:3888:participant;0.0.0.0:2181",
         "server.101=zoo-observer-0.zoo-headless.prod.svc.cluster.local:2888:3888:observer;0.0.0.0:2181",

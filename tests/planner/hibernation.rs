@@ -1,5 +1,6 @@
 //! Stories about `spec.hibernate`.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, Reason};
 use zk_plan::MemberId;
 use zk_plan::status::summary::{self, Mood};
@@ -43,4 +44,19 @@ fn a_rollout_and_a_lost_node_do_not_keep_members_awake() {
     fake.spec().hibernate = false;
     fake.run(150);
     assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: the agent had never run, and the status said only `hibernated`.
+#[test]
+fn a_missed_last_copy_stays_in_the_status() {
+    for (healthy, expected) in [(true, 0), (false, 1)] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        fake.spec().backup = serde_json::from_str(r#"{"destinationPath":"s3://b"}"#).expect("a spec");
+        let verdict = (Some(healthy), Reason::AsExpected, "");
+        let status = fake.ensemble.status.as_mut().expect("a status");
+        status.set(ConditionType::BackupHealthy, verdict, None, Time(fake.now));
+        fake.spec().hibernate = true;
+        let lines = summary::concerns(&fake.run(30).status, "kubectl", fake.now);
+        assert_eq!(lines.iter().filter(|(_, line)| line.contains("only on the volumes")).count(), expected);
+    }
 }

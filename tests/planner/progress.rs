@@ -6,7 +6,7 @@ use zk_plan::{DiskState, MemberId, Observed, Plan, Step, Timestamp, plan};
 
 use crate::beginnings::all_facts;
 use crate::disk::{GI, with_volumes};
-use crate::fake::{Fake, Mutant};
+use crate::fake::{Fake, Mutant, Quality};
 use crate::rollout_mutants::failure;
 
 /// Ticks for which a user sees a command before giving it.
@@ -118,6 +118,19 @@ fn a_pod_from_before_the_resize_is_restarted() {
     fake.run(10);
     fake.disks.resized_every = 1;
     assert_eq!(heal_by_status(&mut fake), [""; 0]);
+}
+
+/// Fault: the status promised restarts that a broken template held up, and did not say how to end that.
+#[test]
+fn restarts_for_full_disks_name_the_member_that_they_wait_for() {
+    let mut fake = with_volumes(None);
+    fake.edit(2001, Quality::Crashes);
+    fake.run(20);
+    disks_fill(&mut fake);
+    fake.spec().storage.size = "40Gi".to_owned();
+    fake.run(80);
+    let text = zk_plan::status::text::text(&fake.ensemble, fake.now);
+    assert!(text.contains("The next one waits for zoo-2") && text.contains("undo the last change"), "{text}");
 }
 
 fn names_no_command(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {

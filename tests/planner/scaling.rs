@@ -231,10 +231,9 @@ fn plans_hold_newcomers_until_they_are_members_and_leavers_until_they_are_stoppe
     let planned = fake.pass();
     let ids = |planned: &Plan| planned.objects.members.iter().map(|member| member.id.0).collect::<Vec<_>>();
     assert_eq!(ids(&planned), [1, 2, 3, 4]);
-    let newcomer = planned.objects.member(MemberId(4)).expect("it is there");
-    assert!(newcomer.zoo_cfg.contains("\nserver.4=127.0.0.1:2384:2484:observer;127.0.0.1:2184\n"));
-    let old = planned.objects.member(MemberId(3)).expect("it is there");
-    assert!(!old.zoo_cfg.contains("server.4="), "no other member knows of it yet: {}", old.zoo_cfg);
+    let [newcomer, old] = [4, 3].map(|id| planned.objects.zoo_cfg(&fake.ensemble, MemberId(id)));
+    assert!(newcomer.contains("\nserver.4=127.0.0.1:2384:2484:observer;127.0.0.1:2184\n"));
+    assert!(!old.contains("server.4="), "no other member knows of it yet: {old}");
     fake.run(200);
     fake.spec().replicas = 3;
     let planned = fake.pass();

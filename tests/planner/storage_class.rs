@@ -44,3 +44,26 @@ fn full_disks_that_cannot_grow_move_to_larger_ones() {
     assert!(fake.run(100).status.is_true(ConditionType::StorageHealthy), "{}", fake.picture());
     assert_eq!(moved(&fake), ["2", "3", "1"]);
 }
+
+/// Fault: a resource that was created again left the members in two classes.
+#[test]
+fn a_change_goes_on_after_a_restore_of_the_resource() {
+    let mut fake = with_volumes(None);
+    fake.pass();
+    fake.spec().storage.storage_class_name = Some("fast".to_owned());
+    fake.run(2);
+    fake.recreate();
+    fake.run(100);
+    assert_eq!(moved(&fake), ["2", "3", "1"]);
+}
+
+/// Fault: the status had only the words of the scheduler, which name no class.
+#[test]
+fn a_class_that_gives_no_volume_is_named() {
+    let mut fake = with_volumes(None);
+    fake.crash(MemberId(2), 100);
+    let volume = fake.volumes.get_mut(&MemberId(2)).expect("a volume");
+    (volume.capacity, volume.class) = (0, Some("fxied".to_owned()));
+    let problems = fake.pass().status.problems;
+    assert!(problems[0].detail.contains("no volume of the storage class fxied"), "{problems:?}");
+}

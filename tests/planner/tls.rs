@@ -44,7 +44,7 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     // Nothing names the Secret any more, and members need it to the last step.
     fake.spec().tls = None;
     let planned = fake.pass();
-    let settings = &planned.objects.members[0].zoo_cfg;
+    let settings = planned.objects.zoo_cfg(&fake.ensemble, MemberId(1));
     assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/zoo-tls/tls.crt\n"), "{settings}");
     assert_eq!(arrive(&mut fake), [Level::Preferred, Level::Accepted, Level::Off]);
     fake.run(1);
@@ -154,7 +154,7 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
         fake.run(40);
         assert_eq!(fake.synced(), if missing { 3 } else { 2 });
         fake.spec().tls = None;
-        let settings = fake.pass().objects.members[0].zoo_cfg.clone();
+        let settings = fake.pass().objects.zoo_cfg(&fake.ensemble, MemberId(1));
         assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/a/tls.crt\n"), "{settings}");
         assert_eq!(arrive(&mut fake), [Level::Preferred, Level::Accepted, Level::Off]);
     }

@@ -279,6 +279,18 @@ fn a_missing_member_gets_a_template_that_works() {
     [707, 824].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
 }
 
+/// Fault: the full disk of the only voter held up the observers, so the voter tried the new template first.
+#[test]
+fn observers_go_before_an_only_voter_with_a_full_disk() {
+    [100_436, 100_447].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
+}
+
+/// Fault: the status named a resync for a member that was about to be fenced, and the next command replaced that request.
+#[test]
+fn the_status_names_no_command_that_has_to_be_given_again() {
+    assert!(walk(101_300, |_| {}) > 0);
+}
+
 #[test]
 fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());

@@ -147,7 +147,7 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
 fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Option<Config> {
     let tick_ms = settings.number("tickTime").unsigned_abs();
     let mut storage = read_storage(settings)?;
-    let written = read_members(settings);
+    let written = read_members(settings).map(|written| Home::moved(written, sources.namespace.as_deref()));
     let mut members = written.clone().map(Configurations::only);
     let files = sources.file.as_ref().filter(|_| settings.flag("reconfigEnabled"));
     let files = files.map(|file| members::files(file, &storage.data_dir));

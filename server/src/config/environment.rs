@@ -23,6 +23,8 @@ pub struct Sources {
     pub by_script: bool,
     /// The id of this server, if the platform sets it. `myid` must then be missing or have the same id.
     pub my_id: Option<ServerId>,
+    /// The namespace of this pod (`ZKENSEMBLE_NAMESPACE`).
+    pub namespace: Option<String>,
 }
 
 impl Sources {
@@ -36,6 +38,7 @@ impl Sources {
             env_flags: flags.collect(),
             by_script: std::env::var_os("ZOOBINDIR").is_some(),
             my_id: None,
+            namespace: std::env::var("ZKENSEMBLE_NAMESPACE").ok().filter(|name| !name.is_empty()),
         }
     }
 

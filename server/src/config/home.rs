@@ -23,6 +23,15 @@ impl Home {
         homes.all(|other| other.is_some_and(|(other, _)| other == home)).then_some(home)
     }
 
+    /// `members` as pods of `namespace`. A restore into another namespace also copies the ConfigMap with the host names of the
+    /// original, and it starts the pods before the operator can correct that.
+    pub(super) fn moved(members: Membership, namespace: Option<&str>) -> Membership {
+        match Self::of(&members).zip(namespace) {
+            Some((home, namespace)) => Self { namespace: namespace.to_owned(), ..home }.rename(&members),
+            None => members,
+        }
+    }
+
     /// `NAME.NAMESPACE` of each member. `None` if one is no such pod: other members may then know it by another name.
     pub fn ids_of(members: &Membership) -> Option<Vec<String>> {
         let hosts = members.members.values().flat_map(|member| &member.line.quorum);
@@ -48,9 +57,11 @@ impl Home {
     pub fn adopt(&self, members: &Membership, my_id: ServerId) -> Option<Membership> {
         let own = members.line(my_id).and_then(|line| Self::parse(&line.quorum.first()?.host));
         let original = own.map(|(home, _)| home).or_else(|| Self::of(members))?;
-        if (&original.name, &original.namespace) == (&self.name, &self.namespace) {
-            return None;
-        }
+        let is_copy = (&original.name, &original.namespace) != (&self.name, &self.namespace);
+        is_copy.then(|| self.rename(members))
+    }
+
+    fn rename(&self, members: &Membership) -> Membership {
         let Self { name, namespace, domain } = self;
         let mut adopted = members.clone();
         for line in adopted.members.values_mut().map(|member| &mut member.line) {
@@ -60,7 +71,7 @@ impl Home {
                 }
             }
         }
-        Some(adopted)
+        adopted
     }
 }
 
@@ -71,6 +82,14 @@ mod tests {
     fn members(hosts: &[&str]) -> Membership {
         let line = |(id, host)| format!("server.{id}={host}:2888:3888;2181\n");
         Membership::parse(&(1..).zip(hosts).map(line).collect::<String>()).expect("members")
+    }
+
+    #[test]
+    fn the_namespace_of_the_pod_overrules_that_of_the_file() {
+        let pod = |namespace| members(&[&format!("zoo-0.zoo-headless.{namespace}.svc.cluster.local")]);
+        assert_eq!(Home::moved(pod("prod"), Some("drill")), pod("drill"));
+        assert_eq!(Home::moved(pod("prod"), None), pod("prod"));
+        assert_eq!(Home::moved(members(&["10.0.0.2"]), Some("drill")), members(&["10.0.0.2"]));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use zk_crd::ZkEnsemble;
 use zk_plan::{DesiredMember, Membership, Objects, Reloaded, Zxid};
 
 /// The size in bytes at which a member's log is moved aside. One older part is kept, so a member's logs take at most
@@ -125,9 +126,15 @@ impl Root {
     ///
     /// # Errors
     /// A directory or file cannot be written or synced. Nothing is recorded then.
-    pub(super) fn bootstrap(&self, name: &str, objects: &Objects, begun: bool) -> anyhow::Result<()> {
+    pub(super) fn bootstrap(
+        &self,
+        ensemble: &ZkEnsemble,
+        objects: &Objects,
+        begun: bool,
+    ) -> anyhow::Result<()> {
+        let name = ensemble.name();
         for member in &objects.members {
-            let marker = self.prepare(member)?.join("initialize");
+            let marker = self.prepare(member, &objects.zoo_cfg(ensemble, member.id))?.join("initialize");
             if begun {
                 // An interrupted bootstrap may have left a marker, before the user copied the history here.
                 remove(&marker)?;
@@ -169,10 +176,10 @@ impl Root {
     ///
     /// # Errors
     /// A directory or file cannot be written or synced.
-    pub(super) fn prepare(&self, member: &DesiredMember) -> anyhow::Result<PathBuf> {
+    pub(super) fn prepare(&self, member: &DesiredMember, zoo_cfg: &str) -> anyhow::Result<PathBuf> {
         let data = PathBuf::from(&member.address.data_dir);
         fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
-        replace(&self.zoo_cfg(member), &member.zoo_cfg)?;
+        replace(&self.zoo_cfg(member), zoo_cfg)?;
         // The entry of the member's directory is in the root directory.
         sync(&self.path)?;
         Ok(data)

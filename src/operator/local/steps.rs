@@ -60,7 +60,7 @@ impl Machine {
     async fn carry_out(&mut self, step: &Step, plan: &Plan, now: Timestamp) -> anyhow::Result<()> {
         match step {
             Step::Record { members, begun, .. } => {
-                self.root.bootstrap(self.source.ensemble().name(), &plan.objects, *begun)?;
+                self.root.bootstrap(self.source.ensemble(), &plan.objects, *begun)?;
                 self.membership = Some(members.clone());
                 Ok(())
             }
@@ -91,7 +91,7 @@ impl Machine {
             self.membership = newest;
             bail!("the members changed a moment ago");
         }
-        self.root.prepare(desired)?;
+        self.root.prepare(desired, &objects.zoo_cfg(self.source.ensemble(), id))?;
         self.root.trim_log(&desired.address.name)?;
         self.incarnations += 1;
         let launch = Launch {

@@ -39,7 +39,9 @@ impl Place {
         let observed = Observed { stored, ..Observed::new(self.layout.clone()) };
         let planned = plan(&strict::read(THREE).expect("the example"), &observed, Timestamp::UNIX_EPOCH);
         let [Step::Record { begun, .. }] = planned.steps[..] else { return Err(planned.summary) };
-        self.root.bootstrap(NAME, &planned.objects, begun).expect("it is written");
+        self.root
+            .bootstrap(&strict::read(THREE).expect("the example"), &planned.objects, begun)
+            .expect("it is written");
         Ok(planned.summary)
     }
 

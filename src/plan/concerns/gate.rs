@@ -151,7 +151,7 @@ pub(crate) fn quorum_stands(scene: &Scene<'_>, id: MemberId, quorum: usize) -> R
 }
 
 /// Whether the live member `id` may be restarted now. Members have the same data, so their disks fill together. So full
-/// disks of the others do not hold up a restart that gives this member room, or that of a member that takes no part.
+/// disks of the others do not hold up a restart that gives this member room, or that of a member that adds nothing to the quorum.
 pub(crate) fn check(
     ensemble: &ZkEnsemble,
     view: &View<'_>,
@@ -160,8 +160,8 @@ pub(crate) fn check(
     now: Timestamp,
 ) -> Result<(), Closed> {
     despite_disks(ensemble, view, observed, id, now)?;
-    if !view.counted(id) || view.seat(id).is_some_and(Seat::is_short_of_disk) && observed.grows_in_new_pod(id)
-    {
+    let gets_room = view.seat(id).is_some_and(Seat::is_short_of_disk) && observed.grows_in_new_pod(id);
+    if gets_room || !view.counted(id) || !view.membership.voters.contains(&id) {
         return Ok(());
     }
     let is_needed = |seat: &&Seat<'_>| seat.id != id && seat.voter && seat.standing == Standing::Joined;

@@ -168,7 +168,8 @@ fn failing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<(Me
             }
             _ => late.then(|| format!("it did not rejoin within {deadline} s"))?,
         };
-        Some((seat.id, format!("member {} fails at revision {}: {what}", seat.id, view.target)))
+        let remedy = "if the template is the cause, correct or undo the last change of the spec";
+        Some((seat.id, format!("member {} fails at revision {}: {what}; {remedy}", seat.id, view.target)))
     })
 }
 

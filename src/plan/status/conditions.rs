@@ -2,7 +2,9 @@
 //! their cause. Only the transition times and a loss of writes come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
+use zk_crd::{
+    ConditionExt as _, ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus,
+};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
 use super::{lost_writes, memory, problems, settings, spread};
@@ -42,12 +44,22 @@ fn hibernating(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>
     let (why, loss) = lost.map_or((Reason::AsExpected, String::new()), |lost| {
         (Reason::WritesLost, lost_writes::describe(lost))
     });
-    vec![
+    let mut verdicts = vec![
         verdict(ConditionType::Ready, has_stopped),
         verdict(ConditionType::Available, false),
         verdict(ConditionType::Progressing, !has_stopped),
         (ConditionType::Degraded, Some(lost.is_some()), why, loss),
-    ]
+    ];
+    verdicts.extend(missed_copy(scene));
+    verdicts
+}
+
+/// An agent that was not healthy before the members stopped may have made no last copy.
+fn missed_copy(scene: &Scene<'_>) -> Option<Verdict> {
+    let before = scene.ensemble.status.as_ref()?.condition(ConditionType::BackupHealthy)?;
+    let text = "the backups were not healthy when the members stopped, so the last writes may be only on the volumes";
+    (before.holds() != Some(true) && scene.ensemble.spec.backup.is_some())
+        .then(|| (ConditionType::BackupHealthy, Some(false), Reason::LastCopyMissed, text.to_owned()))
 }
 
 fn awake(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {
@@ -153,7 +165,7 @@ fn progressing(rollout: &Rollout) -> Verdict {
 fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdict {
     let view = scene.view;
     let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
-    let kept = kept_history(view).map(|text| (Reason::HistoryKept, text));
+    let kept = kept_history(scene).map(|text| (Reason::HistoryKept, text));
     let loss = kept.or(lost.map(|lost| (Reason::WritesLost, lost_writes::describe(lost))));
     // An old mismatch lasts until the next write, and must not hide a loss.
     let is_urgent = loss.is_none() || inconsistency(scene.found) != Reason::MismatchSeen;
@@ -185,13 +197,14 @@ fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdi
 }
 
 /// The directory is the only evidence of a loss, so the condition lasts until a person removes it.
-fn kept_history(view: &View<'_>) -> Option<String> {
-    view.seats.iter().find_map(|seat| {
+fn kept_history(scene: &Scene<'_>) -> Option<String> {
+    scene.view.seats.iter().find_map(|seat| {
         let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?.join(", ");
         Some(format!(
             "member {} keeps a history that its leader never had in {names}: acknowledged writes may be lost. \
-             Restore what you need from there, and then delete the directory",
-            seat.id
+             Restore what you need from there, and then delete the directory from {}",
+            seat.id,
+            scene.observed.layout.address(scene.ensemble.name(), seat.id).data_dir
         ))
     })
 }

@@ -100,8 +100,11 @@ impl Advisor<'_> {
             return self.plugin("To see what differs", "diff", None);
         }
         let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
+        let fenced = requests::fence(scene.ensemble).unwrap_or_default();
         let free = |seat: &Seat<'_>| {
-            is_manual && seat.facts().is_some_and(|facts| !in_resync(facts) && !facts.fenced)
+            is_manual
+                && !fenced.contains(&seat.id)
+                && seat.facts().is_some_and(|facts| !in_resync(facts) && !facts.fenced)
         };
         // The other resyncs wait until these members take part.
         let mut members = self.ids(|seat| free(seat) && seat.unusable());
@@ -166,7 +169,8 @@ impl Advisor<'_> {
         if let Some(size) = storage::needed_size(self.scene, Disk::Log) {
             storage["log"]["size"] = json!(size);
         }
-        self.patch("To double the volumes", &json!({ "storage": storage })).filter(|_| !storage.is_null())
+        self.patch("To double the volumes, if their class lets them grow", &json!({ "storage": storage }))
+            .filter(|_| !storage.is_null())
     }
 
     fn unfence(&self) -> Option<NextCommand> {

@@ -7,7 +7,7 @@ use zk_member_api::DiskState;
 use super::wording::shortened;
 use crate::concerns::gate::{self, Closed};
 use crate::concerns::scene::Scene;
-use crate::concerns::{recovery, resync, storage};
+use crate::concerns::{recovery, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::observed::Process;
@@ -96,13 +96,18 @@ fn disks(scene: &Scene<'_>) -> Option<Found> {
             (None, _) => (Reason::DiskPressure, format!("The disks of {pods} are nearly full")),
         };
     let any = |is: &dyn Fn(MemberId) -> bool| short.iter().copied().any(is);
-    let detail = if any(&|id| {
+    let detail = if storage_class::outdated(scene).iter().any(|seat| short.contains(&seat.id)) {
+        format!("The members get volumes of the new storage class in turn.{}", held_up(scene))
+    } else if any(&|id| {
         scene.observed.volumes.get(&id).is_some_and(|volume| volume.expandable == Some(false))
     }) {
         "The storage class lets no volume grow. Delete znodes, or name another class and a larger size."
             .to_owned()
     } else if any(&|id| scene.observed.grows_in_new_pod(id)) {
-        "A file system grows only in a new pod, so the operator restarts the members in turn.".to_owned()
+        format!(
+            "A file system grows only in a new pod, so the operator restarts the members in turn.{}",
+            held_up(scene)
+        )
     } else if let Some(late) = storage::late(scene) {
         format!("Growth is late: {late}.")
     } else if scene.view.all().any(|seat| seat.is_short_of_disk() && !storage::will_grow(scene, seat)) {
@@ -113,11 +118,28 @@ fn disks(scene: &Scene<'_>) -> Option<Found> {
     Some((reason, message, detail))
 }
 
+/// A sentence about the member for which the next restart waits, after a space. Empty if all have joined.
+fn held_up(scene: &Scene<'_>) -> String {
+    let mut away = scene.view.seats.iter().filter(|seat| seat.standing != Standing::Joined);
+    let first = away.find_map(|seat| Some((scene.pod(seat.id), state(scene, seat)?.1)));
+    first.map(|(pod, state)| format!(" The next one waits for {pod}, which {state}.")).unwrap_or_default()
+}
+
+/// A sentence if a claim of the member has no volume yet. The scheduler does not name its class.
+fn unbound(scene: &Scene<'_>, id: MemberId) -> Option<String> {
+    let mut claims =
+        [&scene.observed.volumes, &scene.observed.log_volumes].into_iter().filter_map(|all| all.get(&id));
+    let class = claims.find(|volume| volume.capacity == 0)?.class.as_ref()?;
+    Some(format!(" Its claim has no volume of the storage class {class} yet: check that the class exists."))
+}
+
 fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
     let (reason, state) = state(scene, seat)?;
     let detail = match (reason, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Stranded { needs })) => format!("No node has {needs}."),
-        (Reason::MemberDown, Some(Process::Failed { detail })) => format!("Cause: {detail}."),
+        (Reason::MemberDown, Some(Process::Failed { detail })) => {
+            format!("Cause: {detail}.{}", unbound(scene, seat.id).unwrap_or_default())
+        }
         (Reason::MembersDivergent, _) => repair(scene, seat),
         (Reason::DataUnusable, _) => {
             let why = seat.facts().and_then(|facts| facts.data_error.as_deref()).unwrap_or_default();

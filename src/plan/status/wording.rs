@@ -20,11 +20,18 @@ pub(super) fn shortened(text: &str, max: usize, mark: &str) -> String {
 }
 
 /// Puts the names of pods in place of `member 2`, and of the ids in `members [1, 2]` and `voters [1, 2]`. Messages of conditions
-/// have ids, as the logs of the servers do.
+/// have ids, as the logs of the servers do. It does the same for the id at the end of a command of the plugin.
 #[must_use]
 pub fn with_pod_names(text: &str, status: &ZkEnsembleStatus) -> String {
     let name = |id: &str| Some(status.members.iter().find(|row| row.id.to_string() == id)?.name.as_str());
-    let (mut named, mut rest) = (String::new(), text);
+    let command = |part: &str| {
+        let (head, id) = part.rsplit_once(' ').filter(|_| part.starts_with("kubectl zk "))?;
+        Some(format!("{head} {}", name(id)?))
+    };
+    let parts: Vec<String> =
+        text.split('`').map(|part| command(part).unwrap_or_else(|| part.to_owned())).collect();
+    let text = parts.join("`");
+    let (mut named, mut rest) = (String::new(), text.as_str());
     let next = |rest: &str| {
         ["member ", "members [", "voters ["]
             .into_iter()
@@ -61,6 +68,7 @@ mod tests {
             .expect("a status");
         for (text, expected) in [
             ("member 2 waits for member 1", "zoo-1 waits for zoo-0"),
+            ("run `kubectl zk move zoo 2`, not `sleep 2`", "run `kubectl zk move zoo zoo-1`, not `sleep 2`"),
             ("members [1, 2] and voters [2]", "members zoo-0, zoo-1 and voters zoo-1"),
             (
                 "no member leads; member 21, members [1, 9], voters [ä",

@@ -57,7 +57,10 @@ impl Fake {
             return;
         }
         if self.leader.is_some() {
-            self.check_health(id, gets_room || member.state != State::Synced);
+            self.check_health(
+                id,
+                gets_room || member.state != State::Synced || !membership.voters.contains(&id),
+            );
         }
         if member.state == State::Synced {
             self.take_down(id);
@@ -209,7 +212,7 @@ impl Fake {
     }
 
     /// No live member is restarted while those that stay differ, or the quorum among them rests on a full disk. A member `is_exempt` from
-    /// that if it gets room on its own full disk, or if it takes no part.
+    /// that if it gets room on its own full disk, or if it adds nothing to the quorum.
     fn check_health(&self, id: MemberId, is_exempt: bool) {
         let members = self.wanted();
         let heard = |m: &&FakeMember| {

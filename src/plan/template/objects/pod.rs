@@ -223,9 +223,10 @@ fn container(blueprint: &Blueprint<'_>, component: Component, secrets: &[(Purpos
         || json!({ "requests": { "cpu": "100m", "memory": "128Mi" } }),
         |resources| json!(resources),
     );
-    if !ensemble.spec.pod_template.env.is_empty() {
-        container["env"] = json!(ensemble.spec.pod_template.env);
-    }
+    // With it, a member that was restored into another namespace does not dial its original.
+    let namespace = json!({ "name": "ZKENSEMBLE_NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } });
+    let added = ensemble.spec.pod_template.env.iter().map(|variable| json!(variable));
+    container["env"] = added.chain([namespace]).collect();
     container
 }
 
