@@ -6,6 +6,8 @@ use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
+use super::annotations;
+
 /// A word of the vocabulary `T`, or any other text. Another version of the operator may have written the status.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(from = "String", into = "String", bound = "T: Clone + Display + DeserializeOwned")]
@@ -138,14 +140,14 @@ impl RequestKind {
     #[must_use]
     pub const fn annotation(self) -> &'static str {
         match self {
-            Self::Fence => crate::FENCE,
-            Self::Resync => crate::RESYNC,
-            Self::Replace => crate::REPLACE,
-            Self::Recover => crate::RECOVER,
-            Self::Move => crate::MOVE,
-            Self::Lead => crate::LEAD,
-            Self::Backup => crate::BACKUP,
-            Self::Drill => crate::DRILL,
+            Self::Fence => annotations::FENCE,
+            Self::Resync => annotations::RESYNC,
+            Self::Replace => annotations::REPLACE,
+            Self::Recover => annotations::RECOVER,
+            Self::Move => annotations::MOVE,
+            Self::Lead => annotations::LEAD,
+            Self::Backup => annotations::BACKUP,
+            Self::Drill => annotations::DRILL,
         }
     }
 }

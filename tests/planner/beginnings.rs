@@ -120,7 +120,14 @@ fn migrates(fake: &Fake) -> bool {
 fn has_another_copy(fake: &Fake, id: MemberId) -> bool {
     let last = |store: &Store| store.has_data().then(|| store.until.unwrap_or(i64::MAX));
     let own = fake.stores().find(|(other, _)| *other == id).and_then(|(_, store)| last(store));
-    let voters = fake.wanted().voters;
+    let mut voters = fake.wanted().voters;
+    // A claim of an earlier, larger ensemble has no pod. Beside empty claims, it looks like one that scaling has left.
+    voters.retain(|other| {
+        fake.recorded.is_some()
+            || fake.local
+            || fake.origin.first_members.is_some()
+            || Membership::wanted(&fake.ensemble.spec).contains(*other)
+    });
     // In local mode, a member that loses its marker never gets another one.
     let first_election = fake.local && !fake.origin.led;
     !first_election

@@ -259,36 +259,39 @@ fn a_silent_leader_gets_no_unproven_template() {
     assert!(walk(SILENT_LEADER, |_| {}) > 0);
 }
 
-/// Faults: the leader of two voters with full disks never left (301), a request for a resync waited for another one (1004), and a
-/// voter that was fenced for its resync left the ensemble without a leader and without a command (1260).
-#[test]
-fn walks_that_made_no_progress_end() {
-    [301, 1004, 1260].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
-}
+/// Walks that have found a fault, each with that fault.
+const FOUND: &[(u64, &str)] = &[
+    (220, "a leader that restarted for more room handed over to a full follower, although another had room"),
+    (301, "the leader of two voters with full disks never left"),
+    (392, "no successor has room"),
+    (707, "a resource that was created again forgot which templates had worked"),
+    (824, "a new member got the last completed template, with TLS, after an outage had ended TLS"),
+    (1004, "a request for a resync waited for another one"),
+    (1260, "a voter that was fenced for its resync left the ensemble without a leader and without a command"),
+    (
+        100_436,
+        "the full disk of the only voter held up an observer, so the voter tried the new template first",
+    ),
+    (100_447, "the same after scaling to one voter"),
+    (101_300, "the status named a resync for a member that was about to be fenced"),
+    (103_693, "two voters stayed for five minutes after three refused handovers"),
+    (104_111, "no command was named for a change of class that the grown data held up"),
+    (107_273, "the operator cannot know that the template of a member that is down has once worked"),
+    (108_647, "a member without a volume let the only voter restart before a dead observer"),
+    (109_052, "a missing voter got TLS beside a new member without it"),
+    (110_098, "a request for a new volume stayed open when that volume was lost too"),
+    (114_022, "a wrong member copied a leader whose data no majority had confirmed"),
+    (116_432, "the only voter skipped a stage of TLS while it restarted"),
+    (118_015, "a stuck resync got an unproven template while another member had one"),
+    (119_614, "a member with faulty epoch files became the second voter"),
+];
 
-/// Fault: a leader that restarted for more room handed over to a full follower, although another one had room (220). In 392, none has.
 #[test]
-fn a_restarted_leader_prefers_a_successor_with_room() {
-    [220, 392].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
-}
-
-/// Faults: a resource that was created again forgot which templates had worked (707), and a new member got the last completed
-/// template, with TLS, after an outage had ended TLS (824).
-#[test]
-fn a_missing_member_gets_a_template_that_works() {
-    [707, 824].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
-}
-
-/// Fault: the full disk of the only voter held up the observers, so the voter tried the new template first.
-#[test]
-fn observers_go_before_an_only_voter_with_a_full_disk() {
-    [100_436, 100_447].into_iter().for_each(|seed| assert!(walk(seed, |_| {}) > 0));
-}
-
-/// Fault: the status named a resync for a member that was about to be fenced, and the next command replaced that request.
-#[test]
-fn the_status_names_no_command_that_has_to_be_given_again() {
-    assert!(walk(101_300, |_| {}) > 0);
+fn walks_that_have_found_a_fault_pass() {
+    for &(seed, fault) in FOUND {
+        println!("seed {seed}: {fault}");
+        assert!(walk(seed, |_| {}) > 0);
+    }
 }
 
 #[test]

@@ -79,20 +79,7 @@ impl Cluster {
     /// The API server or a member refused. The status is published all the same, if possible.
     pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
-        let mut ensemble = ensemble.clone();
-        ensemble.status.take_if(|status| status.is_unseen());
-        match &memory.status {
-            Some(status) => ensemble.status = Some(status.clone()),
-            None => {
-                memory.published = Self::published(&ensemble);
-                // An earlier process has reported that status.
-                ensemble.status.iter().for_each(|status| drop(memory.announced.news(status, now)));
-                if !ensemble.has_begun() {
-                    let inherited = self.applier(&ensemble).inherited_hints().await?;
-                    ensemble.status = inherited.or(ensemble.status);
-                }
-            }
-        }
+        let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
         let sets = self
             .cache
             .sets(&(ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned()));
@@ -150,6 +137,30 @@ impl Cluster {
         let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
         let idle = again == STEADY && ensemble.status.is_some_and(|before| before.zxid == plan.status.zxid);
         Ok(PassResult { status: plan.status, facts, steps, again, idle })
+    }
+
+    /// `ensemble` with the status of the last pass, or with the hints of an earlier resource of its name.
+    async fn with_last_status(
+        &self,
+        ensemble: &ZkEnsemble,
+        memory: &mut Memory,
+        now: Timestamp,
+    ) -> Result<ZkEnsemble, Error> {
+        let mut ensemble = ensemble.clone();
+        ensemble.status.take_if(|status| status.is_unseen());
+        match &memory.status {
+            Some(status) => ensemble.status = Some(status.clone()),
+            None => {
+                memory.published = Self::published(&ensemble);
+                // An earlier process has reported that status.
+                ensemble.status.iter().for_each(|status| drop(memory.announced.news(status, now)));
+                if !ensemble.has_begun() {
+                    let inherited = self.applier(&ensemble).inherited_hints().await?;
+                    ensemble.status = inherited.or(ensemble.status);
+                }
+            }
+        }
+        Ok(ensemble)
     }
 
     /// Observes `ensemble`, and computes the plan.

@@ -15,6 +15,8 @@ const AGAIN_SECONDS: i64 = 10;
 const ATTEMPTS: i32 = 3;
 /// Seconds between two attempts after that.
 const LATER_SECONDS: i64 = 300;
+/// The same while the number of voters is even. The ensemble must not stay so.
+const LATER_SECONDS_IF_EVEN: i64 = 30;
 
 /// The result of [`hand_over`].
 pub(crate) enum Handover {
@@ -38,7 +40,12 @@ pub(crate) fn hand_over(
     let before = before.filter(|before| before.member == leader.0);
     let waited = before.and_then(|before| Some(now.duration_since(before.last.as_ref()?.0).as_secs()));
     let times = before.map_or(0, |before| before.times);
-    let pause = if times < ATTEMPTS { AGAIN_SECONDS } else { LATER_SECONDS };
+    let members = ensemble.status.as_ref().and_then(|status| status.configuration.as_ref());
+    let pause = match members.is_some_and(|members| members.voters.len() % 2 == 0) {
+        _ if times < ATTEMPTS => AGAIN_SECONDS,
+        true => LATER_SECONDS_IF_EVEN,
+        false => LATER_SECONDS,
+    };
     match waited {
         Some(waited) if waited < AGAIN_SECONDS => Handover::Asked,
         Some(waited) if waited < pause => Handover::Vain,

@@ -5,14 +5,13 @@
 use zk_crd::{MOVE, Phase, RequestKind, RequestState, thousandths};
 
 use super::fencing::leader_first;
-use super::gate;
 use super::nodes::trouble;
 use super::replace::only_voter;
 use super::requests::{self, Timed};
 use super::scene::Scene;
 use super::turn::Turn;
+use super::{gate, storage};
 use crate::membership::MemberId;
-use crate::observation::facts::MemberFacts;
 use crate::observation::view::{Seat, Standing};
 use crate::step::Step;
 
@@ -63,9 +62,7 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     {
         return wait("each node that can run it has a voter, so add a node");
     }
-    // A new volume has the size in the resource, also if the old one has grown.
-    let percent = seat.facts().and_then(MemberFacts::disk_used_percent).unwrap_or_default();
-    if old_bytes / 100 * u128::from(percent) > new_bytes {
+    if storage::outgrows_new_volume(scene, seat) {
         return wait("its data does not fit into a new volume, so raise spec.storage.size");
     }
     if seat.leads() {

@@ -70,6 +70,12 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
         let text = format!("{why}; to remove the request, run `{zk} replace {name} --cancel`");
         return Some((RequestState::Refused, text));
     }
+    if scene.view.all().any(|seat| seat.id == id && seat.lacks_volume()) {
+        return Some((
+            RequestState::Refused,
+            format!("the new volume of member {id} is lost too: ask again"),
+        ));
+    }
     Some(match scene.view.seat(id).is_some_and(|seat| seat.standing == Standing::Joined) {
         true => (RequestState::Done, String::new()),
         false => (RequestState::UnderWay, format!("member {id} has yet to join with its new volume")),

@@ -62,7 +62,7 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
     let latest = latest.filter(|resync| fenced.is_none_or(|fenced| since(resync.decided_ms_ago) >= fenced));
     match (latest.map(|resync| resync.phase), latest) {
         (None, _) if fenced.is_some() => match gate::right_leader(scene)
-            .and_then(|()| if seat.unusable() { gate::confirmed_leader(scene) } else { Ok(()) })
+            .and_then(|()| if needs_majority(scene, seat) { gate::confirmed_leader(scene) } else { Ok(()) })
             .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
         {
             Ok(()) => Step::Resync { member: id, reason: "it is fenced for that".to_owned() }.into(),
@@ -76,6 +76,16 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
         (Some(ResyncPhase::Failed), _) => Turn::Await(failure(seat, facts).unwrap_or_default()),
         (Some(_), _) => Turn::Await(format!("member {id} takes over the leader's data")),
     }
+}
+
+/// Whether a majority must have the leader's data before the member copies it. A user may choose the leader's data without one,
+/// and without digests there is none.
+fn needs_majority(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let is_asked = requests::resync(scene.ensemble, scene.now).and_then(Result::ok).is_some_and(|request| {
+        request.member == seat.id && scene.ended(RequestKind::Resync, &request.value).is_none()
+    });
+    let has_digests = scene.view.leader().is_some_and(|leader| !leader.digests.is_empty());
+    seat.unusable() || has_digests && !is_asked && scene.found.undecided.is_none()
 }
 
 /// The member that a user asked to resync, unless that resync has begun or is done.

@@ -249,7 +249,7 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
         return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
     }
     let (strays, kept): (Vec<&Seat<'_>>, Vec<&Seat<'_>>) = dead.iter().partition(|seat| view.stray(seat));
-    if strays.is_empty() && view.seats.iter().any(|seat| view.stray(seat)) {
+    if strays.is_empty() && view.has_strays() {
         return None;
     }
     let hopeless = kept.iter().copied().filter(|seat| !seat.left_to_keeper());
@@ -277,8 +277,8 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     let free = |seat: &Seat<'_>| !seat.held() || seat.stuck(deadline);
     let mut candidates: Vec<&Seat<'_>> =
         view.seats.iter().filter(|s| s.outdated && s.standing >= Standing::Silent && free(s)).collect();
-    // A member whose resync makes no progress blocks all others, so it comes first.
-    candidates.sort_by_key(|seat| (!seat.held(), turn(view, seat)));
+    // A member whose resync makes no progress blocks all others, so only members that an earlier template broke come before it.
+    candidates.sort_by_key(|seat| (!view.stray(seat), !seat.held(), turn(view, seat)));
     let Some(next) = candidates.first() else {
         if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.held()) {
             let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
@@ -336,8 +336,6 @@ fn turn(view: &View<'_>, seat: &Seat<'_>) -> (u8, bool, i64, MemberId) {
     let leads = seat.leads();
     let class = match seat.standing {
         Standing::Missing | Standing::Lost | Standing::Dead | Standing::Terminating => 0,
-        // Members that an earlier template left behind come before a working member that tries this template.
-        Standing::Silent | Standing::Apart if view.stray(seat) => 0,
         Standing::Silent if !view.counted(seat.id) => 1,
         Standing::Apart if !leads && !view.counted(seat.id) => 2,
         Standing::Silent => 3,

@@ -155,7 +155,7 @@ impl Scaling<'_> {
         if !follows && let Some(step) = try_again(scene, guest) {
             return step.into();
         }
-        if !follows || resync::suspect(scene, guest) {
+        if !follows || facts.epoch_files_error.is_some() || resync::suspect(scene, guest) {
             return Turn::Await(format!("member {first} has yet to catch up before it may vote"));
         }
         match gate::whole(scene, |_| false, true).and_then(|()| gate::consistent(scene.found)) {

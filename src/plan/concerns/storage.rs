@@ -204,6 +204,15 @@ pub(crate) fn will_grow(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     measured(scene, seat).into_iter().any(grows)
 }
 
+/// Whether the member's data may not fit into a new volume. That has the size in the resource, also if the old one has grown.
+pub(crate) fn outgrows_new_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let is_measured = measured(scene, seat).iter().any(|(disk, _)| *disk == Disk::Data);
+    let percent = seat.facts().and_then(MemberFacts::disk_used_percent).unwrap_or_default();
+    let capacity = scene.observed.volumes.get(&seat.id).map_or(0, |volume| volume.capacity);
+    let most = if is_measured { capacity / 100 * percent } else { capacity };
+    most > bytes(&scene.ensemble.spec.storage.size)
+}
+
 /// Twice the size of the largest volume of this kind, if one is nearly full and nothing but a larger size helps.
 pub(crate) fn needed_size(scene: &Scene<'_>, disk: Disk) -> Option<String> {
     let needs = |seat: &Seat<'_>| {
@@ -230,8 +239,7 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
         is_apart && !stops && (scene.view.leader().is_some() || has_no_leader())
     };
     // A member that an earlier template broke tries the new one first.
-    let has_strays =
-        scene.view.seats.iter().any(|seat| seat.standing != Standing::Lost && scene.view.stray(seat));
+    let has_strays = scene.view.has_strays();
     let has_turn = |seat: &&Seat<'_>| {
         scene.rollout.phase == Phase::Complete
             || is_out(seat)

@@ -29,8 +29,13 @@ fn next_tls(wanted: Level, used: &[Stage], observed: &Observed) -> Level {
     let mut levels: Vec<Level> = used.iter().map(|stage| stage.tls).collect();
     if levels.iter().max() > levels.iter().min().map(|lowest| lowest.above()).as_ref() {
         // The exception above applied, and members are more than one level apart. The others must be compatible with
-        // those that serve.
+        // those that serve. While none serves, the last completed template does not count.
         levels = serving(observed);
+        if levels.is_empty() {
+            levels = stages(observed.members.values().map(|member| &member.revision))
+                .map(|stage| stage.tls)
+                .collect();
+        }
     }
     nearest(wanted, &levels)
 }
@@ -75,7 +80,10 @@ fn in_use(ensemble: &ZkEnsemble, observed: &Observed) -> Vec<Stage> {
     let completed = ensemble.status.as_ref().and_then(|status| status.rollout.last_completed.as_deref());
     let completed = completed.map(Revision::recorded);
     let members = observed.members.values().map(|member| &member.revision);
-    // A member that is gone has no revision until its successor exists.
-    let known = members.chain(&completed).filter(|revision| !revision.as_str().is_empty());
-    known.map(Stage::of).collect()
+    stages(members.chain(&completed)).collect()
+}
+
+/// A member that is gone has no revision until its successor exists.
+fn stages<'a>(revisions: impl Iterator<Item = &'a Revision>) -> impl Iterator<Item = Stage> {
+    revisions.filter(|revision| !revision.as_str().is_empty()).map(Stage::of)
 }

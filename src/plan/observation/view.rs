@@ -164,6 +164,11 @@ impl<'a> View<'a> {
         seat.outdated && apart && !seat.revision().is_some_and(|revision| self.knows(revision))
     }
 
+    /// Whether there is such a member that a restart can correct.
+    pub(crate) fn has_strays(&self) -> bool {
+        self.seats.iter().any(|seat| seat.standing != Standing::Lost && self.stray(seat))
+    }
+
     /// Whether a member is known to have joined with `revision`.
     #[must_use]
     pub fn knows(&self, revision: &Revision) -> bool {
@@ -185,7 +190,7 @@ impl<'a> View<'a> {
     /// the members may have left TLS in one step.
     fn understands(&self, revision: &Revision) -> bool {
         let own = Stage::of(revision).tls;
-        let peers = self.seats.iter().filter(|seat| self.leader().is_none() || self.counted(seat.id));
+        let peers = self.all().filter(|seat| self.leader().is_none() || self.counted(seat.id));
         let mut levels = peers.filter_map(Seat::revision).map(|other| Stage::of(other).tls).peekable();
         levels.peek().is_none() || levels.any(|level| (own.below()..=own.above()).contains(&level))
     }
@@ -320,8 +325,8 @@ impl<'a> Seat<'a> {
         self.facts().is_some_and(MemberFacts::disk_pressure)
     }
 
-    /// Of the followers that may take over, the greatest does. A full leader refuses new data, and the longest log has the
-    /// least to catch up on.
+    /// The follower with the highest rank takes over. A leader with a full disk refuses new data, and the follower with the
+    /// longest log has the least to catch up on.
     pub(crate) fn rank_as_successor(&self) -> impl Ord + use<> {
         (!self.is_short_of_disk(), self.facts().map(|facts| facts.zxid_logged), self.id)
     }

@@ -9,7 +9,7 @@ use zk_crd::{
 
 use super::problems::migrated_volumes;
 use crate::concerns::scene::Scene;
-use crate::concerns::{recovery, requests, resync, storage};
+use crate::concerns::{recovery, requests, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{has_faulty_files, in_resync};
 use crate::observation::history::Disk;
@@ -30,7 +30,12 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
         _ => None,
     };
     // A member that gets back its volume on another node may make the other commands needless.
-    advisor.delete_nodes().or(first).or_else(|| advisor.grow()).or_else(|| advisor.release())
+    advisor
+        .delete_nodes()
+        .or(first)
+        .or_else(|| advisor.grow())
+        .or_else(|| advisor.make_room())
+        .or_else(|| advisor.release())
 }
 
 struct Advisor<'a> {
@@ -157,20 +162,42 @@ impl Advisor<'_> {
     }
 
     fn grow(&self) -> Option<NextCommand> {
-        let mut storage = Value::Null;
-        if let Some(size) = storage::needed_size(self.scene, Disk::Data) {
-            let bytes = |text: &str| text.parse::<Quantity>().ok();
-            let auto = self.scene.ensemble.spec.storage.auto_expand.as_ref();
-            if auto.is_some_and(|auto| bytes(&auto.max) < bytes(&size)) {
-                storage["autoExpand"]["max"] = json!(size);
-            }
-            storage["size"] = json!(size);
-        }
+        let mut storage =
+            storage::needed_size(self.scene, Disk::Data).map_or(Value::Null, |size| self.resized(&size));
         if let Some(size) = storage::needed_size(self.scene, Disk::Log) {
             storage["log"]["size"] = json!(size);
         }
         self.patch("To double the volumes, if their class lets them grow", &json!({ "storage": storage }))
             .filter(|_| !storage.is_null())
+    }
+
+    /// A member that is to get a new volume needs one that its data fits into.
+    fn make_room(&self) -> Option<NextCommand> {
+        let scene = self.scene;
+        let moved = scene.view.seats.iter().filter(|seat| self.is_asked(RequestKind::Move, seat.id));
+        let mut due = storage_class::outdated(scene).into_iter().chain(moved);
+        let size = storage::sizes(scene.observed)?
+            .data
+            .filter(|_| due.any(|seat| storage::outgrows_new_volume(scene, seat)))?;
+        self.patch("To make new volumes as large as the old ones", &json!({ "storage": self.resized(&size) }))
+    }
+
+    /// The fields of `spec.storage` for this size of the data volumes.
+    fn resized(&self, size: &str) -> Value {
+        let bytes = |text: &str| text.parse::<Quantity>().ok();
+        let mut storage = json!({ "size": size });
+        if self
+            .scene
+            .ensemble
+            .spec
+            .storage
+            .auto_expand
+            .as_ref()
+            .is_some_and(|auto| bytes(&auto.max) < bytes(size))
+        {
+            storage["autoExpand"]["max"] = json!(size);
+        }
+        storage
     }
 
     fn unfence(&self) -> Option<NextCommand> {

@@ -12,11 +12,7 @@ use super::{Fake, FakeMember, State};
 impl Fake {
     pub(crate) fn check_causes(&self, status: &ZkEnsembleStatus) {
         if let Err(fault) = self.judge(status) {
-            panic!(
-                "oracle: {fault}\n{:#?}\n{}",
-                summary::concerns(status, "kubectl", self.now),
-                self.picture()
-            );
+            panic!("oracle: {fault}\n{}", self.picture());
         }
     }
 
@@ -32,10 +28,9 @@ impl Fake {
                 && self.wanted().ids().all(|id| {
                     self.members.get(&id).is_some_and(|m| m.state == State::Synced && m.revision == target)
                 });
-        let lines = summary::concerns(status, "kubectl", self.now);
+        let is_silent = || summary::concerns(status, "kubectl", self.now).is_empty();
         if !as_asked
-            && (status.is_true(ConditionType::Ready)
-                || lines.is_empty() && status.members.iter().all(is_well))
+            && (status.is_true(ConditionType::Ready) || status.members.iter().all(is_well) && is_silent())
         {
             return Err("the ensemble is not as its resource says, and the status names no cause".to_owned());
         }

@@ -3,9 +3,9 @@
 //! It reads the truth, and takes its numbers from `docs/rollouts.md`. So a planner that counts wrongly cannot excuse its own
 //! steps. It reads only when the adapter looks, because no operator can know a state that begins and ends between two passes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use zk_plan::{MemberId, Timestamp};
+use zk_plan::{MemberId, Revision, Timestamp};
 
 use super::{Fake, FakeMember, State};
 
@@ -35,6 +35,10 @@ pub(super) struct Clock {
     serving: Spans,
     /// The last leader that the operator could reach, and how often it was asked to hand over.
     handovers: Option<(MemberId, u32)>,
+    /// The templates with which a pass could see a member take part, for as long as a member runs them.
+    shown: BTreeSet<Revision>,
+    /// The last template that a pass could see on all members.
+    completed: Option<Revision>,
 }
 
 impl Clock {
@@ -64,6 +68,11 @@ impl Clock {
         })
     }
 
+    /// Whether the operator can know that the template works.
+    pub(super) fn has_shown(&self, revision: &Revision) -> bool {
+        self.shown.contains(revision) || self.completed.as_ref() == Some(revision)
+    }
+
     /// Counts a request to hand over, whether it takes effect or not.
     pub(super) fn count_handover(&mut self, leader: MemberId) {
         self.handovers = Some((leader, self.handovers(leader) + 1));
@@ -80,7 +89,16 @@ impl Fake {
     pub(super) fn read_clock(&mut self) {
         let outage = self.leader.is_none() && !self.outage_begins_anew();
         let heard = self.leader.filter(|id| self.members.get(id).is_some_and(|it| it.unreachable == 0));
+        let members: Vec<&FakeMember> = self.wanted().ids().filter_map(|id| self.members.get(&id)).collect();
+        let shows = |it: &&&FakeMember| it.state == State::Synced && (it.unreachable == 0 || heard.is_some());
+        let mut shown = std::mem::take(&mut self.clock.shown);
+        shown.retain(|revision| members.iter().any(|it| it.revision == *revision));
+        shown.extend(members.iter().filter(shows).map(|it| it.revision.clone()));
+        let is_complete =
+            shown.len() == 1 && members.iter().filter(shows).count() == self.wanted().ids().count();
         self.clock = Clock {
+            completed: if is_complete { shown.first().cloned() } else { self.clock.completed.clone() },
+            shown,
             now: self.now,
             zxid: self.zxid,
             outage_since: outage.then(|| self.clock.outage_since.unwrap_or(self.now)),

@@ -21,6 +21,8 @@ pub(crate) struct Disks {
     pub(crate) measured_every: u64,
     /// The size that each member last measured.
     pub(super) measured: BTreeMap<MemberId, u64>,
+    /// The members that were asked to purge. That frees their space only after the other steps of the pass.
+    pub(super) purging: Vec<MemberId>,
     ticks: u64,
 }
 
@@ -28,6 +30,9 @@ impl Fake {
     pub(super) fn tick_disks(&mut self) {
         let disks = &mut self.disks;
         disks.ticks += 1;
+        for id in disks.purging.drain(..) {
+            self.members.entry(id).and_modify(|member| member.store.disk_low = false);
+        }
         for (id, volume) in &mut self.volumes {
             let member = self.members.get_mut(id);
             let is_resized = disks.ticks.is_multiple_of(disks.resized_every.max(1));

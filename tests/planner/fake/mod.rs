@@ -23,6 +23,7 @@ use std::sync::LazyLock;
 use zk_crd::{ConditionType, Phase, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_member_api::Promised;
 use zk_plan::status::events::{Announced, Notice};
+use zk_plan::status::summary;
 use zk_plan::{
     Certificate, History, Hold, MemberFacts, MemberId, Membership, Observed, Plan, Refusal, Release,
     Reloaded, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
@@ -561,8 +562,11 @@ impl Fake {
         };
         let members: String = self.members.iter().map(line).collect();
         let recent = self.log.iter().rev().take(20).rev().cloned().collect::<Vec<_>>().join("\n");
+        let told =
+            self.ensemble.status.iter().flat_map(|status| summary::concerns(status, "kubectl", self.now));
+        let told: String = told.map(|(_, line)| format!("status: {line}\n")).collect();
         format!(
-            "leader {:?} of {:?}, local mode: {}\n{members}\n{recent}",
+            "leader {:?} of {:?}, local mode: {}\n{members}{told}\n{recent}",
             self.leader, self.membership, self.local
         )
     }

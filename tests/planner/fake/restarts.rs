@@ -100,6 +100,12 @@ impl Fake {
             _ if member.store.stranded => 0,
             _ if *other != id && self.waits_for_stuck_copy(member, id) => 0,
             State::Terminating(_) => unproven(&self.target),
+            // It is down already, and the operator cannot tell its template from an unproven one.
+            State::Dead(_) | State::Booting(_) | State::Looking
+                if *other == id && !self.clock.has_shown(&member.revision) =>
+            {
+                1
+            }
             _ => unproven(&member.revision),
         };
         let before: usize = self.members.iter().map(counts).sum();
@@ -231,7 +237,8 @@ impl Fake {
             members.voters.iter().filter(|other| **other != id).filter_map(|id| self.members.get(id));
         assert!(
             is_exempt || !others.any(|m| heard(&m) && m.store.disk_low),
-            "member {id} is restarted while the quorum rests on a disk that is nearly full"
+            "member {id} is restarted while the quorum rests on a disk that is nearly full:\n{}",
+            self.picture()
         );
     }
 }

@@ -39,7 +39,7 @@ impl Fake {
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
                 panic!("oracle: {step}: the ensemble has begun")
             }
-            Step::Purge { member, .. } => self.member(member.0).store.disk_low = false,
+            Step::Purge { member, .. } => self.disks.purging.push(*member),
             Step::Zone { member, zone } => self.member(member.0).zone = Some(zone.clone()),
             Step::Expand { member, bytes, .. } => self.expand(*member, *bytes),
         }
