@@ -278,6 +278,7 @@ const FOUND: &[(u64, &str)] = &[
     (104_111, "no command was named for a change of class that the grown data held up"),
     (107_273, "the operator cannot know that the template of a member that is down has once worked"),
     (108_647, "a member without a volume let the only voter restart before a dead observer"),
+    (108_363, "the stage of TLS changed with each restart of the only voter, so it restarted without end"),
     (109_052, "a missing voter got TLS beside a new member without it"),
     (110_098, "a request for a new volume stayed open when that volume was lost too"),
     (114_022, "a wrong member copied a leader whose data no majority had confirmed"),

@@ -29,12 +29,10 @@ fn next_tls(wanted: Level, used: &[Stage], observed: &Observed) -> Level {
     let mut levels: Vec<Level> = used.iter().map(|stage| stage.tls).collect();
     if levels.iter().max() > levels.iter().min().map(|lowest| lowest.above()).as_ref() {
         // The exception above applied, and members are more than one level apart. The others must be compatible with
-        // those that serve. While none serves, the last completed template does not count.
+        // those that serve. While none serves, the voters that can run decide, so a restart of the only voter changes nothing.
         levels = serving(observed);
         if levels.is_empty() {
-            levels = stages(observed.members.values().map(|member| &member.revision))
-                .map(|stage| stage.tls)
-                .collect();
+            levels = of_voters(observed);
         }
     }
     nearest(wanted, &levels)
@@ -74,6 +72,15 @@ fn serving(observed: &Observed) -> Vec<Level> {
     let members = observed.members.values().filter(|member| member.process == Process::Running);
     let members = members.filter(|member| member.facts.as_ref().is_some_and(serves));
     members.map(|member| Stage::of(&member.revision).tls).collect()
+}
+
+/// The levels of TLS of the voters whose nodes and volumes are not lost.
+fn of_voters(observed: &Observed) -> Vec<Level> {
+    let voters = observed.membership.iter().flat_map(|members| &members.voters);
+    let able = voters
+        .filter_map(|id| observed.members.get(id))
+        .filter(|member| !matches!(member.process, Process::Lost { .. } | Process::Stranded { .. }));
+    stages(able.map(|member| &member.revision)).map(|stage| stage.tls).collect()
 }
 
 fn in_use(ensemble: &ZkEnsemble, observed: &Observed) -> Vec<Stage> {
