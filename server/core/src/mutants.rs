@@ -224,6 +224,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("own_backlog_counts_as_silence", "a learner that applies a backlog takes its leader for silent"),
     ("configuration_releases_backlog", "a reconfiguration writes all appends that wait for space"),
     ("end_of_role_releases_backlog", "the end of a role writes all appends that wait for space"),
+    ("mark_releases_backlog", "a fence or a resync writes all appends that wait for space"),
+    ("drain_releases_backlog", "a stop writes all appends that wait for space"),
     ("votes_bound_no_claim", "a member that does not know its claim waits for the answer of a Java server"),
     ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
     ("evicted_outlive_their_role", "a member leads with transactions that it has evicted from memory"),

@@ -50,9 +50,6 @@ pub struct Resync {
     /// Id of the member that requested it, if known. For another member the mark has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<i64>,
-    /// The data is damaged, and has not diverged.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) damaged: bool,
 }
 
 pub(crate) fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, StoreError> {
@@ -98,8 +95,7 @@ impl<D: Disk> Store<D> {
             }
             let reason = names::shortened(reason).to_owned();
             let member = self.cfg.my_id;
-            let damaged = self.damage.as_ref().is_some_and(|(damage, _)| !damage.diverged);
-            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, damaged })
+            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
         });
         self.fail_unless_full(marked)
     }
@@ -116,7 +112,7 @@ impl<D: Disk> Store<D> {
         self.ready_for_marks()?;
         let marked = self.free_name(KEPT, since_ms).and_then(|quarantine| {
             let (reason, member) = ("a user chose the data of another member".to_owned(), self.cfg.my_id);
-            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, damaged: false })
+            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
         });
         self.fail_unless_full(marked)
     }

@@ -10,7 +10,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::log_chain::needed_after;
-use crate::names::{Layout, Named};
+use crate::names::{Layout, Named, QUARANTINE};
 use crate::quarantine::read_resync;
 use crate::snapshot_reader::{NullSink, load_within};
 use crate::store::Store;
@@ -23,11 +23,12 @@ pub struct SpareFiles {
 }
 
 impl<D: Disk> Store<D> {
-    /// The quarantine of the resync that is under way. `None` unless this member has set damaged data aside and has no other yet.
+    /// The quarantine of the resync that is under way. `None` unless this member has set its data aside and has no other yet.
+    /// A kept directory always stays whole.
     pub fn spare_files(&self) -> Option<SpareFiles> {
         let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout).ok()? };
-        let quarantine = self.layout.in_quarantine(&resync.filter(|resync| resync.damaged)?.quarantine);
-        Some(SpareFiles { quarantine, max_record: self.cfg.max_record })
+        let name = Some(resync?.quarantine).filter(|name| name.starts_with(QUARANTINE))?;
+        Some(SpareFiles { quarantine: self.layout.in_quarantine(&name), max_record: self.cfg.max_record })
     }
 
     /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if

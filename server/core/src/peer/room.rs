@@ -49,20 +49,17 @@ impl Peer {
         if self.base.io.held_since().is_none() || matches!(self.role, RoleState::Halted) {
             return;
         }
-        if matches!(self.role, RoleState::AwaitingDisk)
-            && self.drain.is_none()
-            && self.base.drop_long_backlog()
-        {
+        let waits = !(self.drain.is_some() && mutant!("drain_releases_backlog"));
+        if matches!(self.role, RoleState::AwaitingDisk) && waits && self.base.drop_long_backlog() {
             return self.await_disk(parts);
         }
-        let serves = self.serves() == Some(true) && self.drain.is_none();
+        let serves = self.serves() == Some(true) && waits;
         if serves {
             parts.ctx(&mut self.base).snapshot_if_due();
         }
         // All writes of a long synchronization follow its NEWLEADER at once. UPTODATE needs none of them on disk.
         let joins = matches!(&self.role, RoleState::Learning(learner)
             if matches!(learner.stage, Stage::EnteringEpoch | Stage::AwaitingUpToDate | Stage::Activating))
-            && self.drain.is_none()
             && !mutant!("logs_backlog_at_once");
         let reads_links = self.accepted_inputs().links;
         parts.ctx(&mut self.base).release_appends(serves || joins, reads_links);

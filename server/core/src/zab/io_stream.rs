@@ -71,12 +71,13 @@ pub(crate) struct IoStream {
 }
 
 impl IoStream {
-    /// Emits `op` after all held appends. A roll overtakes them, so that they go into the new log. So does a configuration, which
-    /// may be ahead of the log: otherwise a reconfiguration behind a long backlog would fill the volume.
+    /// Emits `op` after all held appends. A roll overtakes them, so that they go into the new log. So do a configuration and a
+    /// mark, which may be ahead of the log: otherwise a reconfiguration, a fence or a resync behind a long backlog would fill the volume.
     pub(crate) fn submit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
         let is_configuration = matches!(op, PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
         let overtakes = matches!(op, PersistOp::RollLog)
-            || is_configuration && !mutant!("configuration_releases_backlog");
+            || is_configuration && !mutant!("configuration_releases_backlog")
+            || matches!(op, PersistOp::Mark(_)) && !mutant!("mark_releases_backlog");
         while !self.held.is_empty() && !overtakes {
             self.release_one(out);
         }

@@ -116,6 +116,8 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("own_backlog_counts_as_silence", Some(31_055_474)),
     ("configuration_releases_backlog", Some(31_033_129)),
     ("end_of_role_releases_backlog", Some(31_033_129)),
+    ("mark_releases_backlog", None),
+    ("drain_releases_backlog", None),
     ("votes_bound_no_claim", None),
     ("silent_voter_claims_nothing", None),
     ("evicted_outlive_their_role", None),

@@ -37,6 +37,8 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("apply_tail_at_load", "snap_and_its_tail_are_one_step", "CommittedOnQuorum"),
     ("inquiry_trusts_answers_to_votes", "resync_after_late_votes", "expect-never 2"),
     ("logs_backlog_at_once", "backlog_of_a_long_synchronization", "VolumeHasRoom"),
+    ("mark_releases_backlog", "resync_behind_a_backlog", "VolumeHasRoom"),
+    ("drain_releases_backlog", "stop_behind_a_backlog", "VolumeHasRoom"),
     ("extensions_to_any_leader", "keeper_write_meets_a_plain_leader", "AnnouncedIsServed"),
     ("replay_is_committed", "long_log_is_cut_below_its_end", "CommittedOnQuorum"),
     ("tentative_image_to_all", "long_log_of_a_leader_and_learners_far_behind", "CommittedSnapshot"),

@@ -46,10 +46,11 @@ fn a_quarantine_keeps_its_newest_intact_snapshot_and_all_later_files() {
     assert_eq!(gone(&[NEWEST, OLDER[2], OLDER[0]]), [OLDER[0], OLDER[2]]);
 }
 
+/// Fault: such a quarantine left no room for the leader's snapshot, or for the log that followed it.
 #[test]
-fn a_quarantine_stays_whole_if_its_data_has_diverged_or_a_user_has_set_it_aside() {
+fn a_quarantine_makes_room_also_if_its_data_has_diverged_or_a_user_has_set_it_aside() {
     for (_, mut store) in [set_aside(&[LAST_LOG], true), set_aside(&[], false)] {
-        assert_eq!(removed(&mut store, 0, &|| false), OLDER[..0]);
+        assert_eq!(removed(&mut store, 0, &|| false), OLDER);
     }
 }
 
