@@ -158,6 +158,8 @@ def serve_node(machine):
         # Quick to see a full disk, and that it has room again.
         "nodeStatusUpdateFrequency": "4s", "evictionPressureTransitionPeriod": "15s", "volumeStatsAggPeriod": "5s",
         "evictionHard": {"memory.available": "100Mi", "nodefs.available": "10%", "imagefs.available": "10%"},
+        # No registry has the images, so a full disk must not remove them. Debian's containerd cannot pin an image.
+        "imageMinimumGCAge": "8760h",
     })  # fmt: skip
     machine.serve("kubelet", KUBE / "kubelet", *flags(config=kubelet, kubeconfig=user, hostname_override=machine.host, node_ip=machine.address))
     serve_services(machine, machine.host)

@@ -7,7 +7,6 @@ import shutil
 import socket
 import subprocess
 import sys
-import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -183,15 +182,5 @@ def load_images(place, archives):
 
 
 def load_image(node, archive):
-    """Imports an archive and pins its images. If a full disk removed one, there would be no registry to pull it from."""
-    ctr = [BIN / "ctr", "-n", "k8s.io", "images"]
     with open(archive, "rb") as file:
-        node.run(*ctr, "import", "-", stdin=file)
-    for name in image_names(archive):
-        node.run(*ctr, "label", name, "io.cri-containerd.pinned=pinned")
-
-
-def image_names(archive):
-    with tarfile.open(archive) as file:
-        index = json.load(file.extractfile("index.json"))
-    return [manifest["annotations"]["io.containerd.image.name"] for manifest in index["manifests"]]
+        node.run(BIN / "ctr", "-n", "k8s.io", "images", "import", "-", stdin=file)
