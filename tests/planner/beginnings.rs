@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::panic::catch_unwind;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{from_value, json};
 use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
 use zk_plan::{
@@ -352,4 +353,15 @@ fn the_oracle_finds_each_wrong_decision() {
         seed.is_none()
     });
     assert_eq!(missed.map(|(name, ..)| name).collect::<Vec<_>>(), [""; 0]);
+}
+
+/// Fault: the operator took the request for one of an earlier resource, so the user had to give it twice.
+#[test]
+fn one_request_recovers_a_new_resource_on_a_minority_of_old_volumes() {
+    let mut fake = Fake::new(ensemble(3, 0));
+    let earlier = Membership::wanted(&fake.ensemble.spec);
+    leave_data(&mut fake, earlier, &[MemberId(1)]);
+    assert_eq!(fake.run(20).status.leader, None);
+    fake.annotate(RECOVER, &format!("1@{}", fake.now + SignedDuration::from_hours(1)));
+    assert!(fake.run(100).status.leader.is_some());
 }

@@ -2,7 +2,7 @@
 //!
 //! The member gives up a good copy of the data. So it passes the gates of both a restart and a resync.
 
-use zk_crd::{MOVE, Phase, RequestKind, RequestState, thousandths};
+use zk_crd::{MOVE, Phase, RequestKind, RequestState};
 
 use super::fencing::leader_first;
 use super::nodes::trouble;
@@ -48,9 +48,8 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     if let Some(why) = only_voter(scene, seat) {
         return wait(&why);
     }
-    let new_bytes = thousandths(&scene.ensemble.spec.storage.size).map_or(u128::MAX, |(_, size)| size / 1000);
-    let old_bytes = scene.observed.volumes.get(&id).map_or(0, |volume| u128::from(volume.capacity));
-    let gives_room = seat.is_short_of_disk() && new_bytes > old_bytes;
+    let old_bytes = scene.observed.volumes.get(&id).map_or(0, |volume| volume.capacity);
+    let gives_room = seat.is_short_of_disk() && storage::bytes(&scene.ensemble.spec.storage.size) > old_bytes;
     let restart = if gives_room { gate::despite_disks } else { gate::check };
     let open = gate::whole(scene, |_| false, true)
         .and_then(|()| restart(scene.ensemble, scene.view, scene.observed, id, scene.now))

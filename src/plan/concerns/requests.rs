@@ -6,14 +6,13 @@ use k8s_openapi::jiff::Timestamp;
 use zk_crd::{FENCE, RECOVER, RESYNC, RequestKind, RequestState, ZkEnsemble};
 
 use crate::membership::MemberId;
+use crate::template::template_hash::CLOCK_SECONDS;
 
 /// The maximum number of hours until a recovery request expires. A forgotten request must not take effect in the next
 /// outage.
 const MAX_EXPIRY_HOURS: i64 = 24;
 /// Seconds after its time at which a [`Timed`] request expires.
 const VALID_SECONDS: i64 = 3600;
-/// Seconds by which the user's clock may be ahead of the operator's.
-const CLOCK_SECONDS: i64 = 300;
 
 pub(crate) const OLDER_THAN_RESOURCE: &str =
     "it is older than this resource: if it is still wanted, ask again";

@@ -52,7 +52,7 @@ fn purge(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Step> {
 }
 
 /// The number of bytes of a size in the resource.
-fn bytes(size: &str) -> u64 {
+pub(super) fn bytes(size: &str) -> u64 {
     size.parse::<Quantity>().ok().and_then(|size| u64::try_from(size.bytes()).ok()).unwrap_or(u64::MAX)
 }
 

@@ -14,6 +14,9 @@ use super::secrets;
 use super::stage::Stage;
 use super::zoo_cfg::{first_settings, restored_defaults};
 
+/// Seconds by which the user's clock may be ahead of the operator's.
+pub(crate) const CLOCK_SECONDS: i64 = 300;
+
 impl Revision {
     /// The revision of the template that `ensemble` asks for with the default image, after the last stage of [`Stage`].
     #[must_use]
@@ -99,7 +102,6 @@ impl Revision {
 /// The value of the annotation `key` that asks for a restart. A tool that removes the annotation, or applies an earlier time
 /// again, asks for nothing.
 pub(crate) fn restart_request<'a>(ensemble: &'a ZkEnsemble, key: &str) -> Option<&'a str> {
-    const CLOCK_SECONDS: i64 = 300;
     let (asked, status) = (ensemble.annotation(key), ensemble.status.as_ref());
     let Some(last) = status.and_then(|status| status.last_requests.get(key)) else { return asked };
     let time = |text: &str| text.parse::<Timestamp>().ok();
