@@ -10,7 +10,7 @@ use zk_plan::Timestamp;
 use zk_plan::agent::{PORT, backup_deployment, request};
 
 use super::cli::{Output, Scope};
-use super::cluster::Cluster;
+use super::cluster::{Cluster, hint};
 use super::edits::Edit;
 use super::forward::forward;
 
@@ -19,7 +19,7 @@ const FROM_ADVICE: &str = "to read the store directly, add --from DESTINATION";
 /// A request by the annotation [`BACKUP`] or [`DRILL`].
 pub(super) fn edit(ensemble: &ZkEnsemble, annotation: &'static str, now: Timestamp) -> anyhow::Result<Edit> {
     ensure!(ensemble.spec.backup.is_some(), "it has no spec.backup: add that, or use `kubectl zk export`");
-    ensure!(!ensemble.reconciliation_paused(), "it is paused: run `kubectl zk resume`");
+    ensure!(!ensemble.reconciliation_paused(), "it is paused: run {}", hint(ensemble, "resume"));
     let told = if annotation == DRILL { "a drill is requested" } else { "a backup is requested" };
     Ok(Edit { annotation, value: Some(now.to_string()), told: told.to_owned() })
 }
@@ -52,7 +52,7 @@ pub(super) async fn wait(
         if left == 0 {
             let lacking =
                 if annotation == DRILL { "the drill has not ended" } else { "there is no verified backup" };
-            bail!("{lacking} after {seconds} s, and the request stays: see `kubectl zk status {name}`");
+            bail!("{lacking} after {seconds} s, and the request stays: see {}", hint(&ensemble, "status"));
         }
     }
     Ok(None)
@@ -94,8 +94,9 @@ pub(super) async fn listings(
     for ensemble in ensembles {
         let silent = || {
             format!(
-                "the agent of {} does not answer: see `kubectl zk status`; {FROM_ADVICE}",
-                ensemble.name()
+                "the agent of {} does not answer: see {}; {FROM_ADVICE}",
+                ensemble.name(),
+                hint(&ensemble, "status")
             )
         };
         let agent = format!("deployment/{}", backup_deployment(ensemble.name()));
@@ -103,7 +104,7 @@ pub(super) async fn listings(
         let listing: Option<Listing> =
             zk_probe::download("127.0.0.1", port, "/backups").await.with_context(silent)?;
         all.push(listing.with_context(|| {
-            format!("the agent has not read the store: see `kubectl zk status {}`", ensemble.name())
+            format!("the agent has not read the store: see {}", hint(&ensemble, "status"))
         })?);
     }
     Ok(all)

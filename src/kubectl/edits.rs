@@ -9,6 +9,8 @@ use zk_crd::{
 };
 use zk_plan::Timestamp;
 
+use super::cluster::hint;
+
 /// A change of one annotation.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Edit {
@@ -42,13 +44,13 @@ pub(super) fn restart(now: Timestamp) -> Edit {
 }
 
 /// Stops the operator's steps, or allows them again.
-pub(super) fn pause(on: bool) -> Edit {
+pub(super) fn pause(ensemble: &ZkEnsemble, on: bool) -> Edit {
     let told = if on {
-        "the operator takes no steps until you run `kubectl zk resume`"
+        format!("the operator takes no steps until you run {}", hint(ensemble, "resume"))
     } else {
-        "the operator continues"
+        "the operator continues".to_owned()
     };
-    Edit { annotation: PAUSE, value: on.then(|| "true".to_owned()), told: told.to_owned() }
+    Edit { annotation: PAUSE, value: on.then(|| "true".to_owned()), told }
 }
 
 /// Allows a supervised rollout to restart the leader.

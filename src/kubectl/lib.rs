@@ -86,8 +86,12 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Restart { name, wait } => {
             follow(&cluster, &name, scope.output, wait, |_| Ok(edits::restart(now))).await?
         }
-        Command::Pause { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(true))).await?,
-        Command::Resume { name } => ask(&cluster, &name, scope.output, |_| Ok(edits::pause(false))).await?,
+        Command::Pause { name } => {
+            ask(&cluster, &name, scope.output, |zk| Ok(edits::pause(zk, true))).await?
+        }
+        Command::Resume { name } => {
+            ask(&cluster, &name, scope.output, |zk| Ok(edits::pause(zk, false))).await?
+        }
         Command::Approve { name } => ask(&cluster, &name, scope.output, edits::approve).await?,
         Command::Fence { name, members } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::fence(ensemble, &members)).await?;

@@ -11,7 +11,7 @@ use zk_plan::Role;
 use zk_plan::template::objects::CONTAINER;
 
 use super::cli::Scope;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, hint};
 
 /// Where a pod has the Secret of `spec.tls.client`.
 const TLS_DIR: &str = "/etc/zookeeper-tls-client";
@@ -65,7 +65,7 @@ async fn ready_member(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::Resul
             return Ok(member.name.clone());
         }
     }
-    bail!("no member of {0} is ready: see `kubectl zk status {0}`", ensemble.name())
+    bail!("no member of {} is ready: see {}", ensemble.name(), hint(ensemble, "status"))
 }
 
 /// The properties for a port that takes only TLS. If it needs a certificate, `zk-cli` shows that of the member.

@@ -14,7 +14,7 @@ use zk_probe::{AdminPort, Seed};
 use zk_store::{NullSink, read_snapshot};
 
 use super::cli::Scope;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, hint};
 use super::forward::{Forward, forward, token};
 
 /// Seconds that `restore` waits for the empty members.
@@ -26,12 +26,13 @@ pub(super) async fn export(cluster: &Cluster, scope: &Scope, name: &str, file: &
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut draft = tempfile::NamedTempFile::new_in(folder)
         .with_context(|| format!("cannot write {}", file.display()))?;
-    let members = cluster.get(name).await?.status.unwrap_or_default().members;
+    let ensemble = cluster.get(name).await?;
+    let members = ensemble.status.as_ref().map(|status| status.members.as_slice()).unwrap_or_default();
     // Only the leader has every write that was acknowledged before this command.
     let leader =
         members.iter().find(|member| member.role == Role::Leader && member.state != MemberState::Divergent);
     let leader =
-        leader.with_context(|| format!("{name} has no sound leader: see `kubectl zk status {name}`"))?;
+        leader.with_context(|| format!("{name} has no sound leader: see {}", hint(&ensemble, "status")))?;
     let (_forward, port) = connect(cluster, scope, name, &leader.name).await?;
     let (zxid, mut parts) = port.snapshot().await?;
     while let Some(part) = parts.try_next().await.context("the snapshot broke off")? {
@@ -54,10 +55,10 @@ pub(super) async fn restore(cluster: &Cluster, scope: &Scope, name: &str, file: 
         let waits =
             !ensemble.has_begun() && ensemble.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.file);
         ensure!(waits, "{name} waits for no file: create a new ensemble with spec.bootstrap.file: true");
-        if ensemble.status.is_some_and(|status| status.restore.is_some()) {
+        if ensemble.status.as_ref().is_some_and(|status| status.restore.is_some()) {
             break;
         }
-        ensure!(left > 0, "the members of {name} have not started: see `kubectl zk status {name}`");
+        ensure!(left > 0, "the members of {name} have not started: see {}", hint(&ensemble, "status"));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let (_forward, port) = connect(cluster, scope, name, &format!("{name}-0")).await?;

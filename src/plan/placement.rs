@@ -31,8 +31,9 @@ pub fn room<'a>(
     Room { spare_nodes, zones: zones.len() }
 }
 
-/// Kubernetes taints a node that is cordoned, not ready or under pressure.
-fn accepts(node: &Node, template: &PodTemplate) -> bool {
+/// Whether the node takes a new pod with this template. Kubernetes taints a node that is cordoned, not ready or under pressure.
+#[must_use]
+pub fn accepts(node: &Node, template: &PodTemplate) -> bool {
     let label = |key| node.metadata.labels.as_ref().and_then(|labels| labels.get(key));
     let of_nodes = template.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
     let required =

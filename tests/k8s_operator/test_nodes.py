@@ -60,6 +60,14 @@ def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):
         leader = zoo.leader()
         node = zoo.pods()[leader]["spec"]["nodeName"]
         kubectl("taint", "node", node, "karpenter.sh/disrupted:NoSchedule")
-        stack.callback(kubectl, "taint", "node", node, "karpenter.sh/disrupted-")
-        wait_until(lambda: zoo.status().get("leader") not in (None, leader), 60, "another member leads", pause_s=1)
-        assert "is being removed" in namespace.zk("lead", "zoo", leader, "--wait", code=1)
+        try:
+            wait_until(lambda: zoo.status().get("leader") not in (None, leader), 60, "another member leads", pause_s=1)
+            assert "is being removed" in namespace.zk("lead", "zoo", leader, "--wait", code=1)
+            # Fault: a rollout stopped the member, although only the tainted node could use its volume.
+            namespace.zk("restart", "zoo")
+            waits = f"{leader} must wait: its volume is on a node that takes no new pod"
+            wait_until(lambda: waits in namespace.zk("status", "zoo"), 120, "the rollout waits", pause_s=1)
+            assert zoo.status()["synced"] == 3
+        finally:
+            kubectl("taint", "node", node, "karpenter.sh/disrupted-")
+        zoo.wait_rolled_out()

@@ -104,3 +104,27 @@ fn a_leader_leaves_a_node_in_trouble_before_it_has_to() {
     fake.run(10);
     assert_eq!(fake.leader, Some(MemberId(2)));
 }
+
+/// Fault: a rollout stopped a member whose local volume was on a tainted node. Its new pod stayed Pending.
+#[test]
+fn a_rollout_waits_for_a_member_that_could_not_start_again() {
+    let remedies: [fn(&mut Fake); 2] = [
+        |fake| fake.member(2).node_trouble = None,
+        |fake| fake.annotate(zk_crd::MOVE, &format!("2@{}", fake.now)),
+    ];
+    for remedy in remedies {
+        let mut fake = crate::disk::with_volumes(None);
+        fake.disks.are_local = true;
+        fake.member(2).node_trouble = Some("is being removed");
+        fake.annotate(zk_crd::RESTARTED_AT, &fake.now.to_string());
+        let summary = fake.run(60).summary;
+        assert!(
+            summary.contains("member 2 must wait: its volume is on a node that takes no new pod"),
+            "{summary}"
+        );
+        assert_eq!(fake.synced(), 3);
+        remedy(&mut fake);
+        let summary = fake.run(150).summary;
+        assert!(fake.done(), "{summary}");
+    }
+}

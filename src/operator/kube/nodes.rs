@@ -197,6 +197,20 @@ impl Cluster {
         }
     }
 
+    /// Marks the members that could not start again, because only their node can use their volumes.
+    pub(super) async fn find_tied(&self, ensemble: &ZkEnsemble, seen: &mut Seen) {
+        for (id, pod) in &seen.pods {
+            let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+            let Some(node) = name.and_then(|name| self.nodes.get(&ObjectRef::new(name))) else { continue };
+            if trouble(&node).is_some()
+                && !placement::accepts(&node, &ensemble.spec.pod_template)
+                && self.affinities(pod, seen).await.is_ok_and(|all| all.iter().any(affinity::names_a_node))
+            {
+                seen.observed.tied.insert(*id);
+            }
+        }
+    }
+
     /// The nodes that the volumes of the pod require.
     async fn affinities(&self, pod: &Pod, seen: &Seen) -> Result<Vec<NodeSelector>, kube::Error> {
         let mut all = Vec::new();

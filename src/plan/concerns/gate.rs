@@ -52,6 +52,10 @@ pub enum Closed {
     MismatchSeen(Vec<u64>),
     #[error("the disk of member {0}, which the quorum needs, is nearly full")]
     DiskPressure(MemberId),
+    #[error(
+        "its volume is on a node that takes no new pod: remove the cordon or the taint, or move the member"
+    )]
+    Tied,
     #[error("{0}")]
     Refused(Refusal),
 }
@@ -73,6 +77,7 @@ impl Closed {
             | Self::Quorum { .. }
             | Self::Divergent(_)
             | Self::Undecided
+            | Self::Tied
             | Self::Refused(_)
             | Self::Unconfirmed
             | Self::MismatchSeen(_) => None,
@@ -167,6 +172,18 @@ pub(crate) fn check(
     let is_needed = |seat: &&Seat<'_>| seat.id != id && seat.voter && seat.standing == Standing::Joined;
     let pressed = view.seats.iter().filter(is_needed).find(|seat| seat.is_short_of_disk());
     pressed.map_or(Ok(()), |seat| Err(Closed::DiskPressure(seat.id)))
+}
+
+/// [`check`] for a restart that keeps the member's volumes. A member that takes part must be able to come back.
+pub(crate) fn in_place(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    id: MemberId,
+    now: Timestamp,
+) -> Result<(), Closed> {
+    check(ensemble, view, observed, id, now)?;
+    if observed.tied.contains(&id) && view.counted(id) { Err(Closed::Tied) } else { Ok(()) }
 }
 
 /// [`check`] for a step that gives the member room on its disk.

@@ -42,7 +42,8 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
         return wait("its pod is being created");
     };
-    if scene.rollout.phase != Phase::Complete {
+    // The rollout waits for a member that is tied to its node.
+    if scene.rollout.phase != Phase::Complete && !scene.observed.tied.contains(&id) {
         return wait("the rollout comes first");
     }
     if let Some(why) = only_voter(scene, seat) {

@@ -295,7 +295,7 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     {
         return rollout;
     }
-    if let Err(closed) = gate::check(ensemble, view, observed, next.id, now) {
+    if let Err(closed) = gate::in_place(ensemble, view, observed, next.id, now) {
         let current = closed.member().unwrap_or(next.id);
         let waits =
             Rollout::idle(Phase::Waiting, Some(current), format!("member {} must wait: {closed}", next.id));

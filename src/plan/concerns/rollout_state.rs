@@ -56,8 +56,11 @@ impl Rollout {
         if other != self.concern && !self.steps.is_empty() {
             self.steps.clear();
             self.phase = Phase::Waiting;
-            self.message =
-                format!("member {} waits: the operator first handles {other}", shown(self.current));
+            self.message = format!(
+                "member {} waits: the operator first handles {}",
+                shown(self.current),
+                other.subject()
+            );
         }
     }
 

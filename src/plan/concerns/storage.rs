@@ -266,7 +266,7 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
         return Turn::Idle;
     };
     if seat.standing != Standing::Dead && !is_out(seat) {
-        if let Err(closed) = gate::check(scene.ensemble, scene.view, scene.observed, seat.id, scene.now) {
+        if let Err(closed) = gate::in_place(scene.ensemble, scene.view, scene.observed, seat.id, scene.now) {
             return Turn::closed(seat.id, WHAT, &closed);
         }
         if seat.leads() && scene.view.membership.voters.len() > 1 {

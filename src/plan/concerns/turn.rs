@@ -41,6 +41,28 @@ pub enum Concern {
     LeadersNode,
 }
 
+impl Concern {
+    /// What the operator handles, for a sentence.
+    pub(crate) const fn subject(self) -> &'static str {
+        match self {
+            Self::Bootstrap => "the first start",
+            Self::Hibernation => "the hibernation",
+            Self::LostMembers => "the members that are down",
+            Self::Recovery => "the recovery",
+            Self::Fencing => "a fence",
+            Self::Resync | Self::Divergence => "a resync",
+            Self::FullLeader | Self::Lead | Self::LeadersNode => "a change of leader",
+            Self::Replacement => "a lost volume",
+            Self::Files => "the faulty files of a member",
+            Self::Rollout => "the rollout",
+            Self::Volumes => "the growth of a volume",
+            Self::Scaling => "the change of members",
+            Self::Move => "the move of a member",
+            Self::StorageClass => "the change of storage class",
+        }
+    }
+}
+
 /// The answer of a concern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {

@@ -38,6 +38,8 @@ pub struct Observed {
     pub log_volumes: BTreeMap<MemberId, Volume>,
     /// Members that do not run, and whose volumes only a node that does not answer can use, each with that node.
     pub cut_off: BTreeMap<MemberId, String>,
+    /// Members whose volumes only their own node can use, while that node is in trouble and takes no new pod.
+    pub tied: BTreeSet<MemberId>,
     /// Whether an agent still runs that copies the members' data.
     pub agent_runs: bool,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
@@ -118,6 +120,7 @@ impl Observed {
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
             cut_off: BTreeMap::new(),
+            tied: BTreeSet::new(),
             agent_runs: false,
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),

@@ -321,7 +321,7 @@ fn scale(scene: &Scene<'_>, decision: &Decision) -> Verdict {
             Some(first) if first != Concern::Scaling => (
                 false,
                 Reason::GateClosed,
-                format!("the operator first handles {first}, and then changes the members"),
+                format!("the operator first handles {}, and then changes the members", first.subject()),
             ),
             _ => {
                 (true, Reason::Scaling, steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))

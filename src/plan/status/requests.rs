@@ -120,7 +120,7 @@ fn why_waits(scene: &Scene<'_>, decision: &Decision, concern: Concern) -> String
         _ if scene.observed.membership.is_none() => {
             "the operator first checks the members' data: see the condition Progressing".to_owned()
         }
-        (_, acting) => format!("the operator first handles {}", acting.unwrap_or(concern)),
+        (_, acting) => format!("the operator first handles {}", acting.unwrap_or(concern).subject()),
     }
 }
 

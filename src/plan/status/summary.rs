@@ -232,7 +232,7 @@ fn requests(status: &ZkEnsembleStatus, now: Timestamp) -> impl Iterator<Item = (
             RequestState::Refused if is_old => return None,
             RequestState::Waiting => (Mood::Busy, "waits"),
             RequestState::UnderWay => (Mood::Busy, "is under way"),
-            RequestState::Refused => (Mood::Bad, "was refused"),
+            RequestState::Refused => (Mood::Busy, "was refused"),
         };
         let colon = if request.message.is_empty() { "" } else { ": " };
         let line =
@@ -373,7 +373,7 @@ mod tests {
         let status = "{ leader: zoo-0, requests: [{ name: replace, value: 2@T, state: Refused, message: it expired }, \
                       { name: fence, state: Done }, { name: recover, state: Refused }] }";
         let shown = concerns(&zk_crd::strict::sample(status).expect("a status"));
-        assert_eq!(shown, [(Mood::Bad, "the request replace=2@T was refused: it expired".to_owned())]);
+        assert_eq!(shown, [(Mood::Busy, "the request replace=2@T was refused: it expired".to_owned())]);
     }
 
     #[test]

@@ -115,6 +115,11 @@ impl Fake {
         class.is_some() && self.volumes.get(&id).is_some_and(|volume| volume.class != *class)
     }
 
+    /// Whether only the member's node can use its volume, and that node takes no new pod.
+    pub(super) fn is_tied(&self, id: MemberId) -> bool {
+        self.disks.are_local && self.members[&id].node_trouble.is_some()
+    }
+
     /// The members whose volumes are on a node that does not answer.
     pub(super) fn cut_off(&self) -> BTreeMap<MemberId, String> {
         let lost = self

@@ -33,6 +33,7 @@ impl Fake {
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
             cut_off: self.cut_off(),
+            tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
             agent_runs: self.last_copy > 0,
             missing_secrets,
             certificates: self.certificates.clone(),

@@ -63,6 +63,7 @@ impl Fake {
             );
         }
         if member.state == State::Synced {
+            assert!(!self.is_tied(id), "no member stops that could not start again");
             self.take_down(id);
         }
         self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
