@@ -385,8 +385,31 @@ fn copies_are_witnesses(observed: &mut Observed) {
     all_facts(observed).for_each(|facts| facts.digest_mismatches = 0);
 }
 
+fn only_member_2_has_room(fake: &mut Fake) {
+    [1, 3].into_iter().for_each(|id| fake.member(id).store.disk_critical = true);
+}
+
+fn member_3_takes_over(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    changed(plan(ensemble, observed, now), |step| {
+        let Step::Resign { member, reason, .. } = step.clone() else { return None };
+        Some(Step::Resign { member, successor: MemberId(3), reason })
+    })
+}
+
+fn local_volume_on_a_cordoned_node(fake: &mut Fake) {
+    (fake.disks.are_local, fake.member(2).node_trouble) = (true, Some("is cordoned"));
+    new_template(fake);
+}
+
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 18] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 20] = [
+    ("a full voter takes over", Decides(member_3_takes_over), "a successor has room", only_member_2_has_room),
+    (
+        "each pod finds a node",
+        Reads(|o| o.tied.clear()),
+        "could not start again",
+        local_volume_on_a_cordoned_node,
+    ),
     ("a copy is a second witness", Reads(copies_are_witnesses), "the last right copy", wrong_data_spreads),
     ("any follower takes over", Reads(no_member_lags), "has the longest log", follower_lags_at_the_handover),
     ("a member that lags settles", Reads(no_member_lags), SETTLED, new_member_lags),
