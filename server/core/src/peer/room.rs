@@ -50,7 +50,10 @@ impl Peer {
             return;
         }
         let waits = !(self.drain.is_some() && mutant!("drain_releases_backlog"));
-        if matches!(self.role, RoleState::AwaitingDisk) && waits && self.base.drop_long_backlog() {
+        if matches!(self.role, RoleState::AwaitingDisk)
+            && waits
+            && self.base.drop_long_backlog(self.drain.is_some())
+        {
             return self.await_disk(parts);
         }
         let serves = self.serves() == Some(true) && waits;

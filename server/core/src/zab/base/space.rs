@@ -46,12 +46,14 @@ impl Base {
     }
 
     /// After the end of a role: forgets the held appends if they exceed a whole log. This member has acknowledged none of them, and no
-    /// snapshot could make room for them. True if it did; the disk must be read again then.
-    pub(crate) fn drop_long_backlog(&mut self) -> bool {
+    /// snapshot could make room for them. True if it did. The disk must be read again then, unless the member `stops`.
+    pub(crate) fn drop_long_backlog(&mut self, stops: bool) -> bool {
         let is_long = self.io.held_bytes() as u64 > self.snapshots.log_max()
             && !mutant!("end_of_role_releases_backlog");
         if is_long {
             self.io.drop_held();
+        }
+        if is_long && !stops {
             self.journal.mark_dirty();
         }
         is_long
