@@ -31,19 +31,24 @@ pub fn room<'a>(
     Room { spare_nodes, zones: zones.len() }
 }
 
-/// Whether the node takes a new pod with this template. Kubernetes taints a node that is cordoned, not ready or under pressure.
+/// Whether the node has a taint that keeps new pods with this template away. Kubernetes taints a node that is cordoned, not ready
+/// or under pressure.
 #[must_use]
-pub fn accepts(node: &Node, template: &PodTemplate) -> bool {
+pub fn repels(node: &Node, template: &PodTemplate) -> bool {
+    let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    taints
+        .filter(|taint| taint.effect != "PreferNoSchedule")
+        .any(|taint| !template.tolerations.iter().any(|toleration| tolerates(toleration, taint)))
+}
+
+fn accepts(node: &Node, template: &PodTemplate) -> bool {
     let label = |key| node.metadata.labels.as_ref().and_then(|labels| labels.get(key));
     let of_nodes = template.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
     let required =
         of_nodes.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());
-    let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     template.node_selector.iter().all(|(key, value)| label(key) == Some(value))
         && required.is_none_or(|required| affinity::unmet(required, from_ref(&node.metadata)).is_none())
-        && taints
-            .filter(|taint| taint.effect != "PreferNoSchedule")
-            .all(|taint| template.tolerations.iter().any(|toleration| tolerates(toleration, taint)))
+        && !repels(node, template)
 }
 
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {

@@ -71,3 +71,16 @@ def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):
         finally:
             kubectl("taint", "node", node, "karpenter.sh/disrupted-")
         zoo.wait_rolled_out()
+
+        # Fault: after a drain, the status blamed the template. Any taint has that effect.
+        kubectl("taint", "node", node, "maintenance=true:NoSchedule")
+        try:
+            namespace.zk("restart", "zoo")
+            wait_until(lambda: waits in namespace.zk("status", "zoo"), 120, "the rollout waits", pause_s=1)
+            namespace.kubectl("delete", "pod", leader)
+            advice = f"only node {node} can use its volume, so uncordon that node or remove its taint"
+            wait_until(lambda: advice in namespace.zk("status", "zoo"), 60, "the status names the node", pause_s=1)
+            assert "template" not in namespace.zk("status", "zoo")
+        finally:
+            kubectl("taint", "node", node, "maintenance-")
+        zoo.wait_rolled_out()

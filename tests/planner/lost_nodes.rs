@@ -128,3 +128,15 @@ fn a_rollout_waits_for_a_member_that_could_not_start_again() {
         assert!(fake.done(), "{summary}");
     }
 }
+
+/// Fault: a member that had moved got a bad template before it had copied the data.
+#[test]
+fn no_member_moves_before_a_rollout_whose_template_is_unproven() {
+    let mut fake = crate::disk::with_volumes(None);
+    fake.disks.are_local = true;
+    [2, 3].into_iter().for_each(|id| fake.member(id).node_trouble = Some("is cordoned"));
+    fake.edit(2000, Quality::Loner);
+    fake.annotate(zk_crd::MOVE, &format!("2@{}", fake.now));
+    fake.run(60);
+    assert_eq!((fake.acts(), fake.synced()), (vec![], 3));
+}

@@ -14,7 +14,7 @@ use kube::api::ListParams;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client, ResourceExt as _};
+use kube::{Api, Client, ResourceExt};
 use tracing::warn;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{Component, INSTANCE};
@@ -108,6 +108,13 @@ pub(super) fn is_down(pod: &Pod, nodes: &Store<Node>) -> bool {
     name.and_then(|name| nodes.get(&ObjectRef::new(name))).is_some_and(|node| !is_ready(&node))
 }
 
+/// The node of a volume that is on the disk of one node. A disk of a zone outlives its nodes.
+fn only_node<'a>(required: &NodeSelector, nodes: &'a [Arc<Node>]) -> Option<&'a Node> {
+    let fits = |node: &&Arc<Node>| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none();
+    let mut fitting = nodes.iter().filter(fits);
+    fitting.next().filter(|_| affinity::names_a_node(required) && fitting.next().is_none()).map(Arc::as_ref)
+}
+
 impl Cluster {
     /// What the nodes offer to the members. `known` has the last result. A step never rests on that.
     pub(super) fn room(
@@ -178,7 +185,6 @@ impl Cluster {
             }
             // `find_stranded` reports a volume that cannot be read.
             let affinities = self.affinities(pod, seen).await.unwrap_or_default();
-            // A disk of a zone outlives its nodes.
             for required in affinities.iter().filter(|required| affinity::names_a_node(required)) {
                 let mut nodes = self.nodes.state();
                 // A step must not rest on the watch, and an operator for some namespaces has none.
@@ -186,10 +192,7 @@ impl Cluster {
                     let listed = Api::<Node>::all(self.client.clone()).list(&ListParams::default()).await;
                     nodes = listed.into_iter().flatten().map(Arc::new).collect();
                 }
-                nodes
-                    .retain(|node| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none());
-                if let [only] = &nodes[..]
-                    && says(only, "Ready", "Unknown")
+                if let Some(only) = only_node(required, &nodes).filter(|only| says(only, "Ready", "Unknown"))
                 {
                     seen.observed.cut_off.insert(*id, only.name_any());
                 }
@@ -197,16 +200,25 @@ impl Cluster {
         }
     }
 
-    /// Marks the members that could not start again, because only their node can use their volumes.
+    /// Marks the members that could not start again, because only a tainted node can use their volumes.
     pub(super) async fn find_tied(&self, ensemble: &ZkEnsemble, seen: &mut Seen) {
+        let repels = |node: &Node| placement::repels(node, &ensemble.spec.pod_template);
         for (id, pod) in &seen.pods {
             let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-            let Some(node) = name.and_then(|name| self.nodes.get(&ObjectRef::new(name))) else { continue };
-            if trouble(&node).is_some()
-                && !placement::accepts(&node, &ensemble.spec.pod_template)
-                && self.affinities(pod, seen).await.is_ok_and(|all| all.iter().any(affinity::names_a_node))
-            {
-                seen.observed.tied.insert(*id);
+            let own = name.and_then(|name| self.nodes.get(&ObjectRef::new(name)));
+            if unplaced(pod).is_none() && !own.is_some_and(|node| repels(&node)) {
+                continue;
+            }
+            let (affinities, nodes) =
+                (self.affinities(pod, seen).await.unwrap_or_default(), self.nodes.state());
+            let mut only = affinities.iter().filter_map(|required| only_node(required, &nodes));
+            let Some(node) = only.find(|node| repels(node)).map(ResourceExt::name_any) else { continue };
+            seen.observed.tied.insert(*id);
+            let process = seen.observed.members.get_mut(id).map(|member| &mut member.process);
+            if let (Some(Process::Failed { detail }), Some(_)) = (process, unplaced(pod)) {
+                *detail = format!(
+                    "only node {node} can use its volume, so uncordon that node or remove its taint; {detail}"
+                );
             }
         }
     }

@@ -52,9 +52,7 @@ pub enum Closed {
     MismatchSeen(Vec<u64>),
     #[error("the disk of member {0}, which the quorum needs, is nearly full")]
     DiskPressure(MemberId),
-    #[error(
-        "its volume is on a node that takes no new pod: remove the cordon or the taint, or move the member"
-    )]
+    #[error("its volume is on a node that takes no new pod: uncordon that node, or remove its taint")]
     Tied,
     #[error("{0}")]
     Refused(Refusal),

@@ -43,7 +43,8 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
 
 /// Whether the resource was created again for members that have begun, and this is its first pass.
 pub(crate) fn is_inherited(scene: &Scene<'_>) -> bool {
-    let is_first_pass = scene.ensemble.status.as_ref().is_none_or(|status| status.conditions.is_empty());
+    // A resource that could not be read has conditions, but no members.
+    let is_first_pass = scene.ensemble.status.as_ref().is_none_or(|status| status.members.is_empty());
     is_first_pass && scene.observed.membership.is_some()
 }
 

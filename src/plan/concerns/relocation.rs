@@ -42,8 +42,9 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
         return wait("its pod is being created");
     };
-    // The rollout waits for a member that is tied to its node.
-    if scene.rollout.phase != Phase::Complete && !scene.observed.tied.contains(&id) {
+    // The rollout waits for a member that is tied to its node. With an unproven template, the empty member might never get its data.
+    let goes_first = scene.observed.tied.contains(&id) && scene.view.proven();
+    if scene.rollout.phase != Phase::Complete && !goes_first {
         return wait("the rollout comes first");
     }
     if let Some(why) = only_voter(scene, seat) {

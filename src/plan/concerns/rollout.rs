@@ -68,7 +68,7 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         };
         return rollout.of(Concern::Bootstrap);
     }
-    let stalled = failing(ensemble, view, now);
+    let stalled = failing(ensemble, view, observed, now);
     if let Some(rollout) = missing(ensemble, view, observed, now) {
         return rollout.of(Concern::LostMembers);
     }
@@ -103,11 +103,12 @@ pub(crate) fn for_lost<'a>(
     now: Timestamp,
 ) -> (Option<Phase>, &'a Revision) {
     let refused = observed.refusals.contains_key(&view.target);
-    let phase = match (refused || failing(ensemble, view, now).is_some(), ensemble.spec.rollout.paused) {
-        (true, _) => Some(Phase::Stalled),
-        (false, true) => Some(Phase::Paused),
-        (false, false) => (!view.proven()).then_some(Phase::Progressing),
-    };
+    let phase =
+        match (refused || failing(ensemble, view, observed, now).is_some(), ensemble.spec.rollout.paused) {
+            (true, _) => Some(Phase::Stalled),
+            (false, true) => Some(Phase::Paused),
+            (false, false) => (!view.proven()).then_some(Phase::Progressing),
+        };
     // A new member can wait for its template. Its refusal may also come from a quota that has room for a lost member.
     let refuses_member = |old| observed.refusals.get(old).is_some_and(|it| view.seat(it.member).is_some());
     let fallback = view.fallback().filter(|old| **old != view.target && !refuses_member(old));
@@ -137,7 +138,12 @@ fn missing(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Tim
 }
 
 /// A member that fails at the target revision, unless a rollout to that revision was once completed.
-fn failing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<(MemberId, String)> {
+fn failing(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<(MemberId, String)> {
     let outdated = view.seats.iter().any(|seat| seat.outdated);
     if !outdated && completed_before(ensemble, view) {
         return None;
@@ -156,6 +162,10 @@ fn failing(ensemble: &ZkEnsemble, view: &View<'_>, now: Timestamp) -> Option<(Me
         let member = seat.observed?;
         let late = now.duration_since(member.created_at).as_secs() > deadline;
         let what = match &member.process {
+            // Without a node, the pod has not run this template.
+            Process::Failed { .. } if member.node.is_none() && observed.tied.contains(&seat.id) => {
+                return None;
+            }
             Process::Failed { detail } => detail.clone(),
             _ if seat.standing == Standing::Joined => {
                 late.then(|| format!("it is not ready: {}", seat.unready().unwrap_or_default()))?
@@ -278,7 +288,7 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     let mut candidates: Vec<&Seat<'_>> =
         view.seats.iter().filter(|s| s.outdated && s.standing >= Standing::Silent && free(s)).collect();
     // A member whose resync makes no progress blocks all others, so only members that an earlier template broke come before it.
-    candidates.sort_by_key(|seat| (!view.stray(seat), !seat.held(), turn(view, seat)));
+    candidates.sort_by_key(|seat| (!view.stray(seat), !seat.held(), turn(view, observed, seat)));
     let Some(next) = candidates.first() else {
         if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.held()) {
             let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
@@ -332,7 +342,7 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
 /// A member that the leader does not count as synced takes no part, whatever the cause, so it comes before every member
 /// that the leader counts. That also limits how many members are down because of the operator if the template changes
 /// during a restart.
-fn turn(view: &View<'_>, seat: &Seat<'_>) -> (u8, bool, i64, MemberId) {
+fn turn(view: &View<'_>, observed: &Observed, seat: &Seat<'_>) -> (u8, bool, i64, MemberId) {
     let leads = seat.leads();
     let class = match seat.standing {
         Standing::Missing | Standing::Lost | Standing::Dead | Standing::Terminating => 0,
@@ -340,9 +350,11 @@ fn turn(view: &View<'_>, seat: &Seat<'_>) -> (u8, bool, i64, MemberId) {
         Standing::Apart if !leads && !view.counted(seat.id) => 2,
         Standing::Silent => 3,
         Standing::Apart if !leads => 4,
+        // The others prove the template first. Then this member can move.
+        Standing::Joined if !leads && observed.tied.contains(&seat.id) => 7,
         Standing::Joined if !seat.voter => 5,
         Standing::Joined if !leads => 6,
-        Standing::Apart | Standing::Joined => 7,
+        Standing::Apart | Standing::Joined => 8,
     };
     (class, seat.unready().is_none(), -seat.lag.unwrap_or(i64::MAX), seat.id)
 }

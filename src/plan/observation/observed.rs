@@ -38,7 +38,7 @@ pub struct Observed {
     pub log_volumes: BTreeMap<MemberId, Volume>,
     /// Members that do not run, and whose volumes only a node that does not answer can use, each with that node.
     pub cut_off: BTreeMap<MemberId, String>,
-    /// Members whose volumes only their own node can use, while that node is in trouble and takes no new pod.
+    /// Members whose volumes only their own node can use, while a taint keeps new pods away from that node.
     pub tied: BTreeSet<MemberId>,
     /// Whether an agent still runs that copies the members' data.
     pub agent_runs: bool,
