@@ -23,7 +23,7 @@
 #   setup.sh s3        Go, and the S3 server versitygw built with it once (about 3 minutes)
 #   setup.sh azure     Node, and Azurite, the emulator of Azure Blob Storage
 #   setup.sh prometheus  the programs of Debian's package, prometheus and promtool
-#   setup.sh released  programs and chart of each release, built once (about 5 minutes each)
+#   setup.sh released  programs and chart of each release, built once (about 10 minutes each)
 #   setup.sh kerberos  those of krb5-kdc, for tests with tickets
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
@@ -267,7 +267,7 @@ setup_kerberos() {
 }
 
 build_released() {
-  say "building the release $released (once; about 5 minutes)"
+  say "building the release $released (once; about 10 minutes)"
   mkdir "$1/source" && git -C "$REPO_DIR" archive "$released" | tar -x -C "$1/source" &&
     (cd "$1/source" && CARGO_TARGET_DIR=$1/target cargo build --quiet --locked -p zk-server -p zk-operator --bin zk-server --bin zk-operator) &&
     strip --strip-debug -o "$1/zk-server" "$1/target/debug/zk-server" &&

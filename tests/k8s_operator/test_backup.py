@@ -63,7 +63,8 @@ def test_a_history_in_s3_is_restored_at_three_times(operator, namespace, tmp_pat
         for (name, digest, moment, histories), replicas in zip(points, (5, 3, 1, 1), strict=True):
             target = {"time": moment} if moment else {}
             copy = ZkEnsemble(namespace, name, replicas=replicas, bootstrap={"backup": {"source": s3.store(serverName="zoo"), **target}})
-            tree = copy.apply().wait_rolled_out().status()["restore"]["tree"]
+            copy.apply().wait_rolled_out()
+            tree = wait_until(lambda copy=copy: copy.status()["restore"].get("tree"), 30, "the report of the agent", pause_s=0.5)
             print(moment, tree)
             assert tree["digest"] == copy.digest()[1] == digest
             assert_nothing_lost(copy.address(), histories)

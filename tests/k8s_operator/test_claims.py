@@ -162,6 +162,6 @@ def test_an_operator_with_only_a_role_says_that_it_cannot_tell_whether_a_volume_
         wait_owners(namespace, ("ZkEnsemble",))
         with without_a_node(zoo, "zoo-0"):
             status = namespace.zk("status", "zoo")
-            assert "cannot tell whether its volume is lost" in status and " replace zoo 1`" in status, status
+            assert "cannot tell whether its volume is lost" in status and " replace zoo zoo-0`" in status, status
     finally:
         release.remove()

@@ -78,7 +78,7 @@ def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):
             namespace.zk("restart", "zoo")
             wait_until(lambda: waits in namespace.zk("status", "zoo"), 120, "the rollout waits", pause_s=1)
             namespace.kubectl("delete", "pod", leader)
-            advice = f"only node {node} can use its volume, so uncordon that node or remove its taint"
+            advice = f"only node {node} can use its volume, and that node is cordoned or has a taint"
             wait_until(lambda: advice in namespace.zk("status", "zoo"), 60, "the status names the node", pause_s=1)
             assert "template" not in namespace.zk("status", "zoo")
         finally:

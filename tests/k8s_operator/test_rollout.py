@@ -60,7 +60,8 @@ def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespa
 def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_is_corrected(operator, namespace):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     before = revisions(zoo)
-    with writing(zoo.address(), 2) as writers:
+    # The test deletes a second pod, so there is no quorum until the kubelet has started its successor.
+    with writing(zoo.address(), 2, timeout=30) as writers:
         zoo.apply(image=NO_SUCH_IMAGE)
         message = zoo.wait_reason("Progressing", "RolloutStalled")
         assert "ImagePull" in message or "ErrImage" in message, message

@@ -73,6 +73,13 @@ impl<'a> Agents<'a> {
         report.map_err(|error| format!("pod {}: {error}", pod.name_any()))
     }
 
+    /// Seconds since the pod of the agent for `job` was created, if there is one.
+    pub(super) fn age(&self, job: &Job) -> Option<i64> {
+        let manifest = agent(self.blueprint, &self.cluster.agent_image, job);
+        let created = self.pods.iter().find(|pod| runs_agent(pod, &manifest))?.creation_timestamp()?;
+        Some(zk_plan::Timestamp::now().duration_since(created.0).as_secs())
+    }
+
     /// Deletes the agents that this pass did not run.
     pub(super) async fn remove_others(self) {
         let ensemble = self.blueprint.ensemble;

@@ -206,7 +206,9 @@ impl Cluster {
         for (id, pod) in &seen.pods {
             let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
             let own = name.and_then(|name| self.nodes.get(&ObjectRef::new(name)));
-            if unplaced(pod).is_none() && !own.is_some_and(|node| repels(&node)) {
+            let may_be_tied = unplaced(pod).is_some() || own.is_some_and(|node| repels(&node));
+            // A node that does not answer has a taint too, and another remedy.
+            if !may_be_tied || seen.observed.cut_off.contains_key(id) {
                 continue;
             }
             let (affinities, nodes) =
@@ -217,7 +219,7 @@ impl Cluster {
             let process = seen.observed.members.get_mut(id).map(|member| &mut member.process);
             if let (Some(Process::Failed { detail }), Some(_)) = (process, unplaced(pod)) {
                 *detail = format!(
-                    "only node {node} can use its volume, so uncordon that node or remove its taint; {detail}"
+                    "only node {node} can use its volume, and that node is cordoned or has a taint; {detail}"
                 );
             }
         }

@@ -211,6 +211,10 @@ impl Cluster {
             }
             // The agent makes a last copy when it stops.
             _ if seen.observed.hibernates(blueprint.ensemble) => {}
+            (Some(true), Some(bootstrap), _) if agents.owes_tree(bootstrap, status.restore.as_ref()) => {
+                // The members have their data, so a failure only leaves the status without the tree.
+                let _ = agents.restore(bootstrap, status.restore.get_or_insert_default()).await;
+            }
             (Some(true), _, Some(backup)) => agents.back_up(backup, status).await,
             _ => {}
         }

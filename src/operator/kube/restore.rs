@@ -11,6 +11,9 @@ use zk_plan::volumes::old_volumes;
 use super::agents::Agents;
 use super::{PAGE_SIZE, api_message};
 
+/// Seconds within which the pod of an agent that works is ready.
+const REPORT_SECONDS: i64 = 60;
+
 impl Agents<'_> {
     /// # Errors
     /// What the restore waits for, or why it is refused.
@@ -37,6 +40,16 @@ impl Agents<'_> {
         };
         status.tree = Some(self.read(&job).await?.1);
         Ok(())
+    }
+
+    /// Whether an agent has restored a backup before its pod was ready, so that no pass has read its report.
+    pub(super) fn owes_tree(&self, spec: &BootstrapSpec, status: Option<&RestoreStatus>) -> bool {
+        let Some(backup) =
+            spec.backup.as_ref().filter(|_| status.is_some_and(|status| status.tree.is_none()))
+        else {
+            return false;
+        };
+        self.age(&Job::Restore(backup.clone())).is_some_and(|seconds| seconds < REPORT_SECONDS)
     }
 
     /// The epoch and the tree that an agent has read.
