@@ -10,8 +10,8 @@ use zk_plan::Timestamp;
 use zk_plan::agent::{PORT, backup_deployment, request};
 
 use super::cli::{Output, Scope};
-use super::cluster::{Cluster, hint};
-use super::edits::Edit;
+use super::cluster::Cluster;
+use super::edits::{Edit, hint};
 use super::forward::forward;
 
 const FROM_ADVICE: &str = "to read the store directly, add --from DESTINATION";

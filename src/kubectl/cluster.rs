@@ -128,11 +128,6 @@ impl Cluster {
     }
 }
 
-/// A command of this plugin for the ensemble, as the user can paste it.
-pub(super) fn hint(ensemble: &ZkEnsemble, verb: &str) -> String {
-    format!("`{} {verb} {}`", ensemble.in_namespace("kubectl zk"), ensemble.name())
-}
-
 /// Adds advice to an error of the API server.
 pub(super) fn explained(error: kube::Error) -> anyhow::Error {
     let hint = match &error {

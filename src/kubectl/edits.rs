@@ -9,8 +9,6 @@ use zk_crd::{
 };
 use zk_plan::Timestamp;
 
-use super::cluster::hint;
-
 /// A change of one annotation.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Edit {
@@ -19,6 +17,11 @@ pub(super) struct Edit {
     pub(super) value: Option<String>,
     /// The message for the user about the effect.
     pub(super) told: String,
+}
+
+/// A command of this plugin for the ensemble, as the user can paste it.
+pub(super) fn hint(ensemble: &ZkEnsemble, verb: &str) -> String {
+    format!("`{} {verb} {}`", ensemble.in_namespace("kubectl zk"), ensemble.name())
 }
 
 /// The member that `word` names by its id or its pod.

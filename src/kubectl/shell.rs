@@ -11,7 +11,8 @@ use zk_plan::Role;
 use zk_plan::template::objects::CONTAINER;
 
 use super::cli::Scope;
-use super::cluster::{Cluster, hint};
+use super::cluster::Cluster;
+use super::edits::hint;
 
 /// Where a pod has the Secret of `spec.tls.client`.
 const TLS_DIR: &str = "/etc/zookeeper-tls-client";

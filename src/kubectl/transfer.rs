@@ -14,7 +14,8 @@ use zk_probe::{AdminPort, Seed};
 use zk_store::{NullSink, read_snapshot};
 
 use super::cli::Scope;
-use super::cluster::{Cluster, hint};
+use super::cluster::Cluster;
+use super::edits::hint;
 use super::forward::{Forward, forward, token};
 
 /// Seconds that `restore` waits for the empty members.
