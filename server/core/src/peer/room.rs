@@ -49,7 +49,9 @@ impl Peer {
         if self.base.io.held_since().is_none() || matches!(self.role, RoleState::Halted) {
             return;
         }
-        let waits = !(self.drain.is_some() && mutant!("drain_releases_backlog"));
+        // A stop waits for no snapshot if the volume has room for the held appends.
+        let waits =
+            self.drain.is_none() || self.base.has_long_backlog() && !mutant!("drain_releases_backlog");
         if matches!(self.role, RoleState::AwaitingDisk)
             && waits
             && self.base.drop_long_backlog(self.drain.is_some())

@@ -45,11 +45,15 @@ impl Base {
         Some(since.plus_ms(self.ticks_ms(self.config.sync_limit.max(1)) / 2))
     }
 
+    /// True if the held appends exceed a whole log.
+    pub(crate) const fn has_long_backlog(&self) -> bool {
+        self.io.held_bytes() as u64 > self.snapshots.log_max()
+    }
+
     /// After the end of a role: forgets the held appends if they exceed a whole log. This member has acknowledged none of them, and no
     /// snapshot could make room for them. True if it did. The disk must be read again then, unless the member `stops`.
     pub(crate) fn drop_long_backlog(&mut self, stops: bool) -> bool {
-        let is_long = self.io.held_bytes() as u64 > self.snapshots.log_max()
-            && !mutant!("end_of_role_releases_backlog");
+        let is_long = self.has_long_backlog() && !mutant!("end_of_role_releases_backlog");
         if is_long {
             self.io.drop_held();
         }
