@@ -24,10 +24,17 @@ def at(file, text):
     return file, file.read_bytes().rindex(text)
 
 
+def in_older_log(member, text):
+    """A member that lags at a start writes what it missed into a log of its own, so the number of logs varies."""
+    newest = numbered(member, "log", 1)
+    (file,) = (file for file in member.data.glob("version-2/log.*") if file != newest and text in file.read_bytes())
+    return at(file, text)
+
+
 PLACES = {
     "log-tail": lambda member: at(numbered(member, "log", 1), b"<last 3>"),
     "log-middle": lambda member: at(numbered(member, "log", 1), b"<first 3>"),
-    "older-log": lambda member: at(numbered(member, "log", 2), b"<first 2>"),
+    "older-log": lambda member: in_older_log(member, b"<first 2>"),
     "newest-snapshot": lambda member: at(numbered(member, "snapshot", 1), b"<first 0>"),
     "older-snapshot": lambda member: at(numbered(member, "snapshot", 2), b"<first 0>"),
     "current-epoch": lambda member: (member.data / "version-2/currentEpoch", 0),
