@@ -21,7 +21,7 @@ pub(super) struct Edit {
 
 /// A command of this plugin for the ensemble, as the user can paste it.
 pub(super) fn hint(ensemble: &ZkEnsemble, verb: &str) -> String {
-    format!("`{} {verb} {}`", ensemble.in_namespace("kubectl zk"), ensemble.name())
+    format!("`{} {verb} {}`", ensemble.plugin(), ensemble.name())
 }
 
 /// The member that `word` names by its id or its pod.

@@ -1,16 +1,20 @@
 //! Tests that a pass neither deletes an object without a proof nor gives it to the garbage collector.
 
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 use zk_crd::{PAUSE, ZkEnsemble};
 use zk_plan::template::objects::{AGENT, Blueprint};
-use zk_plan::{Layout, Membership, Revision};
+use zk_plan::{History, Layout, MemberId, Membership, Revision, Timestamp};
 
 use super::agents::{Agents, Deployed};
+use super::apply::Applied;
 use super::fake::FakeApi;
 use super::pass::Memory;
 
 const RESOURCE: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/zoo";
 const CLAIMS: &str = "persistentvolumeclaims";
+const HOST: &str = "kubernetes.io/hostname";
 const DELETE: &str = "storage: { reclaimPolicy: Delete }";
 
 fn path(plural: &str, name: &str) -> String {
@@ -153,4 +157,29 @@ async fn a_volume_is_lost_only_by_the_affinity_of_its_persistent_volume() {
     for (member, expected) in passed.status.members.iter().zip(expected) {
         assert!(member.state.to_string().starts_with(expected), "{}", member.state);
     }
+}
+
+/// Fault: a rollout stopped a member on a tainted node if the operator could not read its PersistentVolume.
+#[tokio::test]
+async fn a_member_on_a_tainted_node_is_tied_unless_its_volume_can_leave() {
+    let (mut api, mut nodes) = (FakeApi::start(), Writer::default());
+    let taints = json!([{ "key": "repair", "effect": "NoSchedule" }]);
+    let node = json!({ "metadata": { "name": "one", "labels": { "zone": "a", HOST: "one" } }, "spec": { "taints": taints } });
+    api.put("/api/v1/nodes/one", node.clone());
+    nodes.apply_watcher_event(&Event::Apply(serde_json::from_value(node).expect("a node")));
+    api.cluster.nodes = nodes.as_reader();
+    for (number, needs) in [(0, Some((HOST, "one"))), (1, Some(("zone", "a"))), (2, None)] {
+        let pod = json!({ "spec": { "nodeName": "one", "containers": [] } });
+        labelled(&api, "pods", &format!("zoo-{number}"), pod);
+        let claim = json!({ "spec": { "volumeName": format!("pv-{number}") } });
+        labelled(&api, CLAIMS, &format!("data-zoo-{number}"), claim);
+        let Some((key, value)) = needs else { continue };
+        let terms = json!([{ "matchExpressions": [{ "key": key, "operator": "In", "values": [value] }] }]);
+        let volume = json!({ "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } } });
+        api.put(&format!("/api/v1/persistentvolumes/pv-{number}"), volume);
+    }
+    let (zoo, known) = (paused(&api), (&Applied::default(), &mut None));
+    let seen = api.cluster.observe(&zoo, History::default(), known, true, Timestamp::now()).await;
+    let seen = seen.expect("the facts");
+    assert_eq!(Vec::from_iter(seen.observed.tied), [MemberId(1), MemberId(3)]);
 }

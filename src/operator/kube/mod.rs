@@ -47,6 +47,7 @@ mod taken;
 mod templates;
 mod unwatched;
 mod upgrade_slots;
+mod volume_nodes;
 
 pub use self::cache::{Cache, PAGE_SIZE};
 pub use self::chroot::has_finalizer;

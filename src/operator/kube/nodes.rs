@@ -1,5 +1,4 @@
-//! The members' nodes: finds nodes that members may soon have to leave, pods that cannot stop because their node is
-//! lost, and volumes that no node can use.
+//! The members' nodes: finds nodes that members may soon have to leave, and pods that cannot stop because their node is lost.
 //!
 //! A working kubelet kills a pod that has not stopped by its deadline, and removes it at once. Without its node, a pod
 //! stays in the state Terminating until the node is back or deleted. So the planner does not wait for such a pod.
@@ -9,20 +8,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::{Node, NodeSelector, PersistentVolume, Pod};
-use kube::api::ListParams;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use tracing::warn;
 use zk_crd::ZkEnsemble;
-use zk_plan::template::objects::{Component, INSTANCE};
-use zk_plan::volumes::affinity;
+use zk_plan::template::objects::Component;
 use zk_plan::{Process, Room, Timestamp, placement};
 
-use super::claims::claims_of;
-use super::pods::{unplaced, waits_for_volume};
 use super::seen::Seen;
 use super::{Cluster, api_message};
 use crate::watches::Watches;
@@ -63,7 +58,7 @@ pub async fn watch_nodes(client: Client, nodes: Writer<Node>, watches: Arc<Watch
 }
 
 /// Whether the node has the condition `kind` with this status.
-fn says(node: &Node, kind: &str, status: &str) -> bool {
+pub(super) fn says(node: &Node, kind: &str, status: &str) -> bool {
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
     conditions.into_iter().flatten().any(|found| found.type_ == kind && found.status == status)
 }
@@ -108,13 +103,6 @@ pub(super) fn is_down(pod: &Pod, nodes: &Store<Node>) -> bool {
     name.and_then(|name| nodes.get(&ObjectRef::new(name))).is_some_and(|node| !is_ready(&node))
 }
 
-/// The node of a volume that is on the disk of one node. A disk of a zone outlives its nodes.
-fn only_node<'a>(required: &NodeSelector, nodes: &'a [Arc<Node>]) -> Option<&'a Node> {
-    let fits = |node: &&Arc<Node>| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none();
-    let mut fitting = nodes.iter().filter(fits);
-    fitting.next().filter(|_| affinity::names_a_node(required) && fitting.next().is_none()).map(Arc::as_ref)
-}
-
 impl Cluster {
     /// What the nodes offer to the members. `known` has the last result. A step never rests on that.
     pub(super) fn room(
@@ -153,105 +141,6 @@ impl Cluster {
                 member.process = Process::Lost { node: name.to_owned() };
             }
         }
-    }
-
-    /// Marks the members that cannot run, because no node can use their volume.
-    pub(super) async fn find_stranded(&self, seen: &mut Seen) {
-        for (id, pod) in seen.pods.iter().filter(|(_, pod)| unplaced(pod).is_some()) {
-            let lost = self.lost_volume(pod, seen).await;
-            let Some(member) = seen.observed.members.get_mut(id) else { continue };
-            match (lost, &mut member.process) {
-                (Ok(Some(needs)), process) => *process = Process::Stranded { needs },
-                (Err(error), Process::Failed { detail }) if waits_for_volume(pod) => {
-                    let (name, why) =
-                        (pod.labels().get(INSTANCE).map_or("NAME", String::as_str), api_message(&error));
-                    let namespace = pod.namespace().unwrap_or_default();
-                    *detail = format!(
-                        "the operator cannot tell whether its volume is lost ({why}): if it is, run `kubectl zk -n {namespace} replace {name} {id}`; {detail}"
-                    );
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Marks the members that do not run, and whose volumes only a node that does not answer can use.
-    pub(super) async fn find_cut_off(&self, seen: &mut Seen) {
-        for (id, pod) in &seen.pods {
-            let process = seen.observed.members.get(id).map(|member| &member.process);
-            let waits = matches!(process, Some(Process::Failed { .. })) && unplaced(pod).is_some();
-            if !waits && !matches!(process, Some(Process::Lost { .. })) {
-                continue;
-            }
-            // `find_stranded` reports a volume that cannot be read.
-            let affinities = self.affinities(pod, seen).await.unwrap_or_default();
-            for required in affinities.iter().filter(|required| affinity::names_a_node(required)) {
-                let mut nodes = self.nodes.state();
-                // A step must not rest on the watch, and an operator for some namespaces has none.
-                if nodes.is_empty() || seen.fresh {
-                    let listed = Api::<Node>::all(self.client.clone()).list(&ListParams::default()).await;
-                    nodes = listed.into_iter().flatten().map(Arc::new).collect();
-                }
-                if let Some(only) = only_node(required, &nodes).filter(|only| says(only, "Ready", "Unknown"))
-                {
-                    seen.observed.cut_off.insert(*id, only.name_any());
-                }
-            }
-        }
-    }
-
-    /// Marks the members that could not start again, because only a tainted node can use their volumes.
-    pub(super) async fn find_tied(&self, ensemble: &ZkEnsemble, seen: &mut Seen) {
-        let repels = |node: &Node| placement::repels(node, &ensemble.spec.pod_template);
-        for (id, pod) in &seen.pods {
-            let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-            let own = name.and_then(|name| self.nodes.get(&ObjectRef::new(name)));
-            let may_be_tied = unplaced(pod).is_some() || own.is_some_and(|node| repels(&node));
-            // A node that does not answer has a taint too, and another remedy.
-            if !may_be_tied || seen.observed.cut_off.contains_key(id) {
-                continue;
-            }
-            let (affinities, nodes) =
-                (self.affinities(pod, seen).await.unwrap_or_default(), self.nodes.state());
-            let mut only = affinities.iter().filter_map(|required| only_node(required, &nodes));
-            let Some(node) = only.find(|node| repels(node)).map(ResourceExt::name_any) else { continue };
-            seen.observed.tied.insert(*id);
-            let process = seen.observed.members.get_mut(id).map(|member| &mut member.process);
-            if let (Some(Process::Failed { detail }), Some(_)) = (process, unplaced(pod)) {
-                *detail = format!(
-                    "only node {node} can use its volume, and that node is cordoned or has a taint; {detail}"
-                );
-            }
-        }
-    }
-
-    /// The nodes that the volumes of the pod require.
-    async fn affinities(&self, pod: &Pod, seen: &Seen) -> Result<Vec<NodeSelector>, kube::Error> {
-        let mut all = Vec::new();
-        for claim in claims_of(&pod.name_any(), &seen.claims) {
-            if let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) {
-                let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
-                all.extend(volume.spec.and_then(|spec| spec.node_affinity?.required));
-            }
-        }
-        Ok(all)
-    }
-
-    /// What a volume of the pod needs, if no node has it.
-    async fn lost_volume(&self, pod: &Pod, seen: &Seen) -> Result<Option<String>, kube::Error> {
-        for required in self.affinities(pod, seen).await? {
-            let mut nodes: Vec<_> = self.nodes.state().iter().map(|node| node.metadata.clone()).collect();
-            // The watch may lack a node, and a step must not rest on that.
-            if nodes.is_empty() || seen.fresh && affinity::unmet(&required, &nodes).is_some() {
-                let listed =
-                    Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default()).await?;
-                nodes = listed.items.into_iter().map(|node| node.metadata).collect();
-            }
-            if let Some(needs) = affinity::unmet(&required, &nodes) {
-                return Ok(Some(needs));
-            }
-        }
-        Ok(None)
     }
 }
 

@@ -165,9 +165,7 @@ impl Cluster {
             }
         }
         self.find_lost_nodes(seen, now).await;
-        self.find_stranded(seen).await;
-        self.find_cut_off(seen).await;
-        self.find_tied(ensemble, seen).await;
+        self.find_volume_limits(ensemble, seen).await;
         seen.observed.agent_runs =
             seen.agents.iter().any(|pod| !nodes::is_down(pod, &self.nodes) && !has_ended(pod));
         if seen.observed.migrates(ensemble) {

@@ -1,0 +1,149 @@
+//! Finds the members that the node affinity of a volume keeps from running, now or after a restart.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::{Node, NodeSelector, PersistentVolume, Pod};
+use kube::api::ListParams;
+use kube::runtime::reflector::ObjectRef;
+use kube::{Api, ResourceExt};
+use zk_crd::ZkEnsemble;
+use zk_plan::volumes::affinity;
+use zk_plan::{MemberId, Observed, Process, placement};
+
+use super::claims::claims_of;
+use super::nodes::says;
+use super::pods::{unplaced, waits_for_volume};
+use super::seen::Seen;
+use super::{Cluster, api_message};
+
+/// Where the volumes of a pod let it run.
+enum Reach {
+    /// No node has what a volume needs.
+    Nowhere {
+        needs: String,
+    },
+    /// Only on this node, which does not answer.
+    Silent {
+        node: String,
+    },
+    /// Only on this node, which takes no new pod.
+    Tainted {
+        node: String,
+    },
+    Open,
+}
+
+impl Reach {
+    fn of(affinities: &[NodeSelector], nodes: &[Arc<Node>], ensemble: &ZkEnsemble) -> Self {
+        let fits =
+            |required, node: &Node| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none();
+        for required in affinities {
+            let mut fitting = nodes.iter().filter(|node| fits(required, node));
+            let Some(first) = fitting.next() else {
+                let all: Vec<_> = nodes.iter().map(|node| node.metadata.clone()).collect();
+                return affinity::unmet(required, &all).map_or(Self::Open, |needs| Self::Nowhere { needs });
+            };
+            // A disk of a zone outlives its nodes.
+            if !affinity::names_a_node(required) || fitting.next().is_some() {
+                continue;
+            }
+            // A node that does not answer has a taint too, and another remedy.
+            if says(first, "Ready", "Unknown") {
+                return Self::Silent { node: first.name_any() };
+            }
+            if placement::repels(first, &ensemble.spec.pod_template) {
+                return Self::Tainted { node: first.name_any() };
+            }
+        }
+        Self::Open
+    }
+}
+
+impl Cluster {
+    /// Reads the volumes of each pod that has no node, or whose node is lost or takes no new pod.
+    pub(super) async fn find_volume_limits(&self, ensemble: &ZkEnsemble, seen: &mut Seen) {
+        let mut nodes = None;
+        for (id, pod) in &seen.pods {
+            let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+            // The watch is enough: a taint can also come right after a step.
+            let own = name.and_then(|name| self.nodes.get(&ObjectRef::new(name)));
+            let is_repelled = own.is_some_and(|node| placement::repels(&node, &ensemble.spec.pod_template));
+            if !is_repelled && unplaced(pod).is_none() && !is_lost(&seen.observed, *id) {
+                continue;
+            }
+            match self.reach(ensemble, pod, seen, &mut nodes).await {
+                Ok(reach) => mark(&mut seen.observed, *id, pod, reach),
+                Err(error) => {
+                    // The volume may be local, so the member may not start again.
+                    seen.observed.tied.extend(is_repelled.then_some(*id));
+                    if waits_for_volume(pod) {
+                        let (zk, name, why) = (ensemble.plugin(), ensemble.name(), api_message(&error));
+                        let doubt = format!(
+                            "the operator cannot tell whether its volume is lost ({why}): if it is, run `{zk} replace {name} {id}`"
+                        );
+                        explain(&mut seen.observed, *id, &doubt);
+                    }
+                }
+            }
+        }
+    }
+
+    /// `nodes` has the nodes if this pass has read them before.
+    async fn reach(
+        &self,
+        ensemble: &ZkEnsemble,
+        pod: &Pod,
+        seen: &Seen,
+        nodes: &mut Option<Vec<Arc<Node>>>,
+    ) -> Result<Reach, kube::Error> {
+        let mut affinities = Vec::new();
+        for claim in claims_of(&pod.name_any(), &seen.claims) {
+            if let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) {
+                let volume = Api::<PersistentVolume>::all(self.client.clone()).get(name).await?;
+                affinities.extend(volume.spec.and_then(|spec| spec.node_affinity?.required));
+            }
+        }
+        if nodes.is_none() && !affinities.is_empty() {
+            let mut all = self.nodes.state();
+            // The watch may lack a node, and a step must not rest on that.
+            if all.is_empty() || seen.fresh {
+                let listed = Api::<Node>::all(self.client.clone()).list(&ListParams::default()).await?;
+                all = listed.into_iter().map(Arc::new).collect();
+            }
+            *nodes = Some(all);
+        }
+        Ok(Reach::of(&affinities, nodes.as_deref().unwrap_or_default(), ensemble))
+    }
+}
+
+fn is_lost(observed: &Observed, id: MemberId) -> bool {
+    observed.members.get(&id).is_some_and(|member| matches!(member.process, Process::Lost { .. }))
+}
+
+fn mark(observed: &mut Observed, id: MemberId, pod: &Pod, reach: Reach) {
+    let Some(member) = observed.members.get_mut(&id) else { return };
+    let has_no_node = unplaced(pod).is_some();
+    let is_out =
+        matches!((&member.process, has_no_node), (Process::Lost { .. }, _) | (Process::Failed { .. }, true));
+    match reach {
+        Reach::Nowhere { needs } if has_no_node => member.process = Process::Stranded { needs },
+        Reach::Silent { node } if is_out => drop(observed.cut_off.insert(id, node)),
+        Reach::Silent { node } | Reach::Tainted { node } => {
+            observed.tied.insert(id);
+            if has_no_node {
+                let cause =
+                    format!("only node {node} can use its volume, and that node is cordoned or has a taint");
+                explain(observed, id, &cause);
+            }
+        }
+        Reach::Nowhere { .. } | Reach::Open => {}
+    }
+}
+
+/// Puts `cause` before the reason why the member does not run.
+fn explain(observed: &mut Observed, id: MemberId, cause: &str) {
+    if let Some(Process::Failed { detail }) = observed.members.get_mut(&id).map(|member| &mut member.process)
+    {
+        *detail = format!("{cause}; {detail}");
+    }
+}
