@@ -21,7 +21,7 @@ use zk_core::effect::HaltReason;
 use zk_core::{Input, Shared};
 use zk_jute::{ErrorCode, ServerId};
 pub use zk_member_api::{Act, DrainReport, TextOrList, Version};
-use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_for_resync};
+use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_for_resync, spare_bytes};
 
 use crate::config::{Config, Following};
 use crate::disk::handle::StorageHandle;
@@ -216,7 +216,8 @@ impl Acts {
         Ok(self.tell_core(act).await?)
     }
 
-    /// Checks the free space for a resync, which keeps the old data beside the new. Damaged data gives way if it must.
+    /// Checks the free space for a resync, which keeps the last state of the old data beside the new.
+    /// A member that cannot use its data has nothing to lose by the attempt.
     async fn require_room(&self) -> Result<(), Failure> {
         if self.disk.is_damaged() {
             return Ok(());
@@ -224,15 +225,16 @@ impl Acts {
         let store = self.store.clone();
         let looked = spawn_blocking(move || {
             let needed = room_for_resync(&FileDisk, &store)?;
-            let usage = FileDisk.usage(&store.data_dir);
-            Ok::<_, StoreError>((needed, usage.map_or(u64::MAX, |usage| usage.free)))
+            let free = FileDisk.usage(&store.data_dir).map_or(u64::MAX, |usage| usage.free);
+            let spare = if free < needed { spare_bytes(&FileDisk, &store) } else { 0 };
+            Ok::<_, StoreError>((needed, free + spare))
         });
         let (needed, free) = looked.await.map_err(unavailable)?.map_err(disk)?;
         if free >= needed {
             return Ok(());
         }
         let text = format!(
-            "a resync needs about {needed} bytes beside the old data, and {free} are free: purge old data first"
+            "a resync needs about {needed} bytes beside the last state of the old data, and only {free} can be free: grow the volume"
         );
         Err(Failure::new(Fault::Disk, text))
     }

@@ -251,8 +251,7 @@ impl Storage {
                     self.start_purge_timer();
                     self.remind_of_kept();
                 }
-                let is_damaged = self.store.damage().is_some_and(|damage| !damage.diverged);
-                self.status.is_damaged.store(is_damaged, Ordering::Relaxed);
+                self.status.is_damaged.store(self.store.damage().is_some(), Ordering::Relaxed);
                 self.make_room();
                 loaded
             }

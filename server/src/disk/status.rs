@@ -59,7 +59,7 @@ impl StorageStatus {
             || usage.total > 0 && usage.free < FULL_BELOW
     }
 
-    /// True if the files are damaged, so that a resync may remove them to make room.
+    /// True if the last load has found the files damaged or diverged.
     pub fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Relaxed)
     }

@@ -80,7 +80,7 @@ pub use past::PastFiles;
 pub use promise_files::sync_promises;
 pub use purge::{MIN_RETAIN, PurgeCheck, PurgePlan, purge_directories};
 pub use quarantine::{Resync, quarantines, remove_quarantine, room_for_resync};
-pub use quarantine_room::{SpareFiles, thin_quarantine};
+pub use quarantine_room::{SpareFiles, spare_bytes, thin_quarantine};
 pub use recovery::{Recovered, without_snapshot};
 pub use recovery_epochs::epoch_in;
 pub use repair::Repair;

@@ -18,7 +18,7 @@ use crate::store::Store;
 /// A quarantine whose older files may go.
 #[derive(Debug)]
 pub struct SpareFiles {
-    quarantine: Layout,
+    files: Layout,
     max_record: usize,
 }
 
@@ -28,7 +28,7 @@ impl<D: Disk> Store<D> {
     pub fn spare_files(&self) -> Option<SpareFiles> {
         let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout).ok()? };
         let name = Some(resync?.quarantine).filter(|name| name.starts_with(QUARANTINE))?;
-        Some(SpareFiles { quarantine: self.layout.in_quarantine(&name), max_record: self.cfg.max_record })
+        Some(SpareFiles { files: self.layout.in_quarantine(&name), max_record: self.cfg.max_record })
     }
 
     /// Removes `spare` until `has_room` is true, and returns what it has removed. It removes nothing if
@@ -61,8 +61,8 @@ impl SpareFiles {
     /// `None` if the files cannot be listed: a user may have deleted the quarantine.
     /// With `damaged`, the damaged snapshots after the intact one follow.
     fn oldest_first<D: Disk>(&self, disk: &D, damaged: bool) -> Option<Vec<PathBuf>> {
-        let logs = files::list_logs(disk, &self.quarantine).ok()?;
-        let snapshots = files::list_snapshots(disk, &self.quarantine).ok()?;
+        let logs = files::list_logs(disk, &self.files).ok()?;
+        let snapshots = files::list_snapshots(disk, &self.files).ok()?;
         let is_intact =
             |snapshot: &Named| load_within(disk, &snapshot.path, self.max_record, &mut NullSink).is_ok();
         let intact = snapshots.iter().position(is_intact);
@@ -83,18 +83,30 @@ impl SpareFiles {
     ) -> Result<Vec<PathBuf>, StoreError> {
         let spare = if has_room() { None } else { self.oldest_first(disk, false) };
         let Some(spare) = spare else { return Ok(Vec::new()) };
-        let Layout { snap_dir, log_dir, .. } = &self.quarantine;
+        let usage = disk.usage(&self.files.snap_dir);
+        if !usage.is_ok_and(|usage| usage.free.saturating_add(self.gain(disk, &spare)) >= needed) {
+            return Ok(Vec::new());
+        }
+        remove_until(disk, &spare, has_room)
+    }
+
+    /// The bytes that removing `spare` frees on the volume of the snapshots.
+    fn gain<D: Disk>(&self, disk: &D, spare: &[PathBuf]) -> u64 {
+        let Layout { snap_dir, log_dir, .. } = &self.files;
         let usage = |dir| disk.usage(dir).ok();
         // Volumes of equal size count as one.
         let is_shared = usage(snap_dir).map(|usage| usage.total) == usage(log_dir).map(|usage| usage.total);
         let size = |path: &PathBuf| disk.open(path, false).and_then(|mut file| file.size()).unwrap_or(0);
         let beside_snapshots = spare.iter().filter(|path| is_shared || path.starts_with(snap_dir));
-        let gain: u64 = beside_snapshots.map(size).sum();
-        if usage(snap_dir).is_none_or(|usage| usage.free.saturating_add(gain) < needed) {
-            return Ok(Vec::new());
-        }
-        remove_until(disk, &spare, has_room)
+        beside_snapshots.map(size).sum()
     }
+}
+
+/// The bytes that the present files could give up for the snapshot of a resync. It reads snapshots, and may run on any thread.
+#[must_use]
+pub fn spare_bytes<D: Disk>(disk: &D, cfg: &StoreConfig) -> u64 {
+    let spare = SpareFiles { files: Layout::new(cfg), max_record: cfg.max_record };
+    spare.gain(disk, &spare.oldest_first(disk, false).unwrap_or_default())
 }
 
 fn remove_until<D: Disk>(
@@ -125,6 +137,6 @@ pub fn thin_quarantine<D: Disk>(
     if read_resync(disk, &layout)?.is_some_and(|resync| resync.quarantine == name) {
         return Ok(None);
     }
-    let spare = SpareFiles { quarantine: layout.in_quarantine(name), max_record: cfg.max_record };
+    let spare = SpareFiles { files: layout.in_quarantine(name), max_record: cfg.max_record };
     remove_until(disk, &spare.oldest_first(disk, true).unwrap_or_default(), has_room).map(Some)
 }

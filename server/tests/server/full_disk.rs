@@ -177,6 +177,42 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
     }
 }
 
+/// Fault: the member refused a resync although its older snapshots could make room for it.
+#[test]
+fn a_resync_counts_the_files_that_its_quarantine_can_give_up() {
+    let dir = tempfile::tempdir().expect("directory");
+    let member_dir = |id: usize| dir.path().join(id.to_string());
+    let disk = SmallDisk::mount(&member_dir(1).join("data"), 48);
+    let mut ensemble = Ensemble::new(3, member_dir, "");
+    ensemble.start();
+    let mut client = ensemble.members[1].client();
+    (0..55).for_each(|index| client.create(&format!("/n{index}"), &vec![b'z'; 100_000]).expect("create"));
+    let leave_4_mib = || {
+        let ballast = vec![1; disk.free_bytes() as usize - (4 << 20)];
+        std::fs::write(disk.dir.join("ballast"), ballast).expect("ballast");
+    };
+    let resync = |member: &Member| server(&["resync", "--config"]).arg(&member.config).output().expect("run");
+    let member = &mut ensemble.members[0];
+    eventually("it has the data", || is_synced(member) && member.client().get("/n54").is_ok());
+    leave_4_mib();
+    let refusal = String::from_utf8(resync(member).stderr).expect("text");
+    assert!(refusal.contains("grow the volume"), "{refusal}");
+
+    disk.free();
+    for start in 0..2 {
+        member.client().create(&format!("/start{start}"), b"").expect("create");
+        assert_eq!(member.terminate(), Some(0));
+        member.spawn(&[]);
+        eventually("it has written a snapshot", || {
+            is_synced(member) && member.log().matches("snapshot written").count() > start
+        });
+    }
+    leave_4_mib();
+    assert!(resync(member).status.success());
+    eventually("the resync ends", || member.facts().is_some_and(|facts| facts["resync"]["phase"] == "Done"));
+    assert_all(&mut member.client(), "start", 2);
+}
+
 /// Faults: the quarantine of a resync filled a volume of the advised size. So did snapshots and logs that outran the purge.
 #[test]
 fn a_volume_of_the_advised_size_takes_a_flood_beside_a_quarantine() {
