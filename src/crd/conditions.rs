@@ -104,7 +104,7 @@ pub enum Reason {
     Invalid,
     /// `spec.replicas` is even, or not from 1 to 7.
     InvalidSize,
-    /// The backups were not healthy when the ensemble began to hibernate. The last writes may be only on the volumes.
+    /// The backup agent did not confirm a last copy when the ensemble began to hibernate. The last writes may be only on the volumes.
     LastCopyMissed,
     /// Several members report that they lead.
     ManyLeaders,

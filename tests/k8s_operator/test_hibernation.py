@@ -4,8 +4,10 @@ import time
 
 import pytest
 from zkharness.agents import VOLUME
+from zkharness.kubernetes import host_address, secret
 from zkharness.prometheus import Prometheus
 from zkharness.resources import ZkEnsemble
+from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -30,6 +32,7 @@ def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operato
             zoo.apply(hibernate=True)
         assert any("last copy done" in line for line in lines), lines
         zoo.wait_reason("Ready", "Hibernated")
+        assert zoo.condition("BackupHealthy")["status"] == "absent"
         assert not namespace.list("pods") and "hibernated" in namespace.zk("status", "zoo")
         times = stops(namespace)
         assert times[agent] <= times["zoo-observer-0"] <= min(times["zoo-1"], times["zoo-2"]) and times["zoo-2"] <= times["zoo-0"], times
@@ -42,3 +45,15 @@ def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operato
         wait_until(lambda: writers[0].history.acknowledged() > before + 30, 60, "writes go on")
     assert (zoo.address(), zoo.restarted(), zoo.condition("Degraded")["status"]) == (address, [], "False")
     assert_nothing_lost(address, [writer.history for writer in writers])
+
+
+@pytest.mark.timeout(600)
+def test_a_store_that_fails_during_the_last_copy_shows_in_the_status(operator, namespace, tmp_path):
+    """Fault: the status said only `hibernated`, and the store lacked the last 190 writes."""
+    with S3(tmp_path, host_address()) as s3:
+        namespace.apply(secret("s3", KEYS))
+        zoo = ZkEnsemble(namespace, backup=s3.store()).apply().wait_rolled_out().wait("BackupHealthy")
+    namespace.zk("cli", "zoo", "create", "/late")
+    zoo.apply(hibernate=True)
+    wait_until(lambda: zoo.condition("Ready")["reason"] == "Hibernated", 240, "the members stop", pause_s=1)
+    assert zoo.condition("BackupHealthy")["reason"] == "LastCopyMissed" and "only on the volumes" in namespace.zk("status", "zoo")

@@ -2,8 +2,9 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, Reason};
-use zk_plan::MemberId;
+use zk_plan::status::last_copy;
 use zk_plan::status::summary::{self, Mood};
+use zk_plan::{MemberId, Timestamp, Zxid};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -46,17 +47,32 @@ fn a_rollout_and_a_lost_node_do_not_keep_members_awake() {
     assert!(fake.done(), "{}", fake.picture());
 }
 
-/// Fault: the agent had never run, and the status said only `hibernated`.
+/// Faults: the status said only `hibernated` if the agent had never run, or if the store failed during the last copy.
 #[test]
-fn a_missed_last_copy_stays_in_the_status() {
-    for (healthy, expected) in [(true, 0), (false, 1)] {
+fn only_a_confirmed_last_copy_leaves_the_status() {
+    // How long the agent runs, whether its report has the last transaction, and the age of its last copy.
+    for (passes, has_all, age, is_missed) in
+        [(0, false, 5, true), (999, false, 5, true), (9, true, 5, false), (9, false, -2, false)]
+    {
         let mut fake = Fake::settled(ensemble(3, 0));
         fake.spec().backup = serde_json::from_str(r#"{"destinationPath":"s3://b"}"#).expect("a spec");
-        let verdict = (Some(healthy), Reason::AsExpected, "");
         let status = fake.ensemble.status.as_mut().expect("a status");
-        status.set(ConditionType::BackupHealthy, verdict, None, Time(fake.now));
-        fake.spec().hibernate = true;
-        let lines = summary::concerns(&fake.run(30).status, "kubectl", fake.now);
-        assert_eq!(lines.iter().filter(|(_, line)| line.contains("only on the volumes")).count(), expected);
+        status.set(ConditionType::BackupHealthy, (Some(true), Reason::AsExpected, ""), None, Time(fake.now));
+        (fake.spec().hibernate, fake.last_copy) = (true, passes);
+        let (mut status, observed) = (fake.run(1).status, fake.observe());
+        assert_eq!(last_copy::is_awaited(&status), passes > 0);
+        let logged =
+            observed.members.values().filter_map(|member| Some(member.facts.as_ref()?.zxid_logged)).max();
+        let backup = status.backup.get_or_insert_default();
+        backup.last_zxid = logged.map(|zxid| Zxid(zxid.0 - i64::from(!has_all)).to_string());
+        backup.last_archived_time = Timestamp::from_second(fake.now.as_second() - age).ok().map(Time);
+        last_copy::confirm(&mut status, &observed);
+        fake.ensemble.status = Some(status);
+        let lines = summary::concerns(&fake.run(100).status, "kubectl", fake.now);
+        assert_eq!(
+            lines.iter().any(|(_, line)| line.contains("only on the volumes")),
+            is_missed,
+            "{passes}: {lines:?}"
+        );
     }
 }

@@ -4,15 +4,42 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use zk_crd::{BACKUP, BackupSpec, BackupStatus, ConditionType, DRILL, ZkEnsembleStatus};
 use zk_plain::redact;
-use zk_plan::Timestamp;
-use zk_plan::agent::{Job, request};
-use zk_plan::status::backup_health;
+use zk_plan::agent::{Job, Report, request};
+use zk_plan::status::{backup_health, last_copy};
+use zk_plan::{Observed, Timestamp};
 
 use super::agents::Agents;
 
 impl Agents<'_> {
+    /// Runs the agent until the store has the writes from before the hibernation.
+    pub(super) async fn copy_last(
+        &mut self,
+        spec: &BackupSpec,
+        observed: &Observed,
+        status: &mut ZkEnsembleStatus,
+    ) {
+        if self.read_report(spec, status).await.is_ok() {
+            last_copy::confirm(status, observed);
+        }
+    }
+
     pub(super) async fn back_up(&mut self, spec: &BackupSpec, status: &mut ZkEnsembleStatus) {
-        let (ensemble, now) = (self.blueprint.ensemble, Timestamp::now());
+        let report = self.read_report(spec, status).await;
+        let (holds, reason, message) = backup_health::verdict(
+            report.as_ref().map_err(String::as_str),
+            status.backup.get_or_insert_default(),
+        );
+        let before = self.blueprint.ensemble.status.as_ref();
+        status.set(ConditionType::BackupHealthy, (holds, reason, &message), before, Time(Timestamp::now()));
+    }
+
+    /// Runs the agent, and renews `status.backup`.
+    async fn read_report(
+        &mut self,
+        spec: &BackupSpec,
+        status: &mut ZkEnsembleStatus,
+    ) -> Result<Report, String> {
+        let ensemble = self.blueprint.ensemble;
         let job = Job::Backup {
             spec: spec.clone(),
             request: request(ensemble, BACKUP),
@@ -23,15 +50,7 @@ impl Agents<'_> {
         let path = format!("{destination}/{}/{}", ensemble.name(), ensemble.uid().unwrap_or_default());
         let before = status.backup.take().filter(|before| before.path == path);
         let before = before.unwrap_or(BackupStatus { path, ..BackupStatus::default() });
-        let backup = backup_health::status(spec, before, report.as_ref().ok(), now);
-        let (holds, reason, message) =
-            backup_health::verdict(report.as_ref().map_err(String::as_str), &backup);
-        status.set(
-            ConditionType::BackupHealthy,
-            (holds, reason, &message),
-            ensemble.status.as_ref(),
-            Time(now),
-        );
-        status.backup = Some(backup);
+        status.backup = Some(backup_health::status(spec, before, report.as_ref().ok(), Timestamp::now()));
+        report
     }
 }

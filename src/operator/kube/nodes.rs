@@ -92,6 +92,11 @@ fn overdue(pod: &Pod, now: Timestamp) -> Option<i64> {
     Some(now.duration_since(deadline.0).as_secs())
 }
 
+/// Whether the pod should be gone by now. That shows a lost node also to an operator that does not watch nodes.
+pub(super) fn is_overdue(pod: &Pod, now: Timestamp) -> bool {
+    overdue(pod, now).is_some_and(|seconds| seconds >= OVERDUE)
+}
+
 /// Whether the node reports that it can run pods.
 fn is_ready(node: &Node) -> bool {
     says(node, "Ready", "True")
@@ -208,5 +213,10 @@ mod tests {
             "it drains"
         );
         assert_eq!(overdue(&pod(json!({})), now), None);
+        let deadlines = ["2026-01-01T00:00:30Z", "2026-01-01T00:00:31Z"];
+        assert_eq!(
+            deadlines.map(|at| is_overdue(&pod(json!({ "deletionTimestamp": at })), now)),
+            [true, false]
+        );
     }
 }

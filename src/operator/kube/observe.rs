@@ -166,8 +166,10 @@ impl Cluster {
         }
         self.find_lost_nodes(seen, now).await;
         self.find_volume_limits(ensemble, seen).await;
-        seen.observed.agent_runs =
-            seen.agents.iter().any(|pod| !nodes::is_down(pod, &self.nodes) && !has_ended(pod));
+        seen.observed.agent_runs = seen
+            .agents
+            .iter()
+            .any(|pod| !nodes::is_down(pod, &self.nodes) && !nodes::is_overdue(pod, now) && !has_ended(pod));
         if seen.observed.migrates(ensemble) {
             seen.observed.old = self.old_ensemble(ensemble, seen).await?;
         }

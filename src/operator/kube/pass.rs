@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{debug, info};
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::events::Announced;
+use zk_plan::status::last_copy;
 use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record, lasting_hints};
 use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Room, Step, Timestamp, plan, upgrade};
 
@@ -209,8 +210,11 @@ impl Cluster {
                     status.explain(ConditionType::Progressing, &why);
                 }
             }
-            // The agent makes a last copy when it stops.
-            _ if seen.observed.hibernates(blueprint.ensemble) => {}
+            (.., backup) if seen.observed.hibernates(blueprint.ensemble) => {
+                if let Some(backup) = backup.as_ref().filter(|_| last_copy::is_awaited(status)) {
+                    agents.copy_last(backup, &seen.observed, status).await;
+                }
+            }
             (Some(true), Some(bootstrap), _) if agents.owes_tree(bootstrap, status.restore.as_ref()) => {
                 // The members have their data, so a failure only leaves the status without the tree.
                 let _ = agents.restore(bootstrap, status.restore.get_or_insert_default()).await;

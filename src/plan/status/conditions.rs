@@ -2,12 +2,10 @@
 //! their cause. Only the transition times and a loss of writes come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{
-    ConditionExt as _, ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus,
-};
+use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
-use super::{lost_writes, memory, problems, settings, spread};
+use super::{last_copy, lost_writes, memory, problems, settings, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
@@ -50,16 +48,8 @@ fn hibernating(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>
         verdict(ConditionType::Progressing, !has_stopped),
         (ConditionType::Degraded, Some(lost.is_some()), why, loss),
     ];
-    verdicts.extend(missed_copy(scene));
+    verdicts.extend(last_copy::verdict(scene));
     verdicts
-}
-
-/// An agent that was not healthy before the members stopped may have made no last copy.
-fn missed_copy(scene: &Scene<'_>) -> Option<Verdict> {
-    let before = scene.ensemble.status.as_ref()?.condition(ConditionType::BackupHealthy)?;
-    let text = "the backups were not healthy when the members stopped, so the last writes may be only on the volumes";
-    (before.holds() != Some(true) && scene.ensemble.spec.backup.is_some())
-        .then(|| (ConditionType::BackupHealthy, Some(false), Reason::LastCopyMissed, text.to_owned()))
 }
 
 fn awake(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {

@@ -6,6 +6,7 @@ pub mod backup_health;
 mod conditions;
 mod elections;
 pub mod events;
+pub mod last_copy;
 mod lost_writes;
 mod memory;
 mod migration_status;

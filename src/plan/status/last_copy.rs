@@ -1,0 +1,55 @@
+//! The condition `BackupHealthy` of an ensemble that begins to hibernate. It is unknown while the operator waits for the agent,
+//! absent once the store has the writes, and false if that is not proven in time.
+
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::{BackupStatus, ConditionExt as _, ConditionType, Reason, ZkEnsembleStatus};
+use zk_member_api::Zxid;
+
+use super::availability::Verdict;
+use crate::concerns::scene::Scene;
+use crate::observation::observed::Observed;
+
+/// A copy is due every 50 s at the latest, and a failed one is repeated within 20 s.
+const LIMIT_SECONDS: i64 = 90;
+
+/// When the hibernation began, or an outage before it.
+fn began(status: &ZkEnsembleStatus) -> Option<Timestamp> {
+    let unavailable = status.condition(ConditionType::Available).filter(|found| found.holds() == Some(false));
+    unavailable.map(|found| found.last_transition_time.0)
+}
+
+pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
+    let before = scene.ensemble.status.as_ref().filter(|_| scene.ensemble.spec.backup.is_some())?;
+    before.condition(ConditionType::BackupHealthy)?;
+    let is_missed = before.has_reason(ConditionType::BackupHealthy, Reason::LastCopyMissed)
+        || !scene.observed.agent_runs
+        || began(before).is_some_and(|began| scene.now.duration_since(began).as_secs() > LIMIT_SECONDS);
+    let (holds, reason, text) = match is_missed {
+        true => (
+            Some(false),
+            Reason::LastCopyMissed,
+            "the agent has not confirmed a last copy, so the last writes may be only on the volumes",
+        ),
+        false => (None, Reason::BackupPending, "the agent makes its last copy"),
+    };
+    Some((ConditionType::BackupHealthy, holds, reason, text.to_owned()))
+}
+
+/// Whether the operator still waits for the agent.
+#[must_use]
+pub fn is_awaited(status: &ZkEnsembleStatus) -> bool {
+    status.has_reason(ConditionType::BackupHealthy, Reason::BackupPending)
+}
+
+/// Ends the wait if the store has all that the members have, or all writes from before the hibernation.
+pub fn confirm(status: &mut ZkEnsembleStatus, observed: &Observed) {
+    let Some(BackupStatus { last_zxid, last_archived_time, .. }) = &status.backup else { return };
+    let stored = last_zxid.as_ref().and_then(|zxid| zxid.parse::<Zxid>().ok());
+    let logged =
+        observed.members.values().filter_map(|member| Some(member.facts.as_ref()?.zxid_logged)).max();
+    let is_recent =
+        last_archived_time.as_ref().zip(began(status)).is_some_and(|(archived, began)| archived.0 > began);
+    if is_recent || logged.is_some() && stored >= logged {
+        status.conditions.retain(|condition| condition.type_ != ConditionType::BackupHealthy.to_string());
+    }
+}
