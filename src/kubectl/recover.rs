@@ -12,7 +12,7 @@ use zk_plan::{Timestamp, Zxid};
 
 use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
 use super::cluster::Cluster;
-use super::edits::{Edit, member, seconds};
+use super::edits::{Edit, hint, member, seconds};
 use super::incident;
 use super::retain::Volumes;
 
@@ -40,7 +40,16 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
         }
         (None, _) => writeln!(text, "\nWhat {name} does not have is LOST."),
     };
-    Ok(text + "That also holds if a lost volume comes back later.\n")
+    text += "That also holds if a lost volume comes back later.\n";
+    let stored = status.backup.as_ref().and_then(|backup| zxid(backup.last_zxid.as_ref()?));
+    if let Some(stored) = stored.filter(|stored| Some(*stored) > survivor.zxid.as_ref().and_then(zxid)) {
+        let backups = hint(ensemble, "backups");
+        let _ = writeln!(
+            text,
+            "\nThe backups have more: all up to {stored}. To keep that, stop here and restore one: see {backups}."
+        );
+    }
+    Ok(text)
 }
 
 /// What a member has, and what the recovery does with it.
@@ -199,6 +208,20 @@ mod tests {
         assert_eq!((edit.annotation, edit.value.as_deref()), (RECOVER, Some("2@2026-12-17T07:00:00Z")));
         let text = warning(&ensemble("False"), "zoo-1").expect("a warning");
         assert!(text.contains("zoo-0  does not answer") && text.contains("zoo-1  has 0x300000007"), "{text}");
+    }
+
+    /// Fault: a recovery lost 418 transactions, and did not say that the backup had 415 of them.
+    #[test]
+    fn the_warning_says_if_the_backups_have_more() {
+        for (stored, has_more) in [("0x300000007", false), ("0x300000008", true)] {
+            let mut zoo = ensemble("False");
+            zoo.status.as_mut().expect("a status").backup.get_or_insert_default().last_zxid =
+                Some(stored.into());
+            assert_eq!(
+                warning(&zoo, "2").expect("a warning").contains(&format!("all up to {stored}")),
+                has_more
+            );
+        }
     }
 
     #[test]

@@ -134,9 +134,11 @@ def test_two_damaged_volumes(operator, namespace, has_record):
 
 
 @pytest.mark.timeout(900)
-def test_two_lost_nodes_take_one_command(operator, namespace):
-    """Fault: the user deleted the nodes, two claims and two pods before the recovery."""
-    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+@pytest.mark.parametrize("are_zones", [False, True], ids=["nodes", "zones"])
+def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
+    """Faults: the user deleted the nodes, two claims and two pods before the recovery. If each node was a zone, the recovery never ended."""
+    spread = {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}
+    zoo = ZkEnsemble(namespace, **({"podTemplate": {"topologySpreadConstraints": [spread]}} if are_zones else {})).apply().wait_rolled_out()
     leader, pods = zoo.leader(), zoo.pods()
     nodes = {pod["spec"]["nodeName"] for name, pod in pods.items() if name != leader}
     assert len(nodes - {pods[leader]["spec"]["nodeName"]}) == 2
@@ -148,6 +150,8 @@ def test_two_lost_nodes_take_one_command(operator, namespace):
                 machine("power-off", node)
             printed = obey(zoo, f"recover zoo {leader}")
             assert all(part in printed for part in ["its claims are deleted", *lost]), printed
+            if are_zones:
+                obey(zoo, "topologySpreadConstraints")
             wait_healed(zoo)
         kept = [namespace.get("pv", name) for name in lost]
         assert {(volume["spec"]["persistentVolumeReclaimPolicy"], volume["status"]["phase"]) for volume in kept} == {("Retain", "Released")}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::ResyncPolicy;
 use zk_plan::status::text::text;
-use zk_plan::{Layout, MemberId};
+use zk_plan::{Layout, MemberId, Process};
 
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Quality};
@@ -67,4 +67,49 @@ fn the_status_of_each_incident_is_as_it_was_read() {
         }
         assert_eq!(shown, std::fs::read_to_string(file).expect("a golden file"), "{name}");
     }
+}
+
+/// Fault: the status blamed the storage class, and advised a `replace` that needs a leader.
+#[test]
+fn a_voter_that_the_spread_keeps_from_a_quorum_has_a_command() {
+    let mut fake = with_volumes(None);
+    let spread = r#"[{"maxSkew":1,"topologyKey":"zone","whenUnsatisfiable":"DoNotSchedule"}]"#;
+    fake.spec().pod_template.topology_spread_constraints = serde_json::from_str(spread).expect("constraints");
+    fake.run(100);
+    two_nodes_are_lost(&mut fake);
+    fake.run(50);
+    fake.misreading = Some(|observed| {
+        let (id, _) = observed.cut_off.pop_first().expect("a lost node");
+        let detail =
+            "0/1 nodes are available: 1 node(s) didn't match pod topology spread constraints".to_owned();
+        observed.members.get_mut(&id).expect("a member").process = Process::Failed { detail };
+        let volume = observed.volumes.get_mut(&id).expect("a volume");
+        (volume.capacity, volume.class) = (0, Some("fast".to_owned()));
+    });
+    fake.run(1);
+    let shown = text(&fake.ensemble, fake.now);
+    assert!(
+        shown.contains(r#""topologySpreadConstraints":null"#) && !shown.contains("class exists"),
+        "{shown}"
+    );
+}
+
+/// Faults: the status showed the member's advice in place of the damage, and did not name the member that it waits for.
+#[test]
+fn a_damaged_member_names_its_file_and_the_member_that_has_its_writes() {
+    let mut fake = with_volumes(None);
+    two_volumes_are_damaged(&mut fake);
+    fake.misreading = Some(|observed| {
+        let mut damaged = observed
+            .members
+            .values_mut()
+            .filter(|member| member.facts.as_ref().is_some_and(|facts| facts.data_error.is_some()));
+        damaged.next().into_iter().for_each(|member| (member.facts, member.server_ready) = (None, false));
+        for facts in damaged.filter_map(|member| member.facts.as_mut()) {
+            facts.data_error = Some("change no file. Cause: log.1 is damaged".to_owned());
+        }
+    });
+    fake.run(50);
+    let shown = text(&fake.ensemble, fake.now);
+    assert!(shown.contains("Cause: log.1 is damaged.") && shown.contains("Bring back"), "{shown}");
 }

@@ -20,6 +20,7 @@ use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, fenced_for_resync, in_resync};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
+use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing};
 use crate::step::Step;
 
@@ -121,7 +122,15 @@ fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> R
     }
     let lost = lost.ok_or_else(|| {
         let more = "one more voter has to run, with an empty volume, to make up a quorum";
-        scene.view.lost(scene.ensemble).map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
+        let failed = voters.iter().filter(|seat| !seat.lacks_volume()).find_map(|seat| {
+            match &seat.observed?.process {
+                Process::Failed { detail } => Some(format!("member {} does not: {detail}", seat.id)),
+                _ => None,
+            }
+        });
+        failed
+            .or_else(|| scene.view.lost(scene.ensemble))
+            .map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
     })?;
     Ok(Step::Initialize { member: lost.id, beside: Some(survivor), reason: REASON.to_owned() }.into())
 }
@@ -181,6 +190,18 @@ pub(crate) fn newest(scene: &Scene<'_>) -> Option<MemberId> {
     let kept =
         voters.filter_map(|seat| Some((history(seat.facts().filter(|facts| !in_resync(facts))?)?, seat.id)));
     kept.max().map(|(_, id)| id)
+}
+
+/// Whether the backups have a transaction that the voter with the newest data lacks.
+pub(crate) fn backups_are_newer(scene: &Scene<'_>) -> bool {
+    let stored = scene
+        .ensemble
+        .status
+        .as_ref()
+        .and_then(|status| status.backup.as_ref()?.last_zxid.as_ref()?.parse::<Zxid>().ok());
+    newest(scene)
+        .and_then(|id| scene.view.seat(id)?.facts())
+        .is_some_and(|facts| stored > Some(facts.zxid_logged))
 }
 
 /// The way out, if so many voters have lost their data that the others are no quorum.

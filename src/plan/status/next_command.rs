@@ -129,8 +129,8 @@ impl Advisor<'_> {
     /// The way to a leader.
     fn elect(&self) -> Option<NextCommand> {
         let scene = self.scene;
-        if let Some(unfence) = self.unfence() {
-            return Some(unfence);
+        if let Some(command) = self.unfence().or_else(|| self.crowd()) {
+            return Some(command);
         }
         let Some(newest) = recovery::newest(scene) else {
             let all_lost = recovery::lost_majority(scene)?.len() == scene.view.membership.voters.len();
@@ -159,6 +159,19 @@ impl Advisor<'_> {
         let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
         let covered = self.ids(|seat| is_manual && !seat.held() && resync::keeps_its_vote(scene, seat));
         self.ask("To let it vote again, without a loss", RequestKind::Resync, &covered)
+    }
+
+    /// After the loss of zones, the constraints of the spec can keep a voter from all nodes that are left.
+    fn crowd(&self) -> Option<NextCommand> {
+        let is_kept_out = |seat: &Seat<'_>| {
+            let process =
+                seat.observed.filter(|_| seat.voter && !seat.lacks_volume()).map(|member| &member.process);
+            matches!(process, Some(Process::Failed { detail }) if detail.contains("topology spread constraints"))
+        };
+        let has_constraints = !self.scene.ensemble.spec.pod_template.topology_spread_constraints.is_empty();
+        let spec = json!({ "podTemplate": { "topologySpreadConstraints": null } });
+        self.patch("If no other zone can get a node, let the members share one", &spec)
+            .filter(|_| has_constraints && !self.ids(is_kept_out).is_empty())
     }
 
     fn grow(&self) -> Option<NextCommand> {

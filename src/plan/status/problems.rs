@@ -62,13 +62,26 @@ pub(super) fn list(scene: &Scene<'_>) -> Vec<Problem> {
 fn no_leader(scene: &Scene<'_>) -> Option<Found> {
     let view = scene.view;
     let (voters, quorum) = (view.membership.voters.len(), view.membership.quorum());
-    let detail = match recovery::lost_majority(scene) {
-        Some(lost) => format!(
-            "A quorum is {quorum} of {voters} voters, and the data of {} is not available.",
-            scene.pods(lost)
-        ),
-        None => format!("A quorum is {quorum} of {voters} voters."),
+    let all = || view.seats.iter().filter(|seat| seat.voter);
+    let away: Vec<MemberId> = all().filter(|seat| seat.facts().is_none()).map(|seat| seat.id).collect();
+    let rest = match recovery::lost_majority(scene) {
+        Some(lost) => {
+            let newer = if recovery::backups_are_newer(scene) {
+                ". The backups have later writes than the other voters"
+            } else {
+                ""
+            };
+            format!(", and the data of {} is not available{newer}", scene.pods(lost))
+        }
+        None if !away.is_empty() && all().any(|seat| seat.unusable() && !resync::is_covered(scene, seat)) => {
+            format!(
+                ". Bring back {}, which may have the only intact copy of the last writes",
+                scene.pods(away)
+            )
+        }
+        None => String::new(),
     };
+    let detail = format!("A quorum is {quorum} of {voters} voters{rest}.");
     let is_certain = matches!(view.leadership, Leadership::None) && !view.may_serve();
     is_certain.then(|| (Reason::NoLeader, "No member leads, so no client is served".to_owned(), detail))
 }
@@ -138,12 +151,18 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
     let detail = match (reason, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Stranded { needs })) => format!("No node has {needs}."),
         (Reason::MemberDown, Some(Process::Failed { detail })) => {
-            format!("Cause: {detail}.{}", unbound(scene, seat.id).unwrap_or_default())
+            // The claim of a pod that the scheduler refuses for another reason only waits for that pod.
+            let has_other_cause =
+                detail.contains("nodes are available") && !detail.to_lowercase().contains("volume");
+            let unbound = unbound(scene, seat.id).filter(|_| !has_other_cause);
+            format!("Cause: {detail}.{}", unbound.unwrap_or_default())
         }
         (Reason::MembersDivergent, _) => repair(scene, seat),
         (Reason::DataUnusable, _) => {
             let why = seat.facts().and_then(|facts| facts.data_error.as_deref()).unwrap_or_default();
-            let first = why.split(". ").next().unwrap_or_default();
+            // A member with other voters puts its advice before the cause.
+            let cause = why.split_once("Cause: ").map_or(why, |(_, cause)| cause);
+            let first = cause.split(". ").next().unwrap_or_default();
             format!("Cause: {}. {}", shortened(first, CAUSE_MAX, ".."), repair(scene, seat))
         }
         _ => String::new(),
