@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares our server with the Java server in one run, on the same disk, with fsync on, and writes the published tables.
 
-    bench.py [--secs S] [--passes N] [--only PARTS] [--rows short|medium|full] [--servers ours,java,floor,etcd] [--before ZK-SERVER]
+    bench.py [--secs S] [--passes N] [--only PARTS] [--rows short|medium|full] [--servers ours,java,floor,shape,etcd] [--before ZK-SERVER]
 
 A figure of one server says more about the machine than about the server, so the servers take turns. After each part, the script saves the
 figures and rewrites the pages, unless bench_results.py refuses the part. The figures of every run also go to target/bench/.
@@ -40,7 +40,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--before", type=Path, metavar="ZK-SERVER", help="another zk-server, as one more column")
     parser.add_argument("--programs", type=Path, metavar="DIR", help="take zk-server and zk-load from there, and build nothing")
     parser.add_argument("--znodes", type=int, default=500_000, help="size of the ClickHouse-like tree")
-    parser.add_argument("--rate", type=int, default=10_000, help="requests a second of the paced ClickHouse-like load")
+    parser.add_argument("--rate", type=int, default=10_000, help="requests a second of the paced ClickHouse-like load; 0 omits it")
     arguments = parser.parse_args()
     if not arguments.secs > 0 or arguments.passes < 1:
         parser.error("--secs must be above 0, and --passes at least 1")

@@ -5,12 +5,12 @@ import statistics
 import time
 from pathlib import Path
 
-from bench_servers import BEFORE, ETCD, FLOOR
+from bench_servers import BEFORE, ETCD, FLOOR, SHAPE
 from zkharness.places import REPO, VERSIONS
 from zkharness.servers import JAVA, OURS
 
 OUT = REPO / "target" / "bench"
-NAMES = {FLOOR: "floor", OURS: "ZkEnsemble", BEFORE: "before", JAVA: f"Java {VERSIONS['ZOOKEEPER_VERSION']}", ETCD: "etcd"}
+NAMES = {FLOOR: "floor", SHAPE: "floor with a thread for syncs", OURS: "ZkEnsemble", BEFORE: "before", JAVA: f"Java {VERSIONS['ZOOKEEPER_VERSION']}", ETCD: "etcd"}
 # A higher value is better in the rows whose names end so, and a lower one in all others.
 RATE, CORES = ": ops/s", ", cores"
 # The value of each pass, by row and server.
@@ -52,7 +52,7 @@ class Figures:
 
     def table(self) -> str:
         servers = [server for server in NAMES if any(server in cells for cells in self.rows.values())]
-        pairs = [(FLOOR, OURS) if server == FLOOR else (OURS, server) for server in servers if server != OURS and OURS in servers]
+        pairs = [(server, OURS) if server in (FLOOR, SHAPE) else (OURS, server) for server in servers if server != OURS and OURS in servers]
         lines = [["what", *(NAMES[server] for server in servers), *(f"{first} / {second}" for first, second in pairs)]]
         lines.append(["---"] * len(lines[0]))
         for row in self.rows:

@@ -29,7 +29,7 @@ HEADLINES = {
     "leader stopped (SIGTERM): pause of the Java client, slowest session, ms": "the same for the slowest of those clients, ms",
 }
 # The file has further figures of each load, such as its processor time.
-SHOWN = (RATE, ": p99 ms", ", MiB", ", ms")
+SHOWN = (RATE, ": p99 ms", ", MiB", ", ms", "for a single write")
 UNMEASURED = "These figures are not measured yet. `make bench` writes them."
 
 
@@ -66,7 +66,7 @@ def table(figures: Figures, labels: dict[str, str], zookeeper: str) -> str:
 
 def part_block(measurement: Measurement) -> str:
     setting = measurement.setting
-    labels = {row: re.sub(r"^(3 members|standalone):? ", "", row) for row in measurement.rows if row.endswith(SHOWN)}
+    labels = {row: re.sub(r"^(3 members( with TLS)?|standalone):? ", "", row) for row in measurement.rows if row.endswith(SHOWN)}
     busy = f" Other work used {measurement.other_cores:.2f} cores." if measurement.other_cores else ""
     return (
         f"{table(Figures(measurement.rows), labels, setting.zookeeper)}\n\n"

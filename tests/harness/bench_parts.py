@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import re
 import shutil
 import statistics
 import subprocess
@@ -11,10 +12,12 @@ from functools import partial
 from pathlib import Path
 
 from bench_figures import RATE, Figures
-from bench_servers import BEFORE, ETCD, FLOOR, LOAD, Builds, other
+from bench_servers import BEFORE, ETCD, FLOOR, LOAD, SHAPE, Builds, Other, etcd, floors
 from zkharness import java
+from zkharness.certificates import Authority
 from zkharness.chdb import Chdb
 from zkharness.load import Load, Report, Target, faultless
+from zkharness.ports import free_port
 from zkharness.proxy import Proxy
 from zkharness.servers import JAVA, OURS, Ensemble, Member, memory_mib
 
@@ -35,23 +38,41 @@ SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
 Point = tuple[str, int, int, int]
 # Each list has this load, and the memory is read after each of its passes.
 PIPELINED_WRITES = ("set", 100, 16, 32)
+# Each list has this load too. After its passes, so many more writes count how often threads sleep.
+SINGLE_WRITES, COUNTED_WRITES = ("set", 100, 1, 1), 3000
 # Creates come last: a faster server leaves a larger tree, whose snapshots would slow its later rows.
 ROWS: dict[str, list[Point]] = {
-    "short": [("get", 100, 16, 32), ("set", 100, 1, 1), PIPELINED_WRITES],
+    "short": [("get", 100, 16, 32), SINGLE_WRITES, ("set", 100, 16, 1), PIPELINED_WRITES],
     "medium": [("get", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 1, 1), ("set", 100, 16, 1), PIPELINED_WRITES, ("mixed", 100, 16, 32), ("create", 100, 16, 32)],
     "full": [(op, 100, s, d) for op in ("get", "set", "mixed") for s, d in ((1, 1), (16, 1), (128, 1), (1, 32), (16, 32), (128, 32))]
     + [(op, size, s, d) for op, size in (("set", 1024), ("create", 100)) for s, d in ((1, 1), (16, 1), (16, 32))],
 }
 THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
-SERVERS = (FLOOR, OURS, JAVA, ETCD)
+FLOORS = (FLOOR, SHAPE)
+SERVERS = (*FLOORS, OURS, JAVA, ETCD)
 ZOOKEEPERS = (OURS, BEFORE, JAVA)
 # The servers that each part can measure.
-PARTS = {"ensemble": ZOOKEEPERS, "failover": ZOOKEEPERS, "standalone": (*SERVERS, BEFORE), "clickhouse": ZOOKEEPERS, "keepermap": ZOOKEEPERS, "start": ZOOKEEPERS, "proxy": (OURS,)}
+PARTS = {
+    "ensemble": (*FLOORS, *ZOOKEEPERS),
+    "failover": ZOOKEEPERS,
+    "standalone": (*SERVERS, BEFORE),
+    **dict.fromkeys(("tls", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
+    "proxy": (OURS,),
+}
 CPU = ": server CPU s per 1,000 ops"
 
 
 def rss_mib(members: Sequence[Target]) -> float:
     return statistics.mean(memory_mib(member.pid) for member in members)
+
+
+def sleeps(members: Sequence[Target]) -> dict[Path, int]:
+    """How often each thread has given up its core."""
+    found = {}
+    for status in (status for member in members for status in Path(f"/proc/{member.pid}/task").glob("*/status")):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            found[status] = sum(map(int, re.findall(r"(?m)^voluntary_ctxt_switches:\s*(\d+)", status.read_text())))
+    return found
 
 
 def check_jvm(member: Member) -> None:
@@ -73,18 +94,25 @@ class Bench:
         self.etcd = etcd
         self.figures = Figures()
         self.other_cores: list[float] = []
+        # Signs the certificates if the part uses TLS.
+        self.authority: Authority | None = None
 
     def run(self, part: str) -> None:
         servers = [server for server in self.arguments.servers if server in PARTS[part]]
         print(f"{part}: {', '.join(servers)}", flush=True)
         if part == "ensemble":
             self.throughput(servers, 3, "3 members")
+        elif part == "tls":
+            self.authority = Authority(self.empty_directory("keys"))
+            self.throughput(servers, 3, "3 members with TLS")
+        elif part.startswith("clickhouse"):
+            self.clickhouse(servers, *((1, "ClickHouse-like") if part == "clickhouse" else (3, "3 members, ClickHouse-like")))
         elif part == "standalone":
             self.throughput(servers, 1, "standalone")
         elif part == "failover":
             self.failover(servers)
         else:
-            one_pass = {"clickhouse": self.clickhouse, "keepermap": self.keeper_map, "start": self.restarts, "proxy": self.proxy}[part]
+            one_pass = {"keepermap": self.keeper_map, "start": self.restarts, "proxy": self.proxy}[part]
             for server in self.turns(servers):
                 one_pass(server)
 
@@ -122,10 +150,25 @@ class Bench:
         self.start(server, members)
         return members
 
-    def drive(self, server: str, targets: Sequence[Target], point: Point, secs: float, lead_in: float = 0) -> Report:
+    def targets(self, server: str, count: int) -> Sequence[Target]:
+        """Starts the members, and returns the ports for the load."""
+        if not self.authority:
+            return self.started(server, count)
+        members, own = self.fresh(server, count), self.authority.issue(server)
+        settings = {"sslQuorum": "true", "ssl.clientAuth": "none", "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory"}
+        for prefix in ("ssl", "ssl.quorum"):
+            settings |= own.settings(f"{prefix}.keyStore", "pem") | self.authority.trust.settings(f"{prefix}.trustStore", "pem")
+        ports = [free_port() for _ in members]
+        for member, port in zip(members, ports, strict=True):
+            member.config.write_text(member.config.read_text() + "".join(f"{key}={value}\n" for key, value in (settings | {"secureClientPort": port}).items()))
+        self.start(server, members)
+        return [Other(member.pid, port) for member, port in zip(members, ports, strict=True)]
+
+    def drive(self, server: str, targets: Sequence[Target], point: Point, secs: float, lead_in: float = 0, **more: object) -> Report:
         op, size, sessions, depth = point
         load = self.etcd if server == ETCD and self.etcd else LOAD
-        return load.run(targets, secs, op, sessions, depth, size, warm=lead_in)
+        more |= {"tls_ca": self.authority.trust["pem"]} if self.authority else {}
+        return load.run(targets, secs, op, sessions, depth, size, warm=lead_in, **more)
 
     def warm_up(self, server: str, load: Callable[[float], Report]) -> None:
         """Gives the compilers of a JVM time until the rate is steady."""
@@ -153,24 +196,27 @@ class Bench:
         """Each server starts once and is idle during the passes of the others, so a JVM warms up only once."""
         with contextlib.ExitStack() as stack:
             running: dict[str, Sequence[Target]] = {}
-            for server in (server for server in servers if server != FLOOR):
-                running[server] = [stack.enter_context(other(ETCD, self.empty_directory(ETCD)))] if server == ETCD else self.started(server, count)
+            for server in (server for server in servers if server not in FLOORS):
+                running[server] = [stack.enter_context(etcd(self.empty_directory(ETCD)))] if server == ETCD else self.targets(server, count)
                 self.warm_up(server, partial(self.drive, server, running[server], ("mixed", 100, 16, 32)))
             for point in ROWS[self.arguments.rows]:
                 # A JVM compiles again when the load changes.
                 for server, targets in running.items():
                     self.warm_up(server, partial(self.drive, server, targets, point))
                 for server in self.turns(servers):
-                    with self.floor() if server == FLOOR else contextlib.nullcontext(running[server]) as targets:
+                    # A floor starts anew for each pass, because the used part of its log costs less to sync than the fresh part.
+                    with floors(server, self.empty_directory(server), count) if server in FLOORS else contextlib.nullcontext(running[server]) as targets:
                         self.note("{} {} {} B, {} x {}".format(name, *point), server, self.drive(server, targets, point, self.secs, LEAD_IN_S))
+                        if point == SINGLE_WRITES and server != ETCD:
+                            self.count_sleeps(name, server, targets)
                     if point == PIPELINED_WRITES and server in ZOOKEEPERS:
                         self.figures.add(f"{name}: RSS of a member after the writes, MiB", server, rss_mib(running[server]))
 
-    @contextlib.contextmanager
-    def floor(self) -> Iterator[Sequence[Target]]:
-        """The floor starts anew for each pass, because the used part of its log costs less to sync than the fresh part."""
-        with other(FLOOR, self.empty_directory(FLOOR)) as process:
-            yield [process]
+    def count_sleeps(self, name: str, server: str, targets: Sequence[Target]) -> None:
+        before = sleeps(targets)
+        self.drive(server, targets, SINGLE_WRITES, 0, count=COUNTED_WRITES)
+        slept = sum(count - before.get(thread, 0) for thread, count in sleeps(targets).items())
+        self.figures.add(f"{name}: sleeps of threads for a single write", server, slept / COUNTED_WRITES)
 
     def failover(self, servers: list[str]) -> None:
         """In each pass, the leader is killed once and stopped once."""
@@ -206,14 +252,22 @@ class Bench:
         print(f"  {server} {row}: Java client {sorted(gaps)} ms, zk-load {report['max_gap_ms']} ms", flush=True)
         self.start(server, [leader])
 
-    def clickhouse(self, server: str) -> None:
-        members, secs, nodes, rate = self.started(server, 1), self.secs, self.arguments.znodes, self.arguments.rate
-        LOAD.fill(members[0], nodes, multi=100)
-        self.figures.add(f"ClickHouse-like: RSS with {nodes:,} znodes, MiB", server, rss_mib(members))
-        self.warm_up(server, lambda secs: LOAD.run(members, secs, "clickhouse", 64, 1, warm=0, tree=nodes))
-        self.note(f"ClickHouse-like, {rate:,} a second", server, LOAD.run(members, secs, "clickhouse", 226, 16, warm=secs / 5, tree=nodes, rate=rate))
-        self.note("ClickHouse-like, full speed", server, LOAD.run(members, secs, "clickhouse", 64, 1, warm=secs / 5, tree=nodes))
-        members[0].stop()
+    def clickhouse(self, servers: list[str], count: int, name: str) -> None:
+        """The paced mix comes last, because it adds znodes."""
+        nodes, rate = self.arguments.znodes, self.arguments.rate
+        running = {server: self.started(server, count) for server in servers}
+
+        def load(server: str, sessions: int, depth: int, more: dict[str, int], secs: float, lead_in: float = 0) -> Report:
+            return LOAD.run(running[server], secs, "clickhouse", sessions, depth, warm=lead_in, tree=nodes, **more)
+
+        for server, members in running.items():
+            LOAD.fill(members[0], nodes, multi=100)
+            self.figures.add(f"{name}: RSS with {nodes:,} znodes, MiB", server, rss_mib(members))
+            self.warm_up(server, partial(load, server, 64, 1, {}))
+        for server in self.turns(servers):
+            self.note(f"{name}, full speed", server, load(server, 64, 1, {}, self.secs, self.secs / 5))
+        for server in self.turns(servers) if rate else ():
+            self.note(f"{name}, {rate:,} a second", server, load(server, 226, 16, {"rate": rate}, self.secs, self.secs / 5))
 
     def keeper_map(self, server: str) -> None:
         """The real ClickHouse creates, fills, reads and drops a table."""

@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 
 from zkharness.load import Load
@@ -15,7 +15,8 @@ from zkharness.places import CACHE, REPO, VERSIONS, kubernetes
 from zkharness.ports import free_port
 from zkharness.servers import OURS, end_all, listens, wait_until
 
-FLOOR, BEFORE, ETCD = "floor", "before", "etcd"
+# The shape is a floor that syncs on a second thread, as our server does.
+FLOOR, SHAPE, BEFORE, ETCD = "floor", "shape", "before", "etcd"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target")).absolute()
 LOAD = Load(TARGET / "release" / "zk-load")
 
@@ -65,31 +66,48 @@ def scratch() -> Iterator[Path]:
 
 
 class Other:
-    """A process that is no ZooKeeper member."""
+    """A process and one of its ports."""
 
     def __init__(self, pid: int, port: int) -> None:
         self.pid, self.address = pid, f"127.0.0.1:{port}"
 
 
 @contextlib.contextmanager
-def other(server: str, directory: Path) -> Iterator[Other]:
-    """Runs the floor or etcd. Both sync each write before they answer."""
-    port, log = free_port(), directory / "output"
-    if server == FLOOR:
-        command = [LOAD.binary, "floor", f"--port={port}", f"--log={directory / 'log'}"]
-    else:
-        client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{free_port()}"
-        command = [str(kubernetes() / "bin/etcd"), f"--data-dir={directory / 'data'}", f"--quota-backend-bytes={8 << 30}", "--log-level=error"]
-        command += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
-        command += [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
+def other(command: Sequence[str], port: int, log: Path, is_ready: Callable[[], bool]) -> Iterator[Other]:
     with open(log, "wb") as output, subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process:
         try:
-            wait_until(lambda: process.poll() is not None or listens(port), 60, f"{server} listens")
+            wait_until(lambda: process.poll() is not None or is_ready(), 60, f"{command[0]} listens")
             if process.poll() is not None:
-                raise RuntimeError(f"{server} ended with {process.returncode}: {log.read_text()}")
+                raise RuntimeError(f"{command[0]} ended with {process.returncode}: {log.read_text()}")
             yield Other(process.pid, port)
         finally:
             process.kill()
+
+
+@contextlib.contextmanager
+def floors(server: str, directory: Path, count: int) -> Iterator[list[Other]]:
+    """Runs one floor or three. The last one leads, as in an ensemble."""
+
+    def floor(port: int, options: list[str], is_ready: Callable[[Path], bool]) -> contextlib.AbstractContextManager[Other]:
+        command = [LOAD.binary, "floor", f"--port={port}", f"--log={directory / f'log-{port}'}", *options, *(["--sync-beside"] if server == SHAPE else [])]
+        output = directory / f"output-{port}"
+        return other(command, port, output, lambda: is_ready(output))
+
+    *followers, leader = (free_port() for _ in range(count))
+    with contextlib.ExitStack() as stack:
+        # A follower would take a probe of its port for the leader.
+        running = [stack.enter_context(floor(port, ["--follow"], lambda output: "waiting" in output.read_text())) for port in followers]
+        yield [*running, stack.enter_context(floor(leader, ["--lead", *map(str, followers)] if followers else [], lambda _: listens(leader)))]
+
+
+def etcd(directory: Path) -> contextlib.AbstractContextManager[Other]:
+    """It syncs each write before it answers."""
+    port = free_port()
+    client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{free_port()}"
+    command = [str(kubernetes() / "bin/etcd"), f"--data-dir={directory / 'data'}", f"--quota-backend-bytes={8 << 30}", "--log-level=error"]
+    command += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
+    command += [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
+    return other(command, port, directory / "output", lambda: listens(port))
 
 
 def etcd_load() -> Load | None:

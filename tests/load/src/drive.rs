@@ -7,6 +7,7 @@
 use crate::link::{CHUNK_LEN, Link};
 use crate::session::Session;
 use crate::tally::{Figures, Tally};
+use crate::tls::Channel;
 use crate::wire::{self, Expect};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -114,9 +115,9 @@ pub(crate) fn drive(
     let ping_every = sessions.iter().map(|session| session.timeout / 3).fold(PING_EVERY, Duration::min);
     let mut lanes = Vec::with_capacity(sessions.len());
     for (i, session) in sessions.into_iter().enumerate() {
-        let socket = session.into_stream();
+        let Channel { socket, tls } = session.into_stream();
         socket.set_nonblocking(true)?;
-        let link = Link::new(TcpStream::from_std(socket), &poll, i)?;
+        let link = Link::new(Channel { socket: TcpStream::from_std(socket), tls }, &poll, i)?;
         lanes.push(Lane { link, flight: VecDeque::new(), issued: 0 });
     }
     let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK)?;

@@ -1,5 +1,6 @@
 //! A connection under an edge-triggered poll, with the bytes that it has read and those that it still has to send.
 
+use crate::tls::Channel;
 use mio::net::TcpStream;
 use mio::{Interest, Poll, Token};
 use std::io::{self, ErrorKind, Read, Write};
@@ -8,7 +9,7 @@ use std::io::{self, ErrorKind, Read, Write};
 pub(crate) const CHUNK_LEN: usize = 64 << 10;
 
 pub(crate) struct Link {
-    stream: TcpStream,
+    stream: Channel<TcpStream>,
     pub(crate) input: Vec<u8>,
     pub(crate) out: Vec<u8>,
     sent: usize,
@@ -16,9 +17,17 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(mut stream: TcpStream, poll: &Poll, token: usize) -> io::Result<Self> {
-        stream.set_nodelay(true)?;
-        poll.registry().register(&mut stream, Token(token), Interest::READABLE | Interest::WRITABLE)?;
+    pub(crate) fn plain(socket: TcpStream, poll: &Poll, token: usize) -> io::Result<Self> {
+        Self::new(Channel { socket, tls: None }, poll, token)
+    }
+
+    pub(crate) fn new(mut stream: Channel<TcpStream>, poll: &Poll, token: usize) -> io::Result<Self> {
+        stream.socket.set_nodelay(true)?;
+        poll.registry().register(
+            &mut stream.socket,
+            Token(token),
+            Interest::READABLE | Interest::WRITABLE,
+        )?;
         Ok(Self { stream, input: Vec::new(), out: Vec::new(), sent: 0, open: true })
     }
 
@@ -27,7 +36,7 @@ impl Link {
         match self.stream.read(chunk) {
             Ok(n) if n > 0 => {
                 self.input.extend_from_slice(&chunk[..n]);
-                return n == chunk.len();
+                return n == chunk.len() || self.stream.tls.is_some();
             }
             Err(e) if e.kind() == ErrorKind::Interrupted => return true,
             Err(e) if e.kind() == ErrorKind::WouldBlock => {}
@@ -49,6 +58,8 @@ impl Link {
                 }
             }
         }
+        // The next call goes on with what TLS has buffered.
+        drop(self.stream.flush());
         self.out.clear();
         self.sent = 0;
     }

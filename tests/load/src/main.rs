@@ -19,17 +19,22 @@ mod run;
 mod session;
 mod shape;
 mod tally;
+mod tls;
 mod wire;
 
 use anyhow::{Result, ensure};
 use clap::{Parser, Subcommand};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 #[derive(Parser)]
 #[command(version, about = "Load generator and failover probe for ZooKeeper servers on this machine")]
 struct Cli {
     #[command(subcommand)]
     mode: Mode,
+    /// Connect with TLS, and trust the certificate in this PEM file.
+    #[arg(long, global = true, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -45,7 +50,9 @@ enum Mode {
 }
 
 fn main() -> Result<()> {
-    let line = match Cli::parse().mode {
+    let Cli { mode, tls_ca } = Cli::parse();
+    tls_ca.as_deref().map_or(Ok(()), tls::trust)?;
+    let line = match mode {
         Mode::Run(options) => {
             only_loopback(&options.servers)?;
             serde_json::to_string(&run::run(&options)?)?

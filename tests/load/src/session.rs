@@ -1,5 +1,6 @@
 //! One session over a blocking connection: used to prepare nodes, to hand a connected socket to the event loop, and by the probe.
 
+use crate::tls::Channel;
 use crate::wire::{self, FRAME_MAX};
 use anyhow::{Context, Result, bail};
 use std::io::{Read, Write};
@@ -34,7 +35,7 @@ pub(crate) enum Connected {
 
 /// A connected session.
 pub(crate) struct Session {
-    stream: TcpStream,
+    stream: Channel<TcpStream>,
     pub(crate) identity: Identity,
     /// The timeout that the server gave.
     pub(crate) timeout: Duration,
@@ -47,11 +48,11 @@ impl Session {
     /// # Errors
     /// When the server cannot be reached, closes, or answers with less than a `ConnectResponse`.
     pub(crate) fn connect(server: SocketAddr, timeout_ms: i32, from: &Identity) -> Result<Connected> {
-        let mut stream =
+        let stream =
             TcpStream::connect_timeout(&server, CONNECT_TIMEOUT).with_context(|| server.to_string())?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-        let mut out = Vec::new();
+        let (mut stream, mut out) = (Channel::to(server.ip(), stream)?, Vec::new());
         wire::connect(&mut out, timeout_ms, from.id, &from.password, from.last_zxid);
         stream.write_all(&out)?;
         let body = read_frame(&mut stream)?;
@@ -124,12 +125,12 @@ impl Session {
     }
 
     /// The connected socket, for an event loop; the next xid is free to choose, since servers do not check it.
-    pub(crate) fn into_stream(self) -> TcpStream {
+    pub(crate) fn into_stream(self) -> Channel<TcpStream> {
         self.stream
     }
 }
 
-fn read_frame(stream: &mut TcpStream) -> Result<Vec<u8>> {
+fn read_frame(stream: &mut impl Read) -> Result<Vec<u8>> {
     let mut header = [0; 4];
     stream.read_exact(&mut header)?;
     let length = u32::from_be_bytes(header) as usize;
