@@ -99,6 +99,11 @@ pub trait DiskFile {
     /// zeros, what was written stays. A later write inside the reserved range cannot fail for lack of space.
     fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()>;
 
+    /// Prepares reserved space that holds only zeros, so that a later sync in it changes no metadata. No byte changes.
+    fn prepare(&mut self, _offset: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Makes the bytes and the length durable (fdatasync). After an error it is unknown what is durable, and a later
     /// success proves nothing about the bytes of the failed call: never retry.
     fn sync(&mut self) -> io::Result<()>;

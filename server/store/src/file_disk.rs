@@ -175,6 +175,12 @@ impl DiskFile for RealFile {
         }
     }
 
+    fn prepare(&mut self, offset: u64, len: u64) -> io::Result<()> {
+        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+        let mut starts = (0..len).step_by(ZEROS.len());
+        starts.try_for_each(|at| self.write_at(offset + at, &ZEROS[..ZEROS.len().min((len - at) as usize)]))
+    }
+
     fn sync(&mut self) -> io::Result<()> {
         self.0.sync_data()
     }

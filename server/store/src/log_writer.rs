@@ -1,7 +1,8 @@
 //! Writing the log (upstream `FileTxnLog`, `FilePadding`): records gather in memory and go to disk in one write.
 //!
 //! A log's header and its name are durable before its first record is: a crash can lose records that were never
-//! synced, never the file that holds synced ones. Space is reserved ahead, so that most syncs change no metadata.
+//! synced, never the file that holds synced ones. Space is reserved ahead, and zeros are written ahead of short
+//! appends, so that most syncs change no metadata.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::files;
 use crate::log_reader::{HEADER, encode_record, record_len};
 use crate::log_tail::LogTail;
 use crate::names::Layout;
-use crate::padding;
+use crate::padding::{self, BLOCK};
 
 /// Gathered bytes that are written without waiting for a sync: 1 MiB.
 const FLUSH_AT: usize = 1 << 20;
@@ -23,6 +24,10 @@ const FLUSH_AT: usize = 1 << 20;
 const MARGIN: u64 = 4096;
 /// A log that reserves no space counts as extended after this many bytes at most.
 const UNRESERVED_STEP: u64 = 64 << 20;
+/// The first write into a reserved block changes metadata, and its sync commits the journal of the file system. So a write of at most
+/// [`SHORT_WRITE`] bytes prepares this much behind it. Longer writes would gain little, and double the bytes for the disk.
+const PREPARED_AHEAD: u64 = 256 << 10;
+const SHORT_WRITE: usize = 32 << 10;
 
 /// Appends to the newest log.
 pub(crate) struct LogWriter<D: Disk> {
@@ -48,6 +53,8 @@ struct OpenLog<F> {
     position: u64,
     /// Where the last extension ends.
     reach: u64,
+    /// Where the prepared space ends.
+    prepared: u64,
     /// False without `preAllocSize`, and once reserving failed, which is only slower.
     reserves: bool,
 }
@@ -143,7 +150,7 @@ impl<D: Disk> LogWriter<D> {
         })?;
         files::rename(&self.disk, &tmp, &log.path)?;
         files::sync_dir(&self.disk, dir)?;
-        (log.file, log.reach) = (copy, log.position);
+        (log.file, log.reach, log.prepared) = (copy, log.position, log.position);
         self.rewritten = Some(Arc::clone(&log.path));
         Ok(())
     }
@@ -159,7 +166,7 @@ impl<D: Disk> LogWriter<D> {
     /// Gives the reserved space back. Everything must be synced.
     pub(crate) fn cut_padding(&mut self) -> Result<(), StoreError> {
         let Some(log) = &mut self.open else { return Ok(()) };
-        log.reach = log.position;
+        (log.reach, log.prepared) = (log.position, log.position);
         padding::cut(&mut log.file, &log.path, log.position)
     }
 
@@ -175,7 +182,7 @@ impl<D: Disk> LogWriter<D> {
         let mut file = self.disk.create(path).map_err(StoreError::io(path, "create"))?;
         file.write_at(0, &HEADER).map_err(StoreError::io(path, "write"))?;
         let (position, reserves) = (HEADER.len() as u64, self.prealloc > 0);
-        let mut log = OpenLog { file, path: Arc::clone(path), position, reach: 0, reserves };
+        let mut log = OpenLog { file, path: Arc::clone(path), position, reach: 0, prepared: BLOCK, reserves };
         log.extend(step(&self.disk, &self.layout, self.prealloc))?;
         log.file.sync().map_err(StoreError::sync(path))?;
         files::sync_dir(&self.disk, &self.layout.log_dir)?;
@@ -195,6 +202,9 @@ impl<D: Disk> LogWriter<D> {
         }
         log.file.write_at(log.position, &self.pending).map_err(StoreError::io(&log.path, "write"))?;
         log.position = end;
+        if self.force_sync && self.pending.len() <= SHORT_WRITE {
+            log.prepare()?;
+        }
         self.pending.clear();
         self.pending.shrink_to(2 * FLUSH_AT);
         Ok(())
@@ -213,6 +223,18 @@ impl<F: DiskFile> OpenLog<F> {
         }
         copy.sync().map_err(StoreError::sync(to))?;
         Ok(copy)
+    }
+
+    /// A file system that reserves no space may be full here, which is only slower.
+    fn prepare(&mut self) -> Result<(), StoreError> {
+        if !self.reserves || self.position <= self.prepared {
+            return Ok(());
+        }
+        self.prepared = (self.position + PREPARED_AHEAD).next_multiple_of(BLOCK).min(self.reach);
+        match self.file.prepare(self.position, self.prepared - self.position) {
+            Err(error) if is_no_space(&error) => Ok(()),
+            other => other.map_err(StoreError::io(&self.path, "write")),
+        }
     }
 
     /// A full disk only ends the reserving: what is left of it is still good for records.

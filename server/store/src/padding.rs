@@ -16,7 +16,7 @@ use crate::zeros;
 const NEGLIGIBLE: u64 = 8 << 10;
 /// A log takes this part of the free space at once, if that is less than `preAllocSize`, and one block at least.
 const FREE_SHARE: u64 = 64;
-const BLOCK: u64 = 4096;
+pub(crate) const BLOCK: u64 = 4096;
 /// Logs whose padding a start cuts, the newest first. It reads their zeros, so the number needs a bound.
 const CUT_AT_START: usize = 16;
 /// Bytes that are read at once.
