@@ -13,6 +13,7 @@ use zk_jute::Zxid;
 use zk_store::{PendingSnapshot, PurgePlan, StoreError};
 
 use super::handle::Message;
+use super::pace::Paced;
 use super::{Storage, disk_error};
 use crate::clock::wall_ms;
 
@@ -26,9 +27,12 @@ impl Storage {
         };
         let (own, tight) =
             (self.own.clone(), self.monitor.is_tight() || self.memory.may_wait_for_image(image.footprint()));
+        let (monitor, metrics) = (self.monitor.clone(), self.metrics.clone());
         let write = move || {
             yield_to_requests(tight);
-            own.send(Message::Written { zxid, began, result: writer.write(&*image, zxid) });
+            let writes = || (!tight && !monitor.is_tight()).then(|| metrics.logged.get());
+            let result = writer.write(&Paced { image: &*image, writes: &writes }, zxid);
+            own.send(Message::Written { zxid, began, result });
         };
         let spawned = thread::Builder::new().name("snapshot".to_owned()).spawn(write);
         if let Err(failure) = spawned {

@@ -15,6 +15,7 @@ mod kept;
 mod loader;
 mod marks;
 mod monitor;
+mod pace;
 mod promises;
 mod scrub;
 mod small_files;
