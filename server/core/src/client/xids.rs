@@ -20,9 +20,16 @@ impl OpenXids {
             return RequestHeader::decode(r);
         }
         let (xid, op) = (r.i64()?, r.i32()?);
-        self.open.push_back(xid);
+        Ok(RequestHeader { xid: self.open(xid), op })
+    }
+
+    /// Notes a request, and returns its xid for the rest of the server.
+    pub(super) fn open(&mut self, xid: i64) -> i32 {
+        if self.width == Xids::Wide {
+            self.open.push_back(xid);
+        }
         // Negative xids are reserved.
-        Ok(RequestHeader { xid: i32::try_from(xid).unwrap_or(xid as i32 & i32::MAX), op })
+        i32::try_from(xid).unwrap_or(xid as i32 & i32::MAX)
     }
 
     /// The next reply is that of the last request.

@@ -132,11 +132,8 @@ impl Entry {
                     w.vector_len(Some(node.num_children()));
                     None
                 };
-                for (name, _) in node.entries(after) {
-                    w.string(name);
-                    if w.len() >= until {
-                        return Some(Done::UpTo(name.to_owned()));
-                    }
+                if let Some(last) = node.entries(after).encode_names(w, until) {
+                    return Some(Done::UpTo(last.to_owned()));
                 }
                 if *with_stat {
                     node.client_stat().encode(w);

@@ -225,6 +225,19 @@ impl DataTree {
         self.place(path).map(Place::node)
     }
 
+    /// [`Self::node`] for each of some `paths`. That is faster than one by one if the tree is too large for the caches of the processor.
+    pub(crate) fn nodes_at<'p>(
+        &self,
+        mut paths: impl ExactSizeIterator<Item = &'p str>,
+    ) -> impl Iterator<Item = Option<Node<'_>>> {
+        const CACHED_NODES: usize = if cfg!(test) { 0 } else { 100_000 };
+        let gains = paths.len() > 2 && self.node_count() > CACHED_NODES;
+        let together = gains.then(|| {
+            self.nodes.places(paths.by_ref().map(key)).map(|place| place.map(Place::node)).collect::<Vec<_>>()
+        });
+        together.into_iter().flatten().chain(paths.map(|path| self.node(path)))
+    }
+
     #[inline]
     fn place(&self, path: &str) -> Option<Place<'_>> {
         self.nodes.place(key(path))

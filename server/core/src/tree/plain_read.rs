@@ -33,15 +33,17 @@ impl<'a> PlainRead<'a> {
         Some(Self { path: std::str::from_utf8(path).ok().filter(is_usual)?, with_data })
     }
 
+    /// Checks the `node` that the tree has at the path.
+    ///
     /// # Errors
     /// The error of the reply.
-    pub(crate) fn find<'t>(
-        self,
-        tree: &'t DataTree,
+    pub(crate) fn check<'t>(
+        node: Option<Node<'t>>,
+        tree: &DataTree,
         ids: &[Id],
         rules: &Rules,
     ) -> Result<Node<'t>, ErrorCode> {
-        let node = tree.node(self.path).ok_or(ErrorCode::NoNode)?;
+        let node = node.ok_or(ErrorCode::NoNode)?;
         check_acl(tree.acl(node), perms::READ, ids, rules)?;
         Ok(node)
     }

@@ -104,3 +104,28 @@ fn few_reads_are_at_the_core_and_a_node_that_has_grown_is_sent_in_pieces() {
     assert_eq!((packets.len(), rig.conn.closing()), (130, None));
     assert!(matches!(&packets[127], Packet::Reply { xid: 128, body: found, .. } if *found == body));
 }
+
+#[test]
+fn reads_that_come_together_get_the_answers_of_single_ones() {
+    let mut rig = Rig::connected();
+    let mut paths = vec!["/large".to_owned(), "/small".to_owned(), "/small/a".to_owned()];
+    paths.extend((0..3_000).map(|number| format!("/large/{number}")));
+    paths.iter().for_each(|path| _ = rig.create(path));
+    paths.extend(["", "/", "/none", "/none/a", "/large/none", "/large/1/a"].map(str::to_owned));
+    paths.sort_by_key(|path| crc32fast::hash(path.as_bytes()));
+    let mut answers = [Vec::new(), Vec::new()];
+    for (answers, together) in answers.iter_mut().zip([1, 50]) {
+        for paths in paths.chunks(together) {
+            for path in paths {
+                let payload = Writer::build(|w| {
+                    RequestHeader { xid: 1, op: OpCode::GetData as i32 }.encode(w);
+                    get(path, false).encode(w);
+                });
+                rig.input.extend_from_slice(&Writer::build(|w| w.buffer(Some(&payload))));
+            }
+            rig.drive();
+            answers.extend(rig.packets());
+        }
+    }
+    assert!(answers[0].len() == paths.len() && answers[0] == answers[1]);
+}

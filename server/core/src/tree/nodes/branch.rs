@@ -60,10 +60,32 @@ impl Subtree {
 
     /// This subtree and those below it that `name` belongs to.
     pub(super) fn towards<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = &'a Self> {
-        std::iter::successors(Some(self), move |subtree| match subtree {
-            Self::Page(_) => None,
-            Self::Branch(branch) => Some(&branch.subtrees[branch.route(name)]),
-        })
+        std::iter::successors(Some(self), move |subtree| subtree.below(name))
+    }
+
+    /// The next subtree that `name` belongs to. None for a page.
+    pub(super) fn below(&self, name: &[u8]) -> Option<&Self> {
+        let Self::Branch(branch) = self else { return None };
+        Some(&branch.subtrees[branch.route(name)])
+    }
+
+    /// Reads the start of the top node. The result has no meaning.
+    pub(super) fn load_top(&self) -> usize {
+        match self {
+            Self::Page(page) => page.len(),
+            Self::Branch(branch) => branch.subtrees.len() ^ branch.heads.len(),
+        }
+    }
+
+    /// Reads what the top node needs next to find `name`. The result has no meaning.
+    pub(super) fn load_index(&self, name: &[u8]) -> usize {
+        match self {
+            Self::Page(page) => page.load_entry(name),
+            Self::Branch(branch) => {
+                let prefix = branch.prefix.first().copied().unwrap_or_default();
+                branch.heads.iter().step_by(8).fold(prefix.into(), |sum, head| sum ^ *head as usize)
+            }
+        }
     }
 
     /// The page that `name` belongs to.

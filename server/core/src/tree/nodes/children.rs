@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use zk_jute::Writer;
+
 use super::branch::{Branch, Siblings, Subtree, paginate, sibling};
 use super::page::{Entry, Page};
 use super::record::Packed;
@@ -32,6 +34,10 @@ struct Edited {
 impl Children {
     pub(crate) const fn len(&self) -> usize {
         self.len
+    }
+
+    pub(super) const fn root(&self) -> Option<&Subtree> {
+        self.root.as_ref()
     }
 
     /// The page of the child `name`, and the number of its entry.
@@ -210,11 +216,36 @@ impl<'a> Iterator for Iter<'a> {
     type Item = (&'a str, &'a [u8]);
 
     fn next(&mut self) -> Option<Self::Item> {
+        self.next_bytes().map(|(name, value)| (text(name), value))
+    }
+}
+
+fn text(name: &[u8]) -> &str {
+    std::str::from_utf8(name).expect("a name must be written as text")
+}
+
+impl<'a> Iter<'a> {
+    /// Writes names until `w` has `until` bytes, and returns the last one then.
+    pub(crate) fn encode_names(mut self, w: &mut Writer<'_>, until: usize) -> Option<&'a str> {
+        loop {
+            let (name, _) = self.next_bytes()?;
+            if name.is_ascii() {
+                w.buffer(Some(name))
+            } else {
+                w.string(text(name))
+            }
+            if w.len() >= until {
+                return Some(text(name));
+            }
+        }
+    }
+
+    #[inline]
+    fn next_bytes(&mut self) -> Option<(&'a [u8], &'a [u8])> {
         loop {
             if let Some(page) = self.page.filter(|page| self.at < page.len()) {
-                let (name, value) = page.entry(self.at);
                 self.at += 1;
-                return Some((std::str::from_utf8(name).expect("a name must be written as text"), value));
+                return Some(page.entry(self.at - 1));
             }
             match self.above.last_mut()?.next() {
                 Some(Subtree::Page(page)) => (self.page, self.at) = (Some(page), 0),

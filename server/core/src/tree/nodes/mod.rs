@@ -12,6 +12,7 @@ mod run;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod together;
 
 use std::sync::Arc;
 
@@ -65,7 +66,12 @@ impl Nodes {
     #[inline]
     pub(super) fn place(&self, path: &str) -> Option<Place<'_>> {
         let Some((parent, name)) = split(path) else { return self.full_node(path).map(Place::Full) };
-        let (page, at) = self.full.get(parent)?.children.find(name)?;
+        self.place_at(path, self.full.get(parent)?.children.find(name)?)
+    }
+
+    /// The node at `path`, whose parent has this entry for it.
+    #[inline]
+    fn place_at<'a>(&'a self, path: &str, (page, at): (&'a Page, usize)) -> Option<Place<'a>> {
         if record::is_full(page.entry(at).1) {
             self.full_node(path).map(Place::Full)
         } else {

@@ -113,6 +113,13 @@ impl Page {
         self.slots().iter().enumerate().position(|(at, slot)| slot[0] == tag && self.entry(at).0 == name)
     }
 
+    /// Reads the entry that is most likely `name`, without waiting for its bytes. The result has no meaning.
+    pub(super) fn load_entry(&self, name: &[u8]) -> usize {
+        let tag = tag(name);
+        let start = self.slots().iter().position(|slot| slot[0] == tag).map_or(0, |at| self.start(at));
+        self.0[start..].iter().step_by(64).take(3).fold(0, |sum, byte| sum ^ usize::from(*byte))
+    }
+
     /// The number of entries whose names come before `name`.
     pub(super) fn rank(&self, name: &[u8]) -> usize {
         let (mut low, mut high) = (0, self.len());

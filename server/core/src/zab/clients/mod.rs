@@ -251,8 +251,9 @@ impl Clients {
         let Some(head) = head.filter(|head| head.request.xid == txn.header.cxid) else { return };
         for EarlierRead { xid, op, body } in std::mem::take(&mut head.request.reads) {
             let read = PlainRead::parse(op, &body).ok_or(ErrorCode::MarshallingError);
-            let found =
-                read.and_then(|read| Ok(read.response(read.find(tree, &head.request.auth, rules)?)));
+            let found = read.and_then(|read| {
+                Ok(read.response(PlainRead::check(tree.node(read.path), tree, &head.request.auth, rules)?))
+            });
             let (err, response) =
                 found.map_or_else(|code| (code as i32, Response::Empty), |found| (0, found));
             Self::tell(
