@@ -1,9 +1,10 @@
 //! How other threads and tasks reach the driver: the messages it takes, and the sending side of its queue.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use zk_core::Input;
 use zk_core::acts::{Act, Done, Refusal};
@@ -41,8 +42,6 @@ pub enum Message {
         event: LinkEvent,
         cost: u32,
     },
-    /// Messages that wake the driver only once.
-    Several(Vec<Self>),
     /// A link is gone.
     LinkEnded {
         id: LinkId,
@@ -64,7 +63,7 @@ impl Message {
             Self::Requests { inputs, .. } => (Lane::Requests, inputs.len()),
             Self::ClientOpened { .. } => (Lane::Requests, 0),
             Self::Link { event, .. } => (Lane::of_link(event), 1),
-            Self::LinkOpened { .. } | Self::LinkEnded { .. } | Self::Several(_) => (Lane::Links, 0),
+            Self::LinkOpened { .. } | Self::LinkEnded { .. } => (Lane::Links, 0),
             Self::Facts(_) | Self::Expiries(_) | Self::Act(..) => (Lane::First, 0),
         }
     }
@@ -75,28 +74,19 @@ impl Message {
 /// member and round trip.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    sender: Sender<Message>,
+    sender: UnboundedSender<Message>,
 }
 
 impl Handle {
     /// A handle and the queue that the driver reads.
-    pub fn new() -> (Self, Receiver<Message>) {
-        let (sender, receiver) = channel();
+    pub fn new() -> (Self, UnboundedReceiver<Message>) {
+        let (sender, receiver) = unbounded_channel();
         (Self { sender }, receiver)
     }
 
     /// Sends a message to the driver. Does nothing if the driver has ended.
     pub fn send(&self, message: Message) {
         drop(self.sender.send(message));
-    }
-
-    /// Sends `messages` so that the driver wakes once.
-    pub fn send_all(&self, mut messages: Vec<Message>) {
-        if messages.len() > 1 {
-            self.send(Message::Several(messages));
-        } else if let Some(message) = messages.pop() {
-            self.send(message);
-        }
     }
 
     /// Sends one input of the core to the driver.

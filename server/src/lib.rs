@@ -1,8 +1,8 @@
 //! The `zk-server` process: network, disk, admin port and configuration around the core of `zk-core`, which has no
 //! I/O.
 //!
-//! One thread owns the core ([`driver`]) and one owns the disk ([`disk`]). One more answers operators ([`admin`]),
-//! and a small pool moves bytes ([`ports`]). The protocol is decided in the core alone.
+//! One thread, the loop, runs the core ([`driver`]), the links to other members and the connections that write. One owns the disk
+//! ([`disk`]), one answers operators ([`admin`]), and a small pool serves the other connections ([`ports`]). The protocol is decided in the core alone.
 //!
 //! Imports between the files and between the folders form no cycle. [`server`] puts the parts together, so no other folder imports it.
 

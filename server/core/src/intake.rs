@@ -133,6 +133,13 @@ impl<T> Lanes<T> {
         self.requests.push_front((commands, item));
     }
 
+    /// True if [`Self::pop`] would return an input.
+    pub fn has(&self, accepted: AcceptedInputs) -> bool {
+        !self.first.is_empty()
+            || accepted.links && !self.links.is_empty()
+            || accepted.requests && !self.requests.is_empty()
+    }
+
     /// The next input of the kinds that the peer accepts now.
     pub fn pop(&mut self, accepted: AcceptedInputs) -> Option<T> {
         if let Some(left) = std::mem::take(&mut self.turn_left).checked_sub(1)

@@ -1,10 +1,11 @@
-//! The thread that owns the [`Peer`]. It drains events in batches, hands each event to the core, and carries out the
-//! effects.
+//! The task that owns the [`Peer`]. It drains events in batches, hands each event to the core, and carries out the effects.
+//! It shares its thread, the *loop*, with the links to other members and with the client connections that write. They
+//! have their turn between two batches.
 //!
 //! The order of effects is a guarantee. The driver carries them out in the order of the calls: a message for a client is in
 //! the inbox of that client before `emit` returns, so a watch event is there before any reply that saw the new data. Only
-//! the wake-ups (of connection tasks, link writers and the storage thread) wait until the batch is done, because a wake-up
-//! costs more than the work itself.
+//! the sends to other members and the wake-ups (of connection tasks and the storage thread) wait until the batch is done,
+//! because they cost more than the work itself.
 //!
 //! Other threads and tasks reach the driver through [`crate::handle`], and it reaches client connections through
 //! [`crate::mailbox`]. Only `server` imports this folder.
@@ -17,16 +18,18 @@ pub mod sink;
 mod step;
 pub mod worker;
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Sleep, sleep};
 use tracing::{error, warn};
 use zk_core::effect::{Effect, HaltReason, Sink};
 use zk_core::facts::Facts;
 use zk_core::input::{LinkEvent, LinkId};
-use zk_core::intake::{Lane, Lanes};
+use zk_core::intake::{AcceptedInputs, Lane, Lanes};
 use zk_core::time::{Instant, Now};
 use zk_core::{Input, Peer, Shared};
 use zk_jute::quorum::PacketType;
@@ -50,11 +53,11 @@ const SLEEP_WHILE_HELD: Duration = Duration::from_millis(2);
 /// A round that ends this much later than planned counts as a time in which the process did not run.
 const LATE: Duration = Duration::from_millis(500);
 
-/// The thread's state.
+/// The task's state.
 pub struct Driver {
     peer: Peer,
     sink: DriverSink,
-    receiver: Receiver<Message>,
+    receiver: UnboundedReceiver<Message>,
     /// What the peer does not take in yet.
     lanes: Lanes<Message>,
     clock: Clock,
@@ -74,7 +77,7 @@ impl Driver {
         config: zk_core::config::PeerConfig,
         shared: Arc<Shared>,
         mut sink: DriverSink,
-        receiver: Receiver<Message>,
+        receiver: UnboundedReceiver<Message>,
         clock: Clock,
         published: Arc<Mutex<Facts>>,
     ) -> Self {
@@ -96,7 +99,8 @@ impl Driver {
     }
 
     /// Runs until the peer halts.
-    pub fn run(mut self) -> HaltReason {
+    pub async fn run(mut self) -> HaltReason {
+        let mut alarm = pin!(sleep(Duration::ZERO));
         let mut resident = resident::Resident::new();
         loop {
             self.gather();
@@ -106,8 +110,7 @@ impl Driver {
                 self.report_failed_links();
                 self.sink.flush();
             }
-            let next = self.next().or_else(|| self.wait());
-            next.into_iter().for_each(|first| self.batch(first));
+            self.next().into_iter().for_each(|first| self.batch(first));
             self.tick_if_due();
             self.sink.flush();
             if let Some(bytes) = resident.measure(self.peer.wants_resident()) {
@@ -124,6 +127,7 @@ impl Driver {
                 self.sink.audit.finish();
                 return reason;
             }
+            self.wait(alarm.as_mut()).await;
         }
     }
 
@@ -142,31 +146,39 @@ impl Driver {
     }
 
     fn keep(&mut self, message: Message) {
-        if let Message::Several(messages) = message {
-            return messages.into_iter().for_each(|message| self.keep(message));
-        }
         let (lane, commands) = message.lane();
         self.lanes.push(lane, commands, message);
     }
 
-    /// The next message that the peer takes in now.
-    fn next(&mut self) -> Option<Message> {
+    fn accepted(&self) -> AcceptedInputs {
         let mut accepted = self.peer.accepted_inputs();
         accepted.requests &= !self.sink.holds_requests();
-        self.lanes.pop(accepted)
+        accepted
     }
 
-    /// Waits for a message, or until the next deadline of the peer.
-    fn wait(&mut self) -> Option<Message> {
-        let sleep = self.time_to_deadline();
-        self.due = self.due.plus_ms(millis(sleep));
-        match self.receiver.recv_timeout(sleep) {
-            Ok(message) => {
-                self.keep(message);
-                self.next()
-            }
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => unreachable!("the driver's sink holds a sender"),
+    /// The next message that the peer takes in now.
+    fn next(&mut self) -> Option<Message> {
+        self.lanes.pop(self.accepted())
+    }
+
+    /// Gives the other tasks of the loop a turn. Without work, it waits for a message or for the next deadline of the peer.
+    async fn wait(&mut self, mut alarm: Pin<&mut Sleep>) {
+        let has_work = self.lanes.has(self.accepted()) || !self.receiver.is_empty();
+        let time = if has_work { Duration::ZERO } else { self.time_to_deadline() };
+        if time.is_zero() {
+            // The runtime also looks at the sockets before this returns.
+            return tokio::task::yield_now().await;
+        }
+        self.due = self.due.plus_ms(millis(time));
+        // The deadline moves with nearly every message. An alarm that is too early costs only an empty round.
+        let end = tokio::time::Instant::now() + time;
+        if alarm.is_elapsed() || end + Duration::from_millis(1) < alarm.deadline() {
+            alarm.as_mut().reset(end);
+        }
+        tokio::select! {
+            biased;
+            message = self.receiver.recv() => self.keep(message.expect("the driver's sink holds a sender")),
+            () = alarm => {}
         }
     }
 
@@ -228,7 +240,6 @@ impl Driver {
                     link.budget(lane).release(cost);
                 }
             }
-            Message::Several(_) => unreachable!("each of them has its own place in a lane"),
             Message::LinkEnded { id, reason } => {
                 if self.sink.remove_link(id) {
                     self.handle(Input::Link { link: id, event: LinkEvent::Closed { reason } });

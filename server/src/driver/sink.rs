@@ -164,19 +164,19 @@ impl DriverSink {
         self.halt.take()
     }
 
-    /// Hands the collected operations to the storage thread, and wakes the links and connections that have something
-    /// to send.
+    /// Sends to the other members, hands the collected operations to the storage thread, and wakes the connections that have
+    /// something to send.
     pub fn flush(&mut self) {
         self.count_notified();
-        if !self.persist.is_empty() {
-            let next = Vec::with_capacity(self.persist.len());
-            self.storage.ops(std::mem::replace(&mut self.persist, next));
-        }
-        // Proposals before replies: the disks of the followers then work while the disk of this member does.
+        // Proposals go first, because a write has a longer way to the disk of a follower than to that of this member.
         for id in self.wake_links.drain(..) {
             if let Some(link) = self.links.get(&id) {
                 link.flush();
             }
+        }
+        if !self.persist.is_empty() {
+            let next = Vec::with_capacity(self.persist.len());
+            self.storage.ops(std::mem::replace(&mut self.persist, next));
         }
         if self.is_audit_full || !self.audited.is_empty() {
             self.audit.write(&mut self.audited);

@@ -1,11 +1,16 @@
-//! The send queue of one link between a learner and its leader or observer master. The driver fills it, and the task of
-//! `ports::link_writer` sends it in order (invariant 7).
+//! The send queue and the socket of one link between a learner and its leader or observer master. The driver fills the queue, and
+//! sends what the socket takes at once. The task of `ports::link_writer` sends the rest, in the same order (invariant 7).
 
 use std::collections::VecDeque;
+use std::io;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
 
+use bytes::BytesMut;
 use parking_lot::Mutex;
+use tokio::io::AsyncReadExt as _;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use zk_core::input::LinkEvent;
 use zk_core::intake::Lane;
@@ -15,23 +20,20 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 
 use super::pacing::{Pacing, WINDOW};
+use super::stream::Stream;
+use super::wire::{Item, Sent, Wire};
 
 /// What one packet costs apart from its data: the slot in the queue and the header on the wire.
 const PACKET_OVERHEAD: usize = 96;
-
-/// One thing to send.
-#[derive(Debug)]
-pub(crate) enum Item {
-    /// With the bytes that it counts in the queue.
-    Packet(QuorumPacket, usize),
-    Snapshot(Box<DataTree>),
-}
+/// Packets that an empty queue keeps room for.
+const KEPT_ITEMS: usize = 2048;
 
 /// The state that the driver, the writer and the reader of one link share.
 #[derive(Debug)]
 pub struct Link {
+    /// None while the link is not open. Lock it before the queue.
+    wire: Mutex<Option<Wire>>,
     queue: Mutex<Queue>,
-    wake: Notify,
     /// Tells the reader to end.
     closed: Notify,
     /// Requests have a budget of their own, so that they cannot hold back acknowledgements.
@@ -81,7 +83,7 @@ impl Budget {
 #[derive(Debug, Default)]
 struct Queue {
     items: VecDeque<Item>,
-    /// Of `items`, and of those that the writer has taken and not sent.
+    /// Of `items`, and of those that the wire has taken and not sent.
     bytes: usize,
     /// True between DIFF, TRUNC or SNAP and NEWLEADER. The history that is queued then is in memory anyway and shared
     /// with it. It does not count towards the limit, or a learner that lacks much could never synchronize.
@@ -92,12 +94,14 @@ struct Queue {
     aborted: bool,
     unsent_snapshot: bool,
     last_ping: Option<QuorumPacket>,
+    /// The task that sends what the socket does not take at once.
+    writer: Option<Waker>,
 }
 
 /// What [`Link::push`] has done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pushed {
-    /// The caller must call [`Link::flush`] to wake the writer.
+    /// The caller must call [`Link::flush`].
     pub needs_flush: bool,
     /// Bytes that waited before this packet.
     pub behind: usize,
@@ -107,8 +111,8 @@ impl Link {
     /// The arguments are the bytes that may be received and not handled: of requests, and of all `others`.
     pub fn new(others: usize, requests: usize) -> Arc<Self> {
         Arc::new(Self {
+            wire: Mutex::default(),
             queue: Mutex::default(),
-            wake: Notify::new(),
             closed: Notify::new(),
             requests: Budget::new(requests),
             others: Budget::new(others),
@@ -168,12 +172,13 @@ impl Link {
         Pushed { needs_flush: !std::mem::replace(&mut queue.dirty, true), behind }
     }
 
-    /// Shows the other side that this member lives, while its core sends no new PING.
+    /// Shows the other side that this member lives, while its core sends no new PING and the writer has no turn.
     pub fn repeat_ping(&self) {
         let ping = self.queue.lock().last_ping.as_ref().and_then(repeated_ping);
         if let Some(ping) = ping {
             self.push(ping);
-            self.flush();
+            self.queue.lock().dirty = false;
+            self.send_at_once();
         }
     }
 
@@ -186,10 +191,6 @@ impl Link {
         let mut queue = self.queue.lock();
         queue.items.push_back(Item::Snapshot(image));
         queue.unsent_snapshot = true;
-    }
-
-    pub(crate) fn snapshot_sent(&self) {
-        self.queue.lock().unsent_snapshot = false;
     }
 
     /// Closes the link, and frees its queue at once.
@@ -208,39 +209,87 @@ impl Link {
         self.queue.lock().unsent_snapshot
     }
 
-    /// Wakes the writer.
+    /// Gives the link its socket.
+    pub(crate) fn attach(&self, stream: Stream) {
+        *self.wire.lock() = Some(Wire::new(stream));
+    }
+
+    /// Closes the socket.
+    pub(crate) fn detach(&self) {
+        *self.wire.lock() = None;
+    }
+
+    /// Sends a chunk of the queue, unless the writer is at work.
     pub fn flush(&self) {
         self.queue.lock().dirty = false;
-        self.wake.notify_one();
+        if self.wire.lock().as_ref().is_some_and(Wire::is_idle) {
+            self.send_at_once();
+        }
+    }
+
+    /// The writer goes on with the rest, and finds an error again.
+    fn send_at_once(&self) {
+        if !matches!(self.poll_send(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(false))) {
+            self.wake_writer();
+        }
+    }
+
+    fn wake_writer(&self) {
+        self.queue.lock().writer.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// For the writer. True when a chunk has left and more waits, and false when the link is closed and all has left.
+    pub(crate) fn poll_write(&self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        let mut queue = self.queue.lock();
+        queue.writer.get_or_insert_with(|| context.waker().clone());
+        let closing = queue.closing;
+        drop(queue);
+        match ready!(self.poll_send(context))? {
+            false if !closing => Poll::Pending,
+            has_more => Poll::Ready(Ok(has_more)),
+        }
+    }
+
+    /// Sends one chunk. True if more waits.
+    fn poll_send(&self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        let mut wire = self.wire.lock();
+        let wire = wire.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        if wire.is_idle() {
+            wire.load(&mut self.queue.lock().items);
+        }
+        let (sent, mut queue) = (ready!(wire.poll_send(context))?, self.queue.lock());
+        match sent {
+            Sent::Chunk(cost) => {
+                queue.bytes -= cost;
+                self.free_paced(|pacing| pacing.sent(cost));
+            }
+            Sent::EndOfSnapshot => queue.unsent_snapshot = false,
+        }
+        if queue.items.is_empty() {
+            queue.items.shrink_to(KEPT_ITEMS);
+        }
+        Poll::Ready(Ok(!wire.is_idle() || !queue.items.is_empty()))
+    }
+
+    /// Reads into the free capacity of `buffer`. Returns 0 at the end of the stream.
+    pub(crate) fn poll_read(
+        &self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+    ) -> Poll<io::Result<usize>> {
+        let mut wire = self.wire.lock();
+        pin!(wire.as_mut().ok_or(io::ErrorKind::NotConnected)?.stream.read_buf(buffer)).poll(context)
     }
 
     /// Ends the reader now, and the writer when the queue is sent.
     pub fn close(&self) {
         self.queue.lock().closing = true;
-        self.wake.notify_one();
+        self.wake_writer();
         self.closed.notify_one();
-    }
-
-    /// Returns when the writer may have something to do.
-    pub(crate) async fn wait_queued(&self) {
-        self.wake.notified().await;
     }
 
     /// Returns when [`Self::close`] was called.
     pub async fn wait_closed(&self) {
         self.closed.notified().await;
-    }
-
-    /// Takes what is queued, and tells whether the link is closing.
-    pub(crate) fn take(&self) -> (VecDeque<Item>, bool) {
-        let mut queue = self.queue.lock();
-        (std::mem::take(&mut queue.items), queue.closing)
-    }
-
-    /// Packets of this cost have left.
-    pub(crate) fn sent(&self, cost: usize) {
-        let mut queue = self.queue.lock();
-        queue.bytes -= cost;
-        self.free_paced(|pacing| pacing.sent(cost));
     }
 }

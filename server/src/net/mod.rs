@@ -5,9 +5,11 @@ pub mod dial;
 pub mod link;
 pub mod listen;
 pub mod log_limit;
+pub mod own_thread;
 mod pacing;
 pub mod sidecar;
 pub mod stream;
+mod wire;
 
 use self::dial::MemberDialer;
 use self::stream::Acceptor;

@@ -1,18 +1,21 @@
 //! A connection with or without TLS, and the acceptor that decides between the two.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
+use tokio_rustls::rustls::ConnectionCommon;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::{debug, warn};
 
@@ -192,9 +195,45 @@ impl Stream {
         }
     }
 
+    /// Sends some of `bytes`, and what is buffered. It asks the system whatever the runtime knows of the socket, so it also works
+    /// while the runtime stands still. Pending if the socket takes nothing.
+    pub fn poll_send(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        loop {
+            let sent = match self {
+                Self::Plain(socket) => SockRef::from(&*socket).send(bytes),
+                Self::Tls(protected) => match &mut protected.stream {
+                    TlsStream::Client(stream) => send_protected(stream.get_mut(), bytes),
+                    TlsStream::Server(stream) => send_protected(stream.get_mut(), bytes),
+                },
+            };
+            match sent {
+                // The error makes the runtime forget that the socket had room.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    drop(self.socket().try_io(Interest::WRITABLE, || Err::<(), _>(error)));
+                }
+                other => return Poll::Ready(other),
+            }
+            std::task::ready!(self.socket().poll_write_ready(context))?;
+        }
+    }
+
+    /// Lets `runtime` watch the socket. If the process has no descriptor left for that, the old runtime goes on, which is only slower.
+    pub fn move_to(&mut self, runtime: &tokio::runtime::Handle) {
+        let socket = match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(protected) => protected.stream.get_mut().0,
+        };
+        let _entered = runtime.enter();
+        if let Ok(moved) =
+            socket.as_fd().try_clone_to_owned().and_then(|copy| TcpStream::from_std(copy.into()))
+        {
+            *socket = moved;
+        }
+    }
+
     /// True if the other side has closed, and no byte is left. It asks the system, because the runtime learns that later.
     pub fn has_ended(&self) -> bool {
-        matches!(socket2::SockRef::from(self.socket()).peek(&mut [MaybeUninit::uninit()]), Ok(0))
+        matches!(SockRef::from(self.socket()).peek(&mut [MaybeUninit::uninit()]), Ok(0))
     }
 
     /// True if written bytes are still buffered.
@@ -229,6 +268,20 @@ impl Stream {
             }
         }
     }
+}
+
+fn send_protected<Side>(
+    (socket, tls): (&mut TcpStream, &mut impl std::ops::DerefMut<Target = ConnectionCommon<Side>>),
+    bytes: &[u8],
+) -> io::Result<usize> {
+    let taken = tls.writer().write(bytes)?;
+    while tls.wants_write() {
+        match tls.write_tls(&mut &*SockRef::from(&*socket)) {
+            Err(error) if taken > 0 && error.kind() == io::ErrorKind::WouldBlock => break,
+            sent => drop(sent?),
+        }
+    }
+    Ok(taken)
 }
 
 /// Polls once without waiting. No waker is needed, because callers wait for the socket itself.

@@ -3,12 +3,13 @@
 //! The reader stops while the driver has more unhandled bytes than the budget of the link. TCP then slows the sender down.
 //! Requests are the exception: they go to the [spool](super::spool), because acknowledgements are behind them.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tokio::io::AsyncReadExt;
+use tokio::task::{spawn_blocking, yield_now};
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::intake::Lane;
 use zk_core::tree::TreeBuilder;
@@ -22,7 +23,7 @@ use super::spool::Spool;
 use crate::ensemble_id::EnsembleIds;
 use crate::handle::{Handle, Message};
 use crate::net::link::Link;
-use crate::net::stream::{ReadHalf, refused};
+use crate::net::stream::refused;
 
 /// Bytes read at once.
 pub(super) const READ_CHUNK: usize = 64 << 10;
@@ -30,13 +31,18 @@ pub(super) const READ_CHUNK: usize = 64 << 10;
 const PARSED_PACKET: usize = 256;
 /// Packets that a reader parses before the budget of its link counts them.
 const EVENTS_AT_ONCE: usize = 256;
+/// After so many bytes, the other tasks of the loop have a turn.
+const BYTES_A_TURN: usize = 1 << 20;
+/// Another thread decodes a longer transaction.
+const DECODED_HERE: usize = 128 << 10;
 
 /// The receive side of one link.
 pub(super) struct LinkReader {
     pub(super) id: LinkId,
     pub(super) link: Arc<Link>,
     pub(super) driver: Handle,
-    pub(super) socket: ReadHalf,
+    /// Bytes since the other tasks of the loop have had a turn for certain.
+    pub(super) read_in_turn: usize,
     pub(super) received: BytesMut,
     pub(super) spool: Spool,
     /// Longest packet, in bytes; `received` never holds more than that and one chunk.
@@ -73,9 +79,11 @@ impl LinkReader {
             }
             let (kind, zxid) = (packet.kind, packet.zxid);
             if !events.last_mut().is_some_and(|(last, _)| last.absorb(&packet)) {
-                let event_of =
-                    if self.may_receive_snapshot { LinkEvent::from_leader } else { LinkEvent::Packet };
-                let event = event_of(packet);
+                let event = match self.may_receive_snapshot {
+                    true if len > DECODED_HERE => spawn_blocking(|| LinkEvent::from_leader(packet)).await?,
+                    true => LinkEvent::from_leader(packet),
+                    false => LinkEvent::Packet(packet),
+                };
                 let bytes = len + PARSED_PACKET + event.decoded_bytes();
                 events.push((event, bytes));
             }
@@ -88,23 +96,17 @@ impl LinkReader {
         }
     }
 
-    /// One message has all events, if the budget allows it. With one for each, the driver would wake for the first, and
-    /// the disk would sync small batches.
     async fn report_all(&mut self, events: &mut Vec<(LinkEvent, usize)>) {
-        let mut ready = Vec::new();
         for (event, bytes) in events.drain(..) {
             let lane = Lane::of_link(&event);
-            if let Some(cost) = self.try_reserve(lane, bytes) {
-                ready.push(Message::Link { id: self.id, event, cost });
-                continue;
-            }
-            self.driver.send_all(std::mem::take(&mut ready));
-            match event {
-                LinkEvent::Packet(request) if lane == Lane::Requests => self.spool.push(request, bytes).await,
-                event => self.report(event, bytes).await,
+            match (self.try_reserve(lane, bytes), event) {
+                (Some(cost), event) => self.driver.send(Message::Link { id: self.id, event, cost }),
+                (None, LinkEvent::Packet(request)) if lane == Lane::Requests => {
+                    self.spool.push(request, bytes).await
+                }
+                (None, event) => self.report(event, bytes).await,
             }
         }
-        self.driver.send_all(ready);
     }
 
     /// A request must not overtake those in the spool.
@@ -114,11 +116,24 @@ impl LinkReader {
     }
 
     async fn fill(&mut self) -> io::Result<()> {
-        self.received.reserve(READ_CHUNK);
-        match self.socket.read_buf(&mut self.received).await? {
-            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other side closed the connection")),
-            _ => Ok(()),
+        if self.read_in_turn >= BYTES_A_TURN {
+            self.read_in_turn = 0;
+            yield_now().await;
         }
+        // A larger reservation would move or allocate the buffer after each short read.
+        if self.received.capacity() - self.received.len() < READ_CHUNK / 2 {
+            self.received.reserve(READ_CHUNK);
+        }
+        match poll_fn(|context| self.link.poll_read(context, &mut self.received)).await? {
+            0 => {
+                return Err(io::Error::new(
+                    io::ErrorKind::UnexpectedEof,
+                    "the other side closed the connection",
+                ));
+            }
+            bytes => self.read_in_turn += bytes,
+        }
+        Ok(())
     }
 
     /// Sends an event to the driver when the budget of the link allows it.
@@ -155,7 +170,8 @@ impl LinkReader {
         }
         self.received.extend_from_slice(&decoder.take_rest());
         self.read_signature().await?;
-        let tree = builder.finish(SnapshotTail::default(), zxid).map_err(io::Error::other)?;
+        let tree = spawn_blocking(move || builder.finish(SnapshotTail::default(), zxid)).await?;
+        let tree = tree.map_err(io::Error::other)?;
         self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await;
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! [`client_port`] answers clients and four-letter words, [`election_port`] carries votes, and [`quorum_port`] the
 //! links between learners and their leader. Only `server` and `driver` import this folder.
 
+mod accept;
 mod beyond_limit;
 pub mod client_port;
 pub mod election_port;
@@ -11,6 +12,8 @@ mod link_writer;
 pub mod quorum_port;
 pub mod request_budget;
 mod sasl;
+pub mod seats;
+mod session;
 mod spool;
 #[cfg(test)]
 mod tests;

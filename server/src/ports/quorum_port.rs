@@ -1,6 +1,7 @@
 //! Links between learners and their leader or observer master (upstream `LearnerCnxAcceptor`, `Learner.connectToLeader`).
 //!
-//! A link has two halves: `super::link_reader` and `super::link_writer`.
+//! Another thread opens a link, with its handshake and its login. The open link runs on the loop, in two halves:
+//! `super::link_reader` and `super::link_writer`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -60,6 +61,7 @@ pub struct QuorumPort {
     /// Whether this member follows a leader, as an observer master must.
     pub follows: watch::Sender<bool>,
     runtime: tokio::runtime::Handle,
+    the_loop: tokio::runtime::Handle,
 }
 
 impl QuorumPort {
@@ -68,7 +70,7 @@ impl QuorumPort {
         transport: MemberTransport,
         members: Arc<Members>,
         driver: Handle,
-        runtime: tokio::runtime::Handle,
+        (runtime, the_loop): (tokio::runtime::Handle, tokio::runtime::Handle),
     ) -> Arc<Self> {
         Arc::new(Self {
             config,
@@ -81,6 +83,7 @@ impl QuorumPort {
             offered: Mutex::default(),
             follows: watch::Sender::new(false),
             runtime,
+            the_loop,
         })
     }
 
@@ -102,7 +105,7 @@ impl QuorumPort {
         }
     }
 
-    async fn accept(&self, socket: TcpStream, from: SocketAddr, observers: bool) {
+    async fn accept(self: &Arc<Self>, socket: TcpStream, from: SocketAddr, observers: bool) {
         if let Err(error) = socket.set_nodelay(true) {
             return warn!(%error, "quorum port: cannot set a socket option");
         }
@@ -119,7 +122,7 @@ impl QuorumPort {
         let link = self.new_link();
         let event = if observers { LinkEvent::AcceptedObserver } else { LinkEvent::Accepted };
         self.driver.send(Message::LinkOpened { id, link: link.clone(), event });
-        self.run(id, link, (stream, received), false).await;
+        self.run_on_loop(id, link, (stream, received), false).await;
     }
 
     fn new_link(&self) -> Arc<Link> {
@@ -140,7 +143,7 @@ impl QuorumPort {
             match opened {
                 Ok(stream) => {
                     this.driver.send(Message::Link { id, event: LinkEvent::Connected, cost: 0 });
-                    this.run(id, link, (stream, BytesMut::with_capacity(READ_CHUNK)), true).await;
+                    this.run_on_loop(id, link, (stream, BytesMut::with_capacity(READ_CHUNK)), true).await;
                 }
                 Err(error) => {
                     this.driver.send(Message::LinkEnded {
@@ -253,6 +256,20 @@ impl QuorumPort {
         Ok(addresses)
     }
 
+    async fn run_on_loop(
+        self: &Arc<Self>,
+        id: LinkId,
+        link: Arc<Link>,
+        (mut stream, received): (Stream, BytesMut),
+        may_receive_snapshot: bool,
+    ) {
+        stream.move_to(&self.the_loop);
+        let this = self.clone();
+        let run = async move { this.run(id, link, (stream, received), may_receive_snapshot).await };
+        // A panic of the task ends the process.
+        drop(self.the_loop.spawn(run).await);
+    }
+
     /// Serves an open link until it ends, and reports the end. `received` holds bytes that were read from the stream
     /// before.
     async fn run(
@@ -263,13 +280,13 @@ impl QuorumPort {
         may_receive_snapshot: bool,
     ) {
         let remote = stream.socket().peer_addr();
-        let (read, write) = stream.into_split();
+        link.attach(stream);
         let (spool, spooled) = spool::new(Arc::clone(&self.config));
         let mut reader = LinkReader {
             id,
             link: link.clone(),
             driver: self.driver.clone(),
-            socket: read,
+            read_in_turn: 0,
             received,
             spool,
             limit: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
@@ -280,7 +297,7 @@ impl QuorumPort {
                 .map(|remote| (remote, self.members.ensemble_ids())),
         };
         let progress = Progress::new(id, self.driver.clone());
-        let mut writer = std::pin::pin!(link_writer::run(&link, write, progress));
+        let mut writer = std::pin::pin!(link_writer::run(&link, progress));
         let reason = tokio::select! {
             ended = reader.read() => ended.err().map_or_else(|| "closed".to_owned(), |error| error.to_string()),
             error = spooled.hand_over(id, &link, &self.driver) => format!("cannot read its waiting requests: {error}"),
@@ -294,6 +311,7 @@ impl QuorumPort {
                 "closed".to_owned()
             }
         };
+        link.detach();
         self.driver.send(Message::LinkEnded { id, reason });
     }
 }

@@ -1,9 +1,10 @@
 //! The memory for the requests of all client connections. Connections get it in the order in which they ask.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
 use zk_core::client::{CREDIT_LEAST, ClientConn};
 
@@ -20,12 +21,12 @@ pub(super) async fn stalled(since: Instant) {
 
 /// One permit for each byte.
 #[derive(Debug)]
-pub struct RequestBudget(Semaphore);
+pub struct RequestBudget(Arc<Semaphore>);
 
 impl RequestBudget {
     /// A budget of `bytes`, or as large as the longest request needs.
     pub fn new(bytes: usize, request_max: usize) -> Self {
-        Self(Semaphore::new(bytes.max(request_max).max(CREDIT_LEAST)))
+        Self(Arc::new(Semaphore::new(bytes.max(request_max).max(CREDIT_LEAST))))
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -33,19 +34,19 @@ impl RequestBudget {
     }
 }
 
-type Turn<'a> = Pin<Box<dyn Future<Output = Result<SemaphorePermit<'a>, AcquireError>> + Send + 'a>>;
+type Turn = Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>;
 
 /// What one connection has of the budget. It goes back when this is dropped.
-pub(super) struct Share<'a> {
-    budget: &'a Semaphore,
+pub(super) struct Share {
+    budget: Arc<Semaphore>,
     granted: usize,
     /// Its place in the queue, which it keeps while it does other work.
-    turn: Option<Turn<'a>>,
+    turn: Option<Turn>,
 }
 
-impl<'a> Share<'a> {
-    pub(super) const fn of(budget: &'a RequestBudget) -> Self {
-        Self { budget: &budget.0, granted: 0, turn: None }
+impl Share {
+    pub(super) fn of(budget: &RequestBudget) -> Self {
+        Self { budget: budget.0.clone(), granted: 0, turn: None }
     }
 
     /// Takes back what `conn` no longer needs, and asks for what it wants.
@@ -57,7 +58,9 @@ impl<'a> Share<'a> {
         }
         match u32::try_from(conn.credit_wanted()).unwrap_or(u32::MAX) {
             0 => self.turn = None,
-            wanted if self.turn.is_none() => self.turn = Some(Box::pin(self.budget.acquire_many(wanted))),
+            wanted if self.turn.is_none() => {
+                self.turn = Some(Box::pin(self.budget.clone().acquire_many_owned(wanted)))
+            }
             _ => {}
         }
     }
@@ -73,7 +76,7 @@ impl<'a> Share<'a> {
     }
 }
 
-impl Drop for Share<'_> {
+impl Drop for Share {
     fn drop(&mut self) {
         self.budget.add_permits(self.granted);
     }

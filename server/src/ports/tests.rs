@@ -61,9 +61,10 @@ async fn a_snapshot_leaves_between_the_packets_around_it_and_last_words_leave_be
     link.push_snapshot(Box::new(DataTree::new()));
     link.push(packet(PacketType::NewLeader, 8, &data));
     link.close();
-    let (_read, write) = Stream::from(near).into_split();
+    link.attach(Stream::from(near));
     let (driver, _receiver) = Handle::new();
-    link_writer::run(&link, write, Progress::new(LinkId(1), driver)).await.expect("written");
+    link_writer::run(&link, Progress::new(LinkId(1), driver)).await.expect("written");
+    link.detach();
     let mut received = Vec::new();
     far.read_to_end(&mut received).await.expect("read");
 
@@ -163,7 +164,7 @@ struct Second {
     address: SocketAddr,
     other: TcpListener,
     third: TcpListener,
-    inputs: std::sync::mpsc::Receiver<Message>,
+    inputs: Inputs,
 }
 
 async fn second_of_three() -> Second {
@@ -205,10 +206,9 @@ async fn a_smaller_id_that_connects_is_hung_up_on_and_dialled_back() {
     let mut frame_bytes = Vec::new();
     frame(&Writer::build(|w| vote(1).encode(w)), &mut frame_bytes);
     back.write_all(&frame_bytes).await.expect("write");
-    let heard =
-        tokio::task::spawn_blocking(move || inputs.recv_timeout(Duration::from_secs(5))).await.expect("join");
+    let (heard, _inputs) = next(inputs).await;
     assert!(
-        matches!(heard, Ok(Message::Input(Input::Vote { from: ServerId(1), notification })) if notification == vote(1))
+        matches!(heard, Message::Input(Input::Vote { from: ServerId(1), notification }) if notification == vote(1))
     );
     drop(back);
     let mut dialled = TcpStream::connect(address).await.expect("connect");
@@ -319,12 +319,11 @@ fn config_in(dir: &Path, settings: &str) -> Arc<Config> {
     Arc::new(config::load(&sources).expect("valid").config)
 }
 
-type Inputs = std::sync::mpsc::Receiver<Message>;
+type Inputs = tokio::sync::mpsc::UnboundedReceiver<Message>;
 
 /// The next message to the driver. Panics if there is none for long.
-async fn next(inputs: Inputs) -> (Message, Inputs) {
-    let wait = move || (inputs.recv_timeout(Duration::from_secs(30)), inputs);
-    let (message, inputs) = tokio::task::spawn_blocking(wait).await.expect("join");
+async fn next(mut inputs: Inputs) -> (Message, Inputs) {
+    let message = tokio::time::timeout(Duration::from_secs(30), inputs.recv()).await.expect("in time");
     (message.expect("a message"), inputs)
 }
 
@@ -336,7 +335,8 @@ async fn learner_at_a_port() -> (TcpStream, Inputs) {
 async fn learner_at(config: Arc<Config>) -> (TcpStream, Inputs) {
     let (driver, inputs) = Handle::new();
     let members = Arc::new(Members::bare(ServerId(1)));
-    let port = QuorumPort::new(config, plain_transport(), members, driver, tokio::runtime::Handle::current());
+    let here = tokio::runtime::Handle::current();
+    let port = QuorumPort::new(config, plain_transport(), members, driver, (here.clone(), here));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("listener");
     let address = listener.local_addr().expect("address");
     tokio::spawn(port.serve(listener, false));
@@ -366,6 +366,31 @@ async fn a_closed_link_ends_though_its_peer_does_not_read() {
     }
     let (Message::LinkEnded { reason, .. }, _) = received else { panic!("no end") };
     assert_eq!(reason, "closed");
+}
+
+/// While a step of the core holds the loop, no task runs, and the runtime does not learn that a full socket has room again.
+#[tokio::test]
+async fn a_repeated_ping_moves_a_blocked_queue_and_the_writer_sends_the_rest() {
+    let (near, mut far) = pair().await;
+    let (link, (driver, _inputs)) = (Link::new(MOST, MOST), Handle::new());
+    link.attach(Stream::from(near));
+    let clock = Some(vec![zk_jute::records::Id { scheme: "clock".into(), id: "1".into() }]);
+    link.push(QuorumPacket { auth_info: clock, ..packet(PacketType::Ping, 1, &Bytes::new()) });
+    link.push(packet(PacketType::Proposal, 2, &Bytes::from(vec![0; 4 * MOST])));
+    let written = link.clone();
+    tokio::spawn(async move { link_writer::run(&written, Progress::new(LinkId(1), driver)).await });
+    tokio::task::yield_now().await;
+    let (mut received, mut buffer, began) = (0, vec![0; 1 << 20], std::time::Instant::now());
+    while received < 2 * MOST {
+        assert!(began.elapsed() < Duration::from_secs(30), "only {received} bytes came");
+        received += std::io::Read::read(&mut &*SockRef::from(&far), &mut buffer).unwrap_or(0);
+        link.repeat_ping();
+    }
+    let mut rest = vec![0; 4 * MOST - received];
+    tokio::time::timeout(Duration::from_secs(30), far.read_exact(&mut rest))
+        .await
+        .expect("in time")
+        .expect("the rest");
 }
 
 /// Fault: only a whole packet was a sign of life, so one large write over a narrow link caused an election.
@@ -438,7 +463,7 @@ async fn a_member_whose_name_has_no_address_is_dialled_where_it_was_seen() {
 /// Fault: the first report came after 250 ms, so with a shorter `initLimit` the leader gave up every transfer before it.
 #[test]
 fn a_transfer_reports_progress_within_half_of_a_short_init_limit() {
-    let (driver, inputs) = Handle::new();
+    let (driver, mut inputs) = Handle::new();
     let mut progress = Progress::new(LinkId(1), driver);
     std::thread::sleep(Duration::from_millis(25));
     progress.moved();
@@ -457,10 +482,11 @@ fn logs_that_are_not_read_in_time_give_way_to_a_snapshot() {
     config.peer.tick_ms = 10;
     let (driver, inputs) = Handle::new();
     let members = Arc::new(Members::bare(ServerId(1)));
-    let port = QuorumPort::new(config.into(), plain_transport(), members, driver, runtime.handle().clone());
+    let runtimes = (runtime.handle().clone(), runtime.handle().clone());
+    let port = QuorumPort::new(config.into(), plain_transport(), members, driver, runtimes);
     port.read_history(LinkId(1), Zxid(1), Zxid(9), 1 << 20);
-    let answer = inputs.recv_timeout(Duration::from_secs(30));
-    assert!(matches!(answer, Ok(Message::Link { event: LinkEvent::History(None), .. })));
+    let answer = runtime.block_on(next(inputs)).0;
+    assert!(matches!(answer, Message::Link { event: LinkEvent::History(None), .. }));
 }
 
 /// Sends an ACK behind so many requests of 1 MB, numbered from 0.

@@ -11,7 +11,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::client_port::{ClientPort, first_bytes};
+use super::accept::first_bytes;
+use super::client_port::ClientPort;
 use crate::admin::words::{self, First};
 use crate::net::stream::{Acceptor, Stream};
 

@@ -34,7 +34,7 @@ pub(super) struct Servers {
     pub(super) client: Arc<ClientPort>,
     pub(super) election: Option<Arc<ElectionPort>>,
     pub(super) quorum: Option<Arc<QuorumPort>>,
-    pub(super) member_threads: Handle,
+    pub(super) member_thread: Handle,
 }
 
 impl Servers {
@@ -42,7 +42,7 @@ impl Servers {
         let servers = self.clone();
         let threads = match kind {
             Kind::Client | Kind::SecureClient => Handle::current(),
-            Kind::Election | Kind::Quorum => self.member_threads.clone(),
+            Kind::Election | Kind::Quorum => self.member_thread.clone(),
         };
         threads.spawn(async move {
             match listener.await.and_then(|listener| Ok(listener.moved_here()?)) {

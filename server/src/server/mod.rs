@@ -24,6 +24,7 @@ use std::{io, thread};
 
 use anyhow::Context;
 use parking_lot::Mutex;
+use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
@@ -62,17 +63,17 @@ use crate::log;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::connections::{ConnView, Connections};
+use crate::net::own_thread;
 use crate::ports::client_port::ClientPort;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::quorum_port::QuorumPort;
 use crate::ports::request_budget;
 use crate::ports::request_budget::RequestBudget;
+use crate::ports::seats::Seats;
 use crate::record::Record;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
-/// With two, a snapshot that is being received delays no vote.
-const MEMBER_THREADS: usize = 2;
 /// Bytes of answers that may wait for one client's socket.
 const CLIENT_OUTPUT_MAX: usize = 256 << 10;
 
@@ -112,7 +113,7 @@ pub fn load_config(sources: &Sources) -> Result<Config, Exit> {
 /// Runs the server until it halts.
 pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
     let parent = exit_with_parent.map(Parent::of);
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("net").build() {
+    let runtime = match runtime::Builder::new_multi_thread().enable_all().thread_name("net").build() {
         Ok(runtime) => runtime,
         Err(failure) => {
             error!(error = %failure, "no runtime");
@@ -311,8 +312,8 @@ impl Server {
         let (published, record) = (Arc::new(Mutex::default()), Arc::new(Record::new(clock)));
         let storage_status = Arc::new(StorageStatus::default());
         let connections = connections(&config);
-        let (distributed, runtime) = (config.ensemble.is_some(), member_threads(&config)?);
-        let (driver, receiver) = Handle::new();
+        let (distributed, runtime) = (config.ensemble.is_some(), member_thread(&config)?);
+        let ((driver, receiver), the_loop) = (Handle::new(), own_thread::start("core", "links")?);
         let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
         let (storage, storage_handle) = Storage::new(
             disk,
@@ -326,7 +327,8 @@ impl Server {
         let members = Members::new(&config);
         let transport = || security.members.clone();
         let quorum = distributed.then(|| {
-            QuorumPort::new(config.clone(), transport(), members.clone(), driver.clone(), runtime.clone())
+            let runtimes = (runtime.clone(), the_loop.clone());
+            QuorumPort::new(config.clone(), transport(), members.clone(), driver.clone(), runtimes)
         });
         let election = distributed.then(|| {
             ElectionPort::new(members.clone(), &config.net, transport(), driver.clone(), runtime.clone())
@@ -337,11 +339,8 @@ impl Server {
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
-        let (peer_config, for_core, for_driver) = (config.peer.clone(), shared.clone(), published.clone());
-        thread::Builder::new().name("core".to_owned()).spawn(move || {
-            let core = Driver::new(peer_config, for_core, sink, receiver, clock, for_driver);
-            announce.send_replace(Some(core.run()));
-        })?;
+        let core = Driver::new(config.peer.clone(), shared.clone(), sink, receiver, clock, published.clone());
+        the_loop.spawn(async move { drop(announce.send_replace(Some(core.run().await))) });
         let limits = Arc::new(client_limits(&config, clock.now().mono));
         let admin = Arc::new(Admin {
             config: config.clone(),
@@ -366,8 +365,8 @@ impl Server {
             tls: security.tls.clone(),
         });
         let admin_thread = AdminThread::start().context("admin thread")?;
-        let client = Arc::new(client_port(&admin, &security, &admin_thread));
-        let servers = Servers { security, client, election, quorum, member_threads: runtime };
+        let client = Arc::new(client_port(&admin, &security, &admin_thread, the_loop));
+        let servers = Servers { security, client, election, quorum, member_thread: runtime };
         Ok(Self { admin, admin_thread, servers })
     }
 
@@ -384,7 +383,7 @@ impl Server {
                 .spawn(move || pauses::monitor(pauses, &metrics))?;
         }
         if let Some(quorum) = &self.servers.quorum {
-            self.servers.member_threads.spawn(observer_master::serve(
+            self.servers.member_thread.spawn(observer_master::serve(
                 config.clone(),
                 members.clone(),
                 quorum.clone(),
@@ -413,12 +412,18 @@ impl Server {
     }
 }
 
-fn client_port(admin: &Arc<Admin>, security: &PortSecurity, admin_thread: &AdminThread) -> ClientPort {
+fn client_port(
+    admin: &Arc<Admin>,
+    security: &PortSecurity,
+    admin_thread: &AdminThread,
+    the_loop: runtime::Handle,
+) -> ClientPort {
     let config = &admin.config;
     ClientPort {
         config: Arc::new(client_config(config, admin.limits.clone())).into(),
         request_slot_freed: tokio::sync::Notify::new(),
         request_budget: RequestBudget::new(config.peer.memory.requests, config.peer.rules.max_buffer),
+        seats: Seats::new(the_loop, runtime::Handle::current()),
         shared: admin.shared.clone(),
         driver: admin.driver.clone(),
         connections: admin.connections.clone(),
@@ -431,14 +436,13 @@ fn client_port(admin: &Arc<Admin>, security: &PortSecurity, admin_thread: &Admin
     }
 }
 
-/// Starts the threads for the traffic between members, so that clients cannot delay it. They end with the process.
-fn member_threads(config: &Config) -> io::Result<tokio::runtime::Handle> {
+/// Starts the thread for votes and for the handshakes of links, so that clients cannot delay them.
+fn member_thread(config: &Config) -> io::Result<runtime::Handle> {
     if config.ensemble.is_none() {
-        return Ok(tokio::runtime::Handle::current());
+        Ok(runtime::Handle::current())
+    } else {
+        own_thread::start("members", "members")
     }
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let runtime = builder.worker_threads(MEMBER_THREADS).thread_name("members").enable_all().build()?;
-    Ok(Box::leak(Box::new(runtime)).handle().clone())
 }
 
 fn connections(config: &Config) -> Arc<Connections> {

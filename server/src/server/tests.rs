@@ -13,14 +13,13 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// A stop that hangs can be ended: the first signal drains, the second ends the process at once.
 #[tokio::test]
 async fn the_second_signal_ends_a_stop_that_hangs() {
-    let (driver, inputs) = Handle::new();
+    let (driver, mut inputs) = Handle::new();
     let (lifecycle, _announce) = Lifecycle::new();
     let mut stop = Stop::install(None).expect("signals");
     kill_process(getpid(), Signal::TERM).expect("signal");
     let waiting = tokio::spawn(async move { halted(&mut stop, &driver, &lifecycle).await });
-    let wait = move || (inputs.recv_timeout(LIMIT), inputs);
-    let (first, _inputs) = tokio::task::spawn_blocking(wait).await.expect("join");
-    assert!(matches!(first, Ok(Message::Input(Input::Drain))), "the first signal drains");
+    let first = timeout(LIMIT, inputs.recv()).await.expect("in time");
+    assert!(matches!(first, Some(Message::Input(Input::Drain))), "the first signal drains");
     kill_process(getpid(), Signal::TERM).expect("signal");
     let end = timeout(LIMIT, waiting).await.expect("in time").expect("join");
     assert!(matches!(end, End::SecondSignal), "{end:?}");

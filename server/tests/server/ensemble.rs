@@ -6,7 +6,7 @@ use crate::common::client::{Client, admin, word};
 use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{LIMIT, Member, eventually, free_port, server};
 use zk_jute::OpCode;
-use zk_jute::request::Request;
+use zk_jute::request::{Request, Response};
 
 /// Writes through any member that answers, until `count` writes are acknowledged. Returns their paths.
 fn write_through(ensemble: &Ensemble, members: &[usize], prefix: &str, count: usize) -> Vec<String> {
@@ -295,4 +295,29 @@ fn members_of_one_machine_may_share_their_observer_master_port() {
     eventually("the follower has the observer", || observers(1 - leader));
     assert!(!observers(leader));
     ensemble.members.push(member);
+}
+
+/// A client that waits for each write moves to the loop. It leaves the loop for a long read and for a large request.
+#[test]
+fn a_connection_gets_its_answers_while_it_changes_threads() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), "");
+    ensemble.start();
+    let follower = &ensemble.members[ensemble.others(ensemble.leader())[0]];
+    let mut client = follower.client();
+    client.create("/a", b"").expect("create");
+    let (count, large) = (Request::GetAllChildrenNumber { path: "/a".into() }, vec![7; 900_000]);
+    for round in 1..=4 {
+        let began = Instant::now();
+        while began.elapsed().as_millis() < 300 {
+            client.set("/a", b"short").expect("set");
+        }
+        client.create(&format!("/a/{round}"), b"").expect("create");
+        if round % 2 == 0 {
+            client.set("/a", &large).expect("set");
+            assert!(client.get("/a").expect("get") == large);
+        }
+        assert_eq!(client.call(count.op(), &count).expect("count"), Response::Number(round));
+    }
+    client.close().expect("close");
 }

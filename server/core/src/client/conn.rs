@@ -43,6 +43,15 @@ pub(super) enum Phase {
     Established,
 }
 
+/// See [`ClientConn::begin_brief`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Brief {
+    Off,
+    On,
+    /// The next request in the input may take long.
+    Stopped,
+}
+
 /// Requests of one connection that are not answered, and their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Outstanding {
@@ -63,6 +72,7 @@ pub struct ClientConn {
     pub(super) shared: Arc<Shared>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) phase: Phase,
+    pub(super) brief: Brief,
     pub(super) flow: FlowControl,
     /// A handshake that waits for the lease.
     pub(super) connect_request: Option<Box<ConnectRequest>>,
@@ -124,6 +134,7 @@ impl ClientConn {
             config,
             shared,
             phase: Phase::Handshake,
+            brief: Brief::Off,
             connect_request: None,
             session: SessionId(0),
             timeout_ms: 0,
@@ -173,7 +184,7 @@ impl ClientConn {
             self.advance(now);
             self.take_messages(now);
             self.pay(now);
-            if !self.takes_requests(input) {
+            if self.stops_at(input) || !self.takes_requests(input) {
                 break;
             }
             if self.read_quickly(now, input) {
@@ -198,7 +209,9 @@ impl ClientConn {
             }
         }
         self.look_ahead(now, input, before - input.len());
-        self.depart(now);
+        if self.brief == Brief::Off {
+            self.depart(now);
+        }
         self.output.end_round();
         if self.output.is_oversized() {
             self.unwritten.count_later(now.mono);
@@ -322,8 +335,8 @@ impl ClientConn {
         self.closing.as_ref()
     }
 
-    /// Ends the connection: nothing is read, carried out or taken from the inbox any more, and its watches are gone. The
-    /// session lives on unless it was closed.
+    /// Ends the connection: nothing is read, carried out or taken from the inbox any more. Its watches go at once, or
+    /// when brief mode ends. The session lives on unless it was closed.
     pub fn close(&mut self, reason: CloseReason) {
         if self.closing.is_some() {
             return;
@@ -333,7 +346,9 @@ impl ClientConn {
         self.fifo.clear();
         self.unwritten.clear();
         self.flow.close();
-        remove_conn(&self.shared.watches, self.conn);
+        if self.brief == Brief::Off {
+            remove_conn(&self.shared.watches, self.conn);
+        }
         if self.core_knows {
             self.commands.push(ClientCommand::Disconnected);
         }

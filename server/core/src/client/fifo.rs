@@ -204,6 +204,11 @@ impl Fifo {
         matches!(self.items.front(), Some((_, Item::Local(_) | Item::Passed(_))))
     }
 
+    /// The requests that are carried out here.
+    pub(super) fn local_steps(&self) -> impl Iterator<Item = &Step> {
+        self.items.iter().filter_map(|(_, item)| if let Item::Local(step) = item { Some(step) } else { None })
+    }
+
     /// The read whose turn has come.
     pub(super) fn next_read(&self) -> Option<&Read> {
         if let Some((_, Item::Local(Step::Read(read)))) = self.items.front() { Some(read) } else { None }

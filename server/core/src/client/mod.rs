@@ -12,6 +12,7 @@
 //! The other modules of the crate do not import this folder.
 
 mod accounting;
+mod brief;
 mod close;
 mod config;
 mod conn;

@@ -99,6 +99,10 @@ impl Kind {
     }
 }
 
+pub(super) const fn is_write(op: OpCode) -> bool {
+    matches!(Kind::of(op), Kind::Write(_))
+}
+
 impl ClientConn {
     pub(super) fn on_request(&mut self, now: Now, frame: Bytes) {
         if self.shared.service() == Service::Nothing {

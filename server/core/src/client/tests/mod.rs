@@ -1,6 +1,7 @@
 //! A connection with the real tree and watches behind it; the core is played by [`Rig::apply`] and pushed messages.
 
 mod bounds;
+mod brief;
 mod delays;
 mod handshake;
 mod large_answers;

@@ -1,0 +1,80 @@
+//! Brief mode: the connection shares its thread with the core, so it stops before work whose time has no small bound.
+
+use bytes::{Buf as _, Bytes};
+use zk_jute::{OpCode, Reader};
+
+use super::ClientConn;
+use super::conn::Brief;
+use super::fifo::Step;
+use super::requests::is_write;
+use crate::watch::remove_conn;
+
+/// Children that a filtered list may visit.
+const CHILDREN_MAX: usize = 2_000;
+
+/// A long answer to these reads comes in pieces, so the output bounds their time.
+const fn is_brief_read(op: OpCode) -> bool {
+    matches!(op, OpCode::Exists | OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2)
+}
+
+impl ClientConn {
+    /// Begins brief mode. False if the connection has long work to do.
+    pub fn begin_brief(&mut self) -> bool {
+        let is_brief = |step: &Step| match step {
+            Step::Read(read) => is_brief_read(read.op),
+            Step::Ping | Step::Ready(_) => true,
+            Step::ResumeWatches { .. } => false,
+        };
+        let begins = self.session().is_some() && !self.needs_time() && self.fifo.local_steps().all(is_brief);
+        if begins {
+            self.brief = Brief::On;
+        }
+        begins
+    }
+
+    /// True if the connection has to leave brief mode before it can go on.
+    pub fn needs_time(&self) -> bool {
+        self.brief == Brief::Stopped
+            || self.closing().is_some()
+            || self.departure.is_some()
+            || self.output_full()
+    }
+
+    /// Ends brief mode. This may take long. Call [`Self::drive`] next.
+    pub fn end_brief(&mut self) {
+        if std::mem::replace(&mut self.brief, Brief::Off) != Brief::Off && self.closing().is_some() {
+            remove_conn(&self.shared.watches, self.conn);
+        }
+    }
+
+    /// True if the first packet of `input` has to wait for the end of brief mode.
+    pub(super) fn stops_at(&mut self, input: &[u8]) -> bool {
+        if self.brief == Brief::On && !self.is_brief(input) {
+            self.brief = Brief::Stopped;
+        }
+        self.brief == Brief::Stopped
+    }
+
+    /// An incomplete packet is brief, because it causes no work yet.
+    fn is_brief(&self, mut input: &[u8]) -> bool {
+        let Ok(len) = input.try_get_u32().map(|len| len as usize) else { return true };
+        if len > self.config.request_allowance {
+            return false;
+        }
+        let Some(mut rest) = input.get(..len).and_then(|frame| frame.get(4 + self.xids.width.extra()..))
+        else {
+            return true;
+        };
+        match rest.try_get_i32().ok().and_then(|op| self.operation(op)) {
+            Some(OpCode::FilteredList) => {
+                let path = Reader::new(Bytes::copy_from_slice(rest)).string_required("path");
+                let tree = self.shared.tree.read();
+                path.ok()
+                    .and_then(|path| tree.node(&path))
+                    .is_none_or(|node| node.num_children() <= CHILDREN_MAX)
+            }
+            Some(op) => op == OpCode::Ping || is_brief_read(op) || is_write(op),
+            None => false,
+        }
+    }
+}

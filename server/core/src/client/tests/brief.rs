@@ -1,0 +1,57 @@
+//! A connection that shares its thread with the core.
+
+use super::*;
+use crate::client::CloseReason;
+
+fn brief() -> Rig {
+    let mut rig = Rig::connected();
+    rig.create("/a");
+    assert!(rig.conn.begin_brief());
+    rig
+}
+
+#[test]
+fn a_request_that_may_take_long_and_all_behind_it_wait_for_the_end_of_brief_mode() {
+    let large = Request::SetData { path: "/a".into(), data: Some(vec![0; 100_000].into()), version: -1 };
+    let login = Request::Auth { kind: 0, scheme: "digest".into(), auth: "u:p".into() };
+    for long in [
+        Request::GetAllChildrenNumber { path: "/".into() },
+        Request::MultiRead(vec![get("/a", false)]),
+        login,
+        large,
+    ] {
+        let mut rig = Rig::connected_with(|config| config.request_allowance = 16 << 10);
+        rig.create("/a");
+        assert!(rig.conn.begin_brief());
+        let list = Request::GetChildren { path: "/".into(), watch: true };
+        (1..).zip([get("/a", true), list]).for_each(|(xid, request)| rig.send(xid, &request));
+        assert_eq!((rig.xids(), rig.conn.needs_time()), (vec![1, 2], false));
+        rig.send(3, &long);
+        rig.send(4, &set("/a"));
+        assert_eq!((rig.xids(), rig.sent(), rig.conn.needs_time()), (vec![], vec![], true), "{long:?}");
+        rig.conn.end_brief();
+        rig.conn.grant_credit(1 << 20);
+        rig.drive();
+        assert_eq!([rig.xids(), rig.sent()].concat(), [3, 4], "{long:?}");
+    }
+}
+
+#[test]
+fn brief_mode_does_not_begin_while_a_long_read_waits_behind_a_write() {
+    let mut rig = Rig::connected();
+    rig.send(1, &set("/a"));
+    rig.send(2, &Request::GetAllChildrenNumber { path: "/".into() });
+    assert!(!rig.conn.begin_brief());
+    rig.reply(1, 0, Response::Empty);
+    assert!(rig.conn.begin_brief());
+}
+
+#[test]
+fn the_watches_of_a_closed_connection_go_when_brief_mode_ends() {
+    let mut rig = brief();
+    rig.send(1, &get("/a", true));
+    rig.conn.close(CloseReason::ByServer);
+    assert_eq!((rig.shared.watches.lock().count_of(CONN), rig.conn.needs_time()), (1, true));
+    rig.conn.end_brief();
+    assert_eq!(rig.shared.watches.lock().count_of(CONN), 0);
+}

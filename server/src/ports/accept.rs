@@ -1,0 +1,158 @@
+//! Accepts the connections of the client port, and tells sessions from four-letter words.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use socket2::SockRef;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tracing::{debug, warn};
+use zk_core::client::{ClientConn, CloseReason};
+use zk_core::pipeline::auth::certificate_ids;
+
+use super::beyond_limit::BeyondLimit;
+use super::client_port::ClientPort;
+use super::session::{READ_LITTLE, Session};
+use crate::admin::words::{self, First};
+use crate::net::connections::Admission;
+use crate::net::dial;
+use crate::net::stream::{Acceptor, Stream};
+use crate::tls::names::subject;
+
+/// Unsent bytes that the system may buffer for a client (`TCP_NOTSENT_LOWAT`); its default is megabytes. What the
+/// system buffers hides whether a slow client still reads its answers. A client that reads 16 KiB a second takes this
+/// much within the shortest session timeout.
+const UNSENT_MAX: u32 = 64 << 10;
+const TOO_MANY_HANDSHAKES: &str =
+    "too many TLS handshakes are in progress: raise netty.server.outstandingHandshake.limit";
+
+impl ClientPort {
+    /// Accepts clients. Does not return.
+    pub async fn serve(self: Arc<Self>, listener: TcpListener, acceptor: Acceptor) {
+        // Accepted sockets inherit this option.
+        if let Err(error) = SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_MAX) {
+            warn!(%error, "client port: a client that reads slowly may count as silent");
+        }
+        let mut beyond_limit = BeyondLimit::default();
+        loop {
+            let (stream, remote) = dial::accept(&listener, "client port").await;
+            // Only a member in a pod has a token.
+            let local =
+                stream.local_addr().ok().filter(|_| self.admin.config.admin.acts_token_file.is_some());
+            let memory = self.admin.shared.memory.read().limit;
+            let least =
+                local.map_or(0, |local| crate::net::sidecar::allowance(remote.ip(), local.ip(), memory));
+            match self.connections.admit(canonical(remote), matches!(acceptor, Acceptor::Tls(_)), least) {
+                Ok(admission) => {
+                    tokio::spawn(self.clone().connection(stream, acceptor.clone(), admission));
+                }
+                Err(why) => {
+                    let connection = self.clone().word_only(stream, acceptor.clone(), canonical(remote), why);
+                    beyond_limit.spawn(connection).await;
+                }
+            }
+        }
+    }
+
+    async fn connection(self: Arc<Self>, socket: TcpStream, acceptor: Acceptor, admission: Admission) {
+        let remote = admission.view.remote;
+        let mut input = BytesMut::with_capacity(READ_LITTLE);
+        let limit_ms = self.admin.config.client.sessionless_timeout;
+        let begin = async {
+            let mut stream = self.open(&acceptor, socket).await?;
+            first_bytes(&mut stream, &mut input).await.map(|first| (stream, first))
+        };
+        let (mut stream, first) = match timeout(Duration::from_millis(limit_ms), begin).await {
+            Ok(Ok(begun)) => begun,
+            Ok(Err(error)) => {
+                // A client that closed the connection before its first byte is a probe.
+                if error.kind() == io::ErrorKind::PermissionDenied {
+                    self.connections.log_refusal(remote, &error.to_string());
+                }
+                return self.ended(remote, None, &CloseReason::PeerClosed(error.to_string()));
+            }
+            Err(_) => return self.ended(remote, None, &CloseReason::HandshakeTimeout(limit_ms)),
+        };
+        self.metrics.bytes_received.add(input.len() as u64);
+        match words::classify(first) {
+            First::TelnetClose => {}
+            First::Word(word) => {
+                self.admin_thread.take_stream(&mut stream);
+                self.admin_thread.clone().spawn(async move {
+                    self.word(stream, remote, input, word).await;
+                    drop(admission);
+                });
+            }
+            First::Foreign(why) => self.connections.log_refusal(remote, why),
+            First::Frame => self.session(stream, admission, input),
+        }
+    }
+
+    fn session(self: Arc<Self>, stream: Stream, admission: Admission, input: BytesMut) {
+        if let Err(error) = stream.socket().set_nodelay(true) {
+            return debug!(remote = %admission.view.remote, %error, "client connection failed");
+        }
+        let now = self.clock.now();
+        let ip = admission.view.remote.ip();
+        let config = self.config.read().clone();
+        let mut conn = ClientConn::new(admission.conn, ip, config, self.shared.clone(), now);
+        if let Err(error) = self.introduce(&mut conn, &stream) {
+            return warn!(remote = %admission.view.remote, error = format!("{error:#}"), "client refused");
+        }
+        Session::start(self, stream, conn, admission, input);
+    }
+
+    /// Accepts a connection, with a TLS handshake if the port has TLS, and counts it.
+    async fn open(&self, acceptor: &Acceptor, socket: TcpStream) -> io::Result<Stream> {
+        let handshake = match acceptor {
+            Acceptor::Plain => None,
+            Acceptor::Tls(_) | Acceptor::PlainOrTls(_) => {
+                match self.metrics.handshakes.begin(self.admin.config.live.get().handshakes_max) {
+                    None => return Err(io::Error::new(io::ErrorKind::PermissionDenied, TOO_MANY_HANDSHAKES)),
+                    handshake => handshake,
+                }
+            }
+        };
+        let stream = acceptor.accept(socket, Vec::new).await?;
+        if let Some(handshake) = handshake {
+            handshake.succeed();
+        }
+        if let Stream::Plain(socket) = &stream {
+            let local = socket.peer_addr().is_ok_and(|remote| remote.ip().to_canonical().is_loopback());
+            if local { &self.metrics.plain_local } else { &self.metrics.plain_remote }.add(1);
+        }
+        Ok(stream)
+    }
+
+    /// Gives the connection the identity in the certificate of the client, and a SASL login if there is one.
+    fn introduce(&self, conn: &mut ClientConn, stream: &Stream) -> anyhow::Result<()> {
+        if let Some(certificate) = stream.peer_certificates().first() {
+            let ids = certificate_ids(&subject(certificate)?, &self.admin.config.peer.rules);
+            conn.introduce(ids).map_err(|_| anyhow::anyhow!("the subject of its certificate is too long"))?;
+        }
+        if let Some(login) = &self.login {
+            conn.offer_sasl(login.server());
+        }
+        Ok(())
+    }
+}
+
+/// The address as ACLs and limits expect it: a socket for IPv6 and IPv4 shows IPv4 clients as mapped addresses.
+fn canonical(remote: SocketAddr) -> SocketAddr {
+    SocketAddr::new(remote.ip().to_canonical(), remote.port())
+}
+
+pub(super) async fn first_bytes(stream: &mut Stream, input: &mut BytesMut) -> io::Result<[u8; 4]> {
+    loop {
+        if let Some(first) = input.first_chunk() {
+            return Ok(*first);
+        }
+        if stream.read_buf(input).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+}
