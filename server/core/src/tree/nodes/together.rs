@@ -3,7 +3,6 @@
 
 use std::hint::black_box;
 
-use super::branch::Subtree;
 use super::{Nodes, split};
 use crate::tree::node::Place;
 
@@ -17,8 +16,7 @@ impl Nodes {
             split(path)
                 .and_then(|(parent, name)| Some((self.full.get(parent)?.children.root()?, name.as_bytes())))
         };
-        let mut ways: Vec<(&str, Option<(&Subtree, &[u8])>)> =
-            paths.map(|path| (path, start(path))).collect();
+        let mut ways: Vec<_> = paths.map(|path| (path, start(path))).collect();
         loop {
             let open = || ways.iter().filter_map(|(_, way)| *way);
             black_box(open().fold(0, |sum, (subtree, _)| sum ^ subtree.load_top()));
