@@ -77,7 +77,8 @@ def part_block(measurement: Measurement) -> str:
 
 
 def readme_block(results: dict[str, Measurement], has_chart: bool) -> str:
-    figures = Figures({row: cells for measurement in results.values() for row, cells in measurement.rows.items()})
+    # The README does not explain the floor.
+    figures = Figures({row: {name: cells[name] for name in (OURS, JAVA)} for measurement in results.values() for row, cells in measurement.rows.items()})
     paragraphs = [f"![Operations a second of one server: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
     if labels := {row: label for row, label in HEADLINES.items() if row in figures.rows}:
         measurements = list(results.values())
