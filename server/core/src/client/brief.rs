@@ -1,11 +1,12 @@
 //! Brief mode: the connection shares its thread with the core, so it stops before work whose time has no small bound.
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use zk_jute::{OpCode, Reader};
 
 use super::ClientConn;
 use super::conn::Brief;
 use super::fifo::Step;
+use super::frame::{Peeked, announced};
 use super::requests::is_write;
 use crate::watch::remove_conn;
 
@@ -57,17 +58,13 @@ impl ClientConn {
 
     /// An incomplete packet is brief, because it causes no work yet.
     fn is_brief(&self, mut input: &[u8]) -> bool {
-        let Ok(len) = input.try_get_u32().map(|len| len as usize) else { return true };
-        if len > self.config.request_allowance {
-            return false;
-        }
-        let Some(mut rest) = input.get(..len).and_then(|frame| frame.get(4 + self.xids.width.extra()..))
-        else {
-            return true;
+        let limit = self.config.request_allowance;
+        let Some(Peeked { op, body, .. }) = Peeked::next(&mut input, self.xids.width, limit) else {
+            return input.len() < size_of::<i32>() || announced(input, limit).is_some();
         };
-        match rest.try_get_i32().ok().and_then(|op| self.operation(op)) {
+        match self.operation(op) {
             Some(OpCode::FilteredList) => {
-                let path = Reader::new(Bytes::copy_from_slice(rest)).string_required("path");
+                let path = Reader::new(Bytes::copy_from_slice(body)).string_required("path");
                 let tree = self.shared.tree.read();
                 path.ok()
                     .and_then(|path| tree.node(&path))

@@ -1,6 +1,7 @@
 //! Length-prefixed packets from a byte stream (upstream `NIOServerCnxn.readLength`, `FourLetterCommands`).
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use zk_jute::keeper::Xids;
 use zk_jute::request::Request;
 use zk_jute::{ErrorCode, OpCode, Reader};
 
@@ -60,4 +61,26 @@ pub(super) fn announced(input: &[u8], limit: usize) -> Option<(usize, usize)> {
         .ok()
         .filter(|len| *len <= limit)
         .map(|len| (len, arrived.len()))
+}
+
+/// The first request of an input, while it is still there.
+#[derive(Clone, Copy)]
+pub(super) struct Peeked<'a> {
+    /// Without the length itself.
+    pub len: usize,
+    pub xid: i64,
+    pub op: i32,
+    pub body: &'a [u8],
+}
+
+impl<'a> Peeked<'a> {
+    /// Moves `input` behind the request. `None` if that is incomplete, longer than `limit`, or too short for a header.
+    pub(super) fn next(input: &mut &'a [u8], xids: Xids, limit: usize) -> Option<Self> {
+        let (len, _) = announced(input, limit)?;
+        let (frame, later) = input[LENGTH..].split_at_checked(len)?;
+        let (mut xid, rest) = frame.split_at_checked(4 + xids.extra())?;
+        let (op, body) = rest.split_first_chunk()?;
+        *input = later;
+        Some(Self { len, xid: xids.get(&mut xid), op: i32::from_be_bytes(*op), body })
+    }
 }

@@ -225,17 +225,16 @@ impl DataTree {
         self.place(path).map(Place::node)
     }
 
-    /// [`Self::node`] for each of some `paths`. That is faster than one by one if the tree is too large for the caches of the processor.
-    pub(crate) fn nodes_at<'p>(
+    /// Each of some `items` with the node at its `path`. If the tree is too large for the caches of the processor, that is
+    /// faster than [`Self::node`] for each.
+    pub(crate) fn with_nodes<'p, T>(
         &self,
-        mut paths: impl ExactSizeIterator<Item = &'p str>,
-    ) -> impl Iterator<Item = Option<Node<'_>>> {
+        items: impl Iterator<Item = T>,
+        path: impl Fn(&T) -> &'p str,
+    ) -> impl Iterator<Item = (T, Option<Node<'_>>)> {
         const CACHED_NODES: usize = if cfg!(test) { 0 } else { 100_000 };
-        let gains = paths.len() > 2 && self.node_count() > CACHED_NODES;
-        let together = gains.then(|| {
-            self.nodes.places(paths.by_ref().map(key)).map(|place| place.map(Place::node)).collect::<Vec<_>>()
-        });
-        together.into_iter().flatten().chain(paths.map(|path| self.node(path)))
+        let places = self.nodes.places(items, move |item| key(path(item)), self.node_count() > CACHED_NODES);
+        places.map(|(item, place)| (item, place.map(Place::node)))
     }
 
     #[inline]

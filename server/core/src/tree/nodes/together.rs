@@ -3,38 +3,70 @@
 
 use std::hint::black_box;
 
+use super::branch::Subtree;
 use super::{Nodes, split};
 use crate::tree::node::Place;
 
+/// The subtree that a lookup has reached, and the name that it looks for.
+struct Way<'n, 'p>(&'n Subtree, &'p [u8]);
+
 impl Nodes {
-    /// The same as [`Self::place`] for each path.
-    pub(in crate::tree) fn places<'p>(
+    /// [`Self::place`] for the `path` of each item: `together`, or one by one as the caller takes them.
+    pub(in crate::tree) fn places<'p, T>(
         &self,
-        paths: impl Iterator<Item = &'p str>,
-    ) -> impl Iterator<Item = Option<Place<'_>>> {
-        let start = |path| {
-            split(path)
-                .and_then(|(parent, name)| Some((self.full.get(parent)?.children.root()?, name.as_bytes())))
+        items: impl Iterator<Item = T>,
+        path: impl Fn(&T) -> &'p str,
+        together: bool,
+    ) -> impl Iterator<Item = (T, Option<Place<'_>>)> {
+        let (mut begun, mut single) = if together {
+            (self.descend(items, &path).into_iter(), None)
+        } else {
+            (Default::default(), Some(items))
         };
-        let mut ways: Vec<_> = paths.map(|path| (path, start(path))).collect();
+        std::iter::from_fn(move || {
+            let (item, way) = match &mut single {
+                Some(items) => (items.next()?, None),
+                None => begun.next()?,
+            };
+            let place = match way {
+                Some(Way(subtree, name)) => {
+                    let page = subtree.page_of(name);
+                    page.find(name).and_then(|at| self.place_at(path(&item), (page, at)))
+                }
+                None => self.place(path(&item)),
+            };
+            Some((item, place))
+        })
+    }
+
+    /// Takes each lookup down to its page, and loads the entry there. Fewer than three lookups gain nothing from that.
+    fn descend<'p, T>(
+        &self,
+        items: impl Iterator<Item = T>,
+        path: impl Fn(&T) -> &'p str,
+    ) -> Vec<(T, Option<Way<'_, 'p>>)> {
+        let mut ways: Vec<_> = items.map(|item| (item, None)).collect();
+        if ways.len() < 3 {
+            return ways;
+        }
+        for (item, way) in &mut ways {
+            *way = split(path(item)).and_then(|(parent, name)| {
+                Some(Way(self.full.get(parent)?.children.root()?, name.as_bytes()))
+            });
+        }
         loop {
-            let open = || ways.iter().filter_map(|(_, way)| *way);
-            black_box(open().fold(0, |sum, (subtree, _)| sum ^ subtree.load_top()));
-            black_box(open().fold(0, |sum, (subtree, name)| sum ^ subtree.load_index(name)));
+            let open = || ways.iter().filter_map(|(_, way)| way.as_ref());
+            black_box(open().fold(0, |sum, Way(subtree, _)| sum ^ subtree.load_top()));
+            black_box(open().fold(0, |sum, Way(subtree, name)| sum ^ subtree.load_index(name)));
             let mut has_moved = false;
-            for (subtree, name) in ways.iter_mut().filter_map(|(_, way)| way.as_mut()) {
+            for Way(subtree, name) in ways.iter_mut().filter_map(|(_, way)| way.as_mut()) {
                 if let Some(below) = subtree.below(name) {
                     (*subtree, has_moved) = (below, true);
                 }
             }
             if !has_moved {
-                break;
+                return ways;
             }
         }
-        ways.into_iter().map(move |(path, way)| {
-            let Some((subtree, name)) = way else { return self.place(path) };
-            let page = subtree.page_of(name);
-            self.place_at(path, (page, page.find(name)?))
-        })
     }
 }
