@@ -13,7 +13,7 @@ RUN_TESTS := python3 tests/harness/run_tests.py
 BENCH_SECS ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help quickstart check test test-full test-release e2e acceptance deploy release publish image site package bench fmt deny advisories setup build clean
+.PHONY: help quickstart check test test-full test-release e2e acceptance deploy release publish image site package bench profile fmt deny advisories setup build clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
@@ -74,6 +74,10 @@ package: build ## a Debian package and a tar archive of the server, with upstrea
 bench: setup-bench ## our server beside the Java server; writes the published tables
 	@python3 tests/harness/bench.py --secs $(BENCH_SECS)
 
+profile: ## records the profile with which release builds are optimised
+	@$(SETUP) profile
+	@. tests/harness/common.sh && python3 tests/harness/bench_profile.py "$$PROFDATA_DIR/bin/llvm-profdata"
+
 fmt: setup-build ## rewrite the sources in the project's format
 	$(CARGO) fmt --all
 
@@ -89,7 +93,7 @@ setup: ## install what the tests need
 	@$(SETUP) test
 
 build: setup-build ## the programs, optimised
-	$(CARGO) build --release --locked -p zk-server -p zk-operator -p zk-cli
+	CARGO="$(CARGO)" packaging/profile/cargo.sh build --release --locked -p zk-server -p zk-operator -p zk-cli
 
 .PHONY: setup-build setup-bench
 setup-build:

@@ -152,12 +152,13 @@ class Bench:
 
     def targets(self, server: str, count: int) -> Sequence[Target]:
         """Starts the members, and returns the ports for the load."""
-        if not self.authority:
-            return self.started(server, count)
-        members, own = self.fresh(server, count), self.authority.issue(server)
+        return self.start_with_tls(server, self.fresh(server, count), self.authority) if self.authority else self.started(server, count)
+
+    def start_with_tls(self, server: str, members: list[Member], authority: Authority) -> Sequence[Target]:
+        own = authority.issue(server)
         settings = {"sslQuorum": "true", "ssl.clientAuth": "none", "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory"}
         for prefix in ("ssl", "ssl.quorum"):
-            settings |= own.settings(f"{prefix}.keyStore", "pem") | self.authority.trust.settings(f"{prefix}.trustStore", "pem")
+            settings |= own.settings(f"{prefix}.keyStore", "pem") | authority.trust.settings(f"{prefix}.trustStore", "pem")
         ports = [free_port() for _ in members]
         for member, port in zip(members, ports, strict=True):
             member.config.write_text(member.config.read_text() + "".join(f"{key}={value}\n" for key, value in (settings | {"secureClientPort": port}).items()))

@@ -18,6 +18,7 @@ from zkharness.servers import OURS, end_all, listens, wait_until
 # The shape is a floor that syncs on a second thread, as our server does.
 FLOOR, SHAPE, BEFORE, ETCD = "floor", "shape", "before", "etcd"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target")).absolute()
+CARGO = REPO / "packaging/profile/cargo.sh"
 LOAD = Load(TARGET / "release" / "zk-load")
 
 
@@ -44,7 +45,7 @@ class Builds:
                 raise SystemExit(f"--programs {programs}: give a directory with zk-server and zk-load")
             LOAD.binary = str(programs.absolute() / "zk-load")
         else:
-            subprocess.run(["cargo", "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
+            subprocess.run([CARGO, "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
         # A program does not say which profile built it, so only the build above counts as a release build.
         self.release = not given
         self.paths = ({BEFORE: before} if before else {}) | {OURS: Path(given or TARGET / "release" / "zk-server")}

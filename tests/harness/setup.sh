@@ -4,6 +4,7 @@
 #   setup.sh build     Rust toolchain and C linker                                            (make quickstart)
 #   setup.sh check     the above, and a Python venv with pytest and kazoo                     (make check)
 #   setup.sh bench     the above, JDK 17, Maven, the Java oracle's jars, chdb-core            (make bench)
+#   setup.sh profile   Rust, Python, and llvm-profdata                                        (make profile)
 #   setup.sh test      JDK, Maven and those jars, the venv, Helm, the test cluster            (make test)
 #   setup.sh full      the above and all that follows, except the tools of a release          (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
@@ -150,6 +151,22 @@ setup_deny() {
   setup_build
   fill_deny
   say "cargo-deny ready: $DENY_DIR/bin/cargo-deny"
+}
+
+# It must read the counts of the compiler's version of LLVM.
+fetch_profdata() {
+  say "fetching llvm-profdata $LLVM_VERSION"
+  have micromamba && micromamba create --quiet --yes --override-channels -c conda-forge -p "$1/prefix" "llvm-tools=$LLVM_VERSION" >/dev/null &&
+    ln -s prefix/bin "$1/bin" && return 0
+  (cd "$REPO_DIR" && rustup component add llvm-tools && ln -s "$(rustc --print sysroot)/lib/rustlib/$(rustc --print host-tuple)/bin" "$1/bin")
+}
+
+setup_profile() {
+  setup_build
+  have python3 || apt_install python3
+  have openssl || apt_install openssl
+  (cd "$REPO_DIR" && [[ $(rustc -vV) == *"LLVM version: $LLVM_VERSION."* ]]) || die "the compiler has another LLVM than LLVM_VERSION in versions.env"
+  fill "$PROFDATA_DIR" fetch_profdata || die "llvm-profdata could not be fetched"
 }
 
 go_is_new() { have go && printf 'go%s\n' "$GO_VERSION" "$(go env GOVERSION | sed 's/^go//')" | sort -VC; }
@@ -342,6 +359,7 @@ case "${1:-test}" in
 build) setup_build ;;
 check) setup_check ;;
 bench) setup_build && setup_java && setup_python && setup_chdb ;;
+profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
@@ -363,5 +381,5 @@ azure) setup_azure ;;
 prometheus) setup_prometheus ;;
 kerberos) setup_kerberos ;;
 released) setup_build && setup_released ;;
-*) die "usage: setup.sh build|check|bench|test|full|deny|e2e|acceptance|applications|cluster|newest|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
+*) die "usage: setup.sh build|check|bench|profile|test|full|deny|e2e|acceptance|applications|cluster|newest|oldest|image|deploy|release|release-tests|site|debian|helm|s3|azure|prometheus|kerberos|released" ;;
 esac
