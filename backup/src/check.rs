@@ -5,9 +5,9 @@ use zk_member_api::Zxid;
 use crate::archive::Archive;
 use crate::catalog::Backup;
 use crate::format::Check;
+use crate::history::within;
 use crate::ports::{Clock, Fault, Member, Store, lasting};
 use crate::replay::{Replay, Target};
-use crate::restore::within;
 use crate::time::Time;
 
 /// Later backups that may have been begun while this one was the newest. There are several only with several agents.

@@ -9,6 +9,7 @@ mod catalog;
 mod check;
 mod coverage;
 mod format;
+mod history;
 mod listing;
 mod mutants;
 pub mod ports;

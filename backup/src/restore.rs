@@ -6,7 +6,7 @@ use zk_member_api::Zxid;
 use crate::archive::{Archive, Depth};
 use crate::catalog::{Backup, Catalog, latest_time};
 use crate::format::Summary;
-use crate::mutants::Mutant;
+use crate::history::{Short, begins_by, within};
 use crate::ports::{Clock, Fault, Store};
 use crate::replay::{Replay, Target};
 use crate::time::{STEP_BACK_MAX, Time};
@@ -32,16 +32,6 @@ pub enum Refusal {
     Target(String),
     #[error(transparent)]
     Store(#[from] Fault),
-}
-
-/// How far a history went towards a target that it did not reach.
-#[derive(Default)]
-pub(crate) struct Short {
-    /// The tree that it gave, and the last time that has this tree.
-    pub(crate) reached: Option<(Zxid, Option<Time>)>,
-    pub(crate) damage: Option<Fault>,
-    /// The history goes on beyond the target, which is no zxid of it.
-    skipped: bool,
 }
 
 /// Reads no piece beyond the one with the first transaction after `target`.
@@ -86,92 +76,6 @@ pub async fn restore<S: Store, C: Clock>(
         }
     }
     Err(Refusal::Target(nearest(archive, &catalog, target, missed).await?))
-}
-
-fn begins_by(backup: &Backup, target: Target) -> bool {
-    match target {
-        Target::End => true,
-        Target::Time(time) => backup.from() <= time,
-        Target::Zxid(zxid) => backup.name.zxid <= zxid,
-    }
-}
-
-/// Replays one history from its newest snapshot that is of use.
-pub(crate) async fn within<S: Store, C: Clock>(
-    archive: &Archive<S, C>,
-    history: &[Backup],
-    target: Target,
-) -> Result<Result<Replay, Short>, Fault> {
-    let by_name = |backup: &Backup| matches!(target, Target::Time(time) if backup.proven_from().is_none_or(|from| from > time));
-    let mut bases: Vec<usize> =
-        (0..history.len()).rev().filter(|base| begins_by(&history[*base], target)).collect();
-    bases.sort_by_key(|base| by_name(&history[*base]));
-    let (mut short, mut walked) = (Short::default(), 0);
-    for base in bases {
-        let backup = &history[base];
-        // Another snapshot helps only if a backup before those of the last replay has more than they gave.
-        let helps = |(reached, _): (Zxid, _)| {
-            by_name(backup) || history[..walked].iter().any(|older| older.end() > reached)
-        };
-        if !short.reached.is_none_or(helps) {
-            continue;
-        }
-        let mut replay = match Replay::load(archive, backup).await {
-            Ok(replay) if matches!(target, Target::Time(time) if by_name(backup) && replay.written > Some(time)) =>
-            {
-                continue;
-            }
-            Ok(replay) => replay,
-            Err(fault @ Fault::Failed(_)) => return Err(fault),
-            Err(fault) => {
-                short.damage.get_or_insert(fault);
-                continue;
-            }
-        };
-        // A paused agent may store transactions that `kubectl zk recover` had dropped before the time of a mark.
-        let marks = history.iter().flat_map(|backup| backup.marks.iter().chain(&backup.holds));
-        replay.limit = marks
-            .filter(|mark| matches!(target, Target::Time(time) if time < mark.until))
-            .map(|mark| mark.zxid)
-            .min();
-        let (halted, damage) = replay.walk(archive, &history[base..], target).await?;
-        walked = base;
-        let claims = history.iter().flat_map(Backup::claims).filter(|mark| mark.zxid <= replay.reach);
-        let until = claims.map(|mark| mark.until).max();
-        let lacking = history.iter().rfind(|backup| backup.known_end() > replay.reach);
-        let lacking = lacking.or(history.last().filter(|newest| newest.is_deleted()));
-        let whole = damage.is_none() && (lacking.is_none() || Mutant::SecondAgentHidesWrites.is_on())
-            || Mutant::EndIsUnproven.is_on();
-        let exact = match target {
-            Target::End => whole,
-            Target::Time(time) => halted || until >= Some(time) || replay.written == Some(time),
-            Target::Zxid(zxid) => halted && (zxid == replay.zxid() || zxid.counter() == 0),
-        };
-        if exact {
-            return Ok(Ok(replay));
-        }
-        if short.reached.is_none_or(|(reached, _)| reached < replay.zxid()) {
-            let lost = lacking.filter(|_| !halted).map(|backup| lost(backup, replay.zxid()));
-            let damage = damage.or_else(|| short.damage.take().filter(|_| lost.is_some())).or(lost);
-            short =
-                Short { reached: Some((replay.zxid(), until.max(replay.written))), damage, skipped: halted };
-        }
-        if halted {
-            break;
-        }
-    }
-    Ok(Err(short))
-}
-
-fn lost(backup: &Backup, reached: Zxid) -> Fault {
-    Fault::Broken(match backup.is_deleted() {
-        true => format!("backup {} was deleted", backup.name),
-        false => format!(
-            "the transactions after {reached} are missing, and backup {} names {}",
-            backup.name,
-            backup.known_end()
-        ),
-    })
 }
 
 /// Whether the leader's clock may have shown `time` twice. `next` is the time of the first transaction after it in `history`.
