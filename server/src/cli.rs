@@ -1,4 +1,4 @@
-//! The command line and the exit codes. Imports only `config` and `lifecycle`.
+//! The command line and the exit codes. Imports only `config`, `help` and `lifecycle`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use zk_incident::{Incident, Target};
 use zk_jute::Zxid;
 use zk_settings::seconds;
 
+use crate::help::GROUPS;
 use crate::lifecycle::LINGER_MAX;
 
 /// The exit code of the process. Scripts and the operator rely on the numbers.
@@ -59,13 +60,23 @@ const EXIT_CODES: &str = "Exit codes:
 
 /// A ZooKeeper quorum server.
 #[derive(Debug, Parser)]
-#[command(name = "zk-server", version, about, after_help = EXIT_CODES, disable_help_subcommand = true)]
+#[command(name = "zk-server", version, about, after_help = EXIT_CODES)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
     /// Format of log lines on standard error.
     #[arg(long, global = true, value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
+}
+
+impl Cli {
+    /// Parses the command line of this process.
+    ///
+    /// # Errors
+    /// The line is wrong, or asks for the help or the version.
+    pub fn read() -> Result<Self, clap::Error> {
+        zk_usage::parse(GROUPS, std::env::args_os())
+    }
 }
 
 /// What to do.
@@ -102,6 +113,9 @@ pub enum Command {
         /// of the container they would get no answer at all.
         #[arg(long, default_value_t = 0, value_parser = seconds::<u64, { LINGER_MAX.as_secs() }>)]
         linger: u64,
+        /// Output format. The answer is JSON in any case.
+        #[arg(short, long, value_parser = ["json"])]
+        output: Option<String>,
     },
     /// Run beside an application, and keep its connections open while members restart.
     Proxy(ProxyArgs),
@@ -109,9 +123,12 @@ pub enum Command {
     Status {
         #[command(flatten)]
         config: ConfigArgs,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Print the value that the configuration gives to a key, or nothing if the key is not set.
     Setting {
+        /// A key of zoo.cfg.
         key: String,
         #[command(flatten)]
         config: ConfigArgs,
@@ -185,38 +202,35 @@ pub enum Command {
     },
     /// Verify a data directory that no server uses: continuity, epochs, checksums, digests.
     Check {
-        /// The data directory (`dataDir`).
-        dir: PathBuf,
-        /// The directory of the logs (`dataLogDir`), if it is another one.
-        #[arg(long)]
-        log_dir: Option<PathBuf>,
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        directories: DirectoryArgs,
+        #[command(flatten)]
+        output: OutputArgs,
         #[command(flatten)]
         properties: ToolArgs,
     },
     /// Remove old snapshots and logs, as zkCleanup.sh does. A server may use the directory meanwhile.
     Cleanup {
-        /// The data directory (`dataDir`).
-        dir: PathBuf,
-        /// The directory of the logs (`dataLogDir`), if it is another one.
-        #[arg(long)]
-        log_dir: Option<PathBuf>,
+        #[command(flatten)]
+        directories: DirectoryArgs,
         /// How many intact snapshots to keep, at least 3.
         #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(3..))]
         keep: u32,
     },
     /// Print a transaction log or a snapshot.
     Dump {
+        /// The log or the snapshot.
         file: PathBuf,
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
         #[command(flatten)]
         properties: ToolArgs,
     },
     /// Print the differences between two snapshots. With a threshold, compare sizes as SnapshotComparer does.
     Compare {
+        /// One snapshot.
         left: PathBuf,
+        /// The other snapshot.
         right: PathBuf,
         /// Only nodes that differ by more bytes than this, with all below them.
         #[arg(short, long, value_name = "N")]
@@ -224,11 +238,12 @@ pub enum Command {
         /// Only nodes that differ by more nodes below them than this.
         #[arg(short, long, value_name = "N")]
         nodes: Option<u64>,
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Print how many nodes and bytes are below each node of a snapshot, as upstream's SnapshotRecursiveSummary.
     Summary {
+        /// The snapshot.
         file: PathBuf,
         /// Path of the first node.
         #[arg(default_value = "/")]
@@ -236,11 +251,13 @@ pub enum Command {
         /// Levels to show below it; 0 for all.
         #[arg(default_value_t = 0)]
         depth: usize,
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Repair a transaction log with damaged records, and write it to FILE.fixed, as TxnLogToolkit --recover does.
-    Recover {
+    #[command(alias = "recover")]
+    RepairLog {
+        /// The log.
         file: PathBuf,
         /// Keep nothing after this transaction, as TxnLogToolkit --chop.
         #[arg(long, value_name = "ZXID", value_parser = parse_zxid)]
@@ -252,7 +269,10 @@ pub enum Command {
     #[command(flatten)]
     Incident(Incident<MembersArgs>),
     /// Print shell completions.
-    Completion { shell: clap_complete::Shell },
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
     /// Print the version.
     Version,
 }
@@ -281,7 +301,7 @@ pub struct ProxyArgs {
     pub max_connections: u16,
     /// The properties of a Java client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.* and
     /// zookeeper.ssl.keyStore.*.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, visible_alias = "config", value_name = "FILE")]
     pub client_configuration: Option<PathBuf>,
     /// One such property. The file wins over it.
     #[arg(short = 'D', value_name = "KEY=VALUE")]
@@ -341,6 +361,9 @@ pub struct AskArgs {
     /// Seconds to wait for the answer. The server continues if they are not enough.
     #[arg(long, default_value_t = 60, value_parser = seconds::<u64, { u64::MAX }>)]
     pub timeout: u64,
+    /// Output format. The answer is JSON in any case.
+    #[arg(short, long, value_parser = ["json"])]
+    output: Option<String>,
 }
 
 /// The sources of the configuration.
@@ -364,6 +387,37 @@ impl ConfigArgs {
     }
 }
 
+/// The format of a report.
+#[derive(Debug, Args)]
+pub struct OutputArgs {
+    /// Output format.
+    #[arg(short, long, value_parser = ["json"])]
+    output: Option<String>,
+    /// The same as `-o json`.
+    #[arg(long)]
+    json: bool,
+}
+
+impl OutputArgs {
+    pub const fn is_json(&self) -> bool {
+        self.json || self.output.is_some()
+    }
+}
+
+/// The directories of one member.
+#[derive(Debug, Args)]
+pub struct DirectoryArgs {
+    /// The data directory (`dataDir`).
+    #[arg(required_unless_present = "config")]
+    pub dir: Option<PathBuf>,
+    /// The directory of the logs (`dataLogDir`), if it is another one.
+    #[arg(long)]
+    pub log_dir: Option<PathBuf>,
+    /// The zoo.cfg that names both directories.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["dir", "log_dir"])]
+    pub config: Option<PathBuf>,
+}
+
 /// Properties that change how files are read.
 #[derive(Debug, Args)]
 pub struct ToolArgs {
@@ -373,9 +427,9 @@ pub struct ToolArgs {
 }
 
 impl ToolArgs {
-    /// All sources of properties.
-    pub fn sources(self) -> crate::config::Sources {
-        crate::config::Sources::from_env(None, self.defines)
+    /// All sources of properties, with the zoo.cfg `file`.
+    pub fn sources(self, file: Option<PathBuf>) -> crate::config::Sources {
+        crate::config::Sources::from_env(file, self.defines)
     }
 }
 
@@ -384,4 +438,29 @@ impl ToolArgs {
 pub enum LogFormat {
     Text,
     Json,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+
+    #[test]
+    fn each_command_has_a_group_descriptions_and_an_example() {
+        assert_eq!(zk_usage::faults(Cli::command(), GROUPS), Vec::<String>::new());
+    }
+
+    #[test]
+    fn old_spellings_keep_working() {
+        for line in [
+            "recover log.1 --in-place",
+            "check data --log-dir logs --json",
+            "dump log.1 --json",
+            "status zoo.cfg",
+            "cleanup data -n 3",
+        ] {
+            Cli::try_parse_from(["zk-server"].into_iter().chain(line.split(' '))).expect(line);
+        }
+    }
 }

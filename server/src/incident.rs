@@ -76,7 +76,7 @@ fn ensemble(command: &Incident<MembersArgs>) -> anyhow::Result<Ensemble> {
     let token_file =
         args.token_file.as_ref().or(config.as_ref().and_then(|config| config.admin.acts_token_file.as_ref()));
     let token = token_file.map(|file| {
-        zk_text::read(file).with_context(|| format!("cannot read the token in {}", file.display()))
+        zk_plain::file::read(file).with_context(|| format!("cannot read the token in {}", file.display()))
     });
     let token = token.transpose()?.map(|token| token.trim().to_owned());
     ensure!(

@@ -21,6 +21,7 @@ pub mod driver;
 mod ensemble_id;
 mod flock;
 pub mod handle;
+mod help;
 pub mod incident;
 pub mod lifecycle;
 mod load;

@@ -1,17 +1,18 @@
 //! The command line of `zk-server`.
 
 use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use clap::{CommandFactory as _, Parser};
+use clap::CommandFactory as _;
 use tracing::error;
 use zk_core::tree::understand_old_ttls;
 use zk_jute::ServerId;
 use zk_server::acts::{Act, TextOrList, Version, client};
-use zk_server::cli::{AskArgs, Cli, Command, ConfigArgs, Exit, ToolArgs};
-use zk_server::config::{self, Diagnostic, knows_old_ttls};
+use zk_server::cli::{AskArgs, Cli, Command, ConfigArgs, DirectoryArgs, Exit};
+use zk_server::config::{self, Diagnostic, Sources, knows_old_ttls};
 use zk_server::{admin, incident, lifecycle, log, offline, proxy, server, status};
 
 #[global_allocator]
@@ -19,7 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     server::memory::avoid_huge_pages();
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(usage) => {
             // If the help cannot be printed, there is no better way to report that.
@@ -42,7 +43,7 @@ fn run(command: Command) -> anyhow::Result<Exit> {
         Command::Start { config, exit_with_parent, id, id_from_hostname } => {
             start(config, exit_with_parent, id, id_from_hostname)
         }
-        Command::Drain { config, timeout, linger } => {
+        Command::Drain { config, timeout, linger, .. } => {
             drain(config, Duration::from_secs(timeout), Duration::from_secs(linger))
         }
         Command::Proxy(args) => {
@@ -51,8 +52,10 @@ fn run(command: Command) -> anyhow::Result<Exit> {
                 Err(faults) => Ok(refuse(&faults)),
             }
         }
-        Command::Status { config } => match config::load_for_client_port(&config.sources()) {
-            Ok(config) => status::print(&config, &mut std::io::stdout()).map(|()| Exit::Clean),
+        Command::Status { config, output } => match config::load_for_client_port(&config.sources()) {
+            Ok(config) => {
+                status::print(&config, output.is_json(), &mut std::io::stdout()).map(|()| Exit::Clean)
+            }
             Err(faults) => Ok(refuse(&faults)),
         },
         Command::Setting { key, config } => setting(&key, config),
@@ -68,22 +71,25 @@ fn run(command: Command) -> anyhow::Result<Exit> {
             act(ask, &Act::Reconfig { joining, leaving, members, version })
         }
         Command::Purge { ask, quarantine } => act(ask, &Act::Purge { quarantine }),
-        Command::Check { dir, log_dir, json, properties } => {
-            reading(properties, |out| offline::check(&dir, log_dir, json, out))
+        Command::Check { directories, output, properties } => {
+            let sources = properties.sources(directories.config.clone());
+            in_directories(directories, |dir, logs| {
+                reading(&sources, |out| offline::check(dir, logs, output.is_json(), out))
+            })
         }
-        Command::Cleanup { dir, log_dir, keep } => {
-            offline::cleanup(&dir, log_dir, keep as usize, &mut std::io::stdout().lock())
+        Command::Cleanup { directories, keep } => in_directories(directories, |dir, logs| {
+            offline::cleanup(dir, logs, keep as usize, &mut std::io::stdout().lock())
+        }),
+        Command::Dump { file, output, properties } => {
+            reading(&properties.sources(None), |out| offline::dump(&file, output.is_json(), out))
         }
-        Command::Dump { file, json, properties } => {
-            reading(properties, |out| offline::dump(&file, json, out))
+        Command::Compare { left, right, bytes, nodes, output } => {
+            offline::compare([&left, &right], bytes, nodes, output.is_json(), &mut std::io::stdout().lock())
         }
-        Command::Compare { left, right, bytes, nodes, json } => {
-            offline::compare([&left, &right], bytes, nodes, json, &mut std::io::stdout().lock())
+        Command::Summary { file, start, depth, output } => {
+            offline::summary(&file, &start, depth, output.is_json(), &mut std::io::stdout().lock())
         }
-        Command::Summary { file, start, depth, json } => {
-            offline::summary(&file, &start, depth, json, &mut std::io::stdout().lock())
-        }
-        Command::Recover { file, last, in_place } => {
+        Command::RepairLog { file, last, in_place } => {
             offline::recover(&file, last, in_place, &mut std::io::stdout().lock())
         }
         Command::Incident(command) => Ok(incident::run(&command)),
@@ -116,12 +122,31 @@ fn setting(key: &str, config: ConfigArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Clean)
 }
 
+/// Runs a tool on `dataDir` and `dataLogDir`. Other keys of zoo.cfg may be wrong, because a broken member needs these tools.
+fn in_directories(
+    DirectoryArgs { dir, log_dir, config }: DirectoryArgs,
+    tool: impl FnOnce(&Path, Option<PathBuf>) -> anyhow::Result<Exit>,
+) -> anyhow::Result<Exit> {
+    if let Some(dir) = dir {
+        return tool(&dir, log_dir);
+    }
+    let sources = Sources::from_env(config, Vec::new());
+    match ["dataDir", "dataLogDir"].map(|key| config::written_value(&sources, key)) {
+        [Ok(Some(dir)), Ok(logs)] => tool(Path::new(&dir), logs.map(PathBuf::from)),
+        [Err(faults), _] | [_, Err(faults)] => Ok(refuse(&faults)),
+        [Ok(None), _] => {
+            error!("{} has no dataDir", sources.file.unwrap_or_default().display());
+            Ok(Exit::Usage)
+        }
+    }
+}
+
 /// Runs a tool on files, with the properties that change how files are read.
 fn reading(
-    properties: ToolArgs,
+    sources: &Sources,
     tool: impl FnOnce(&mut dyn Write) -> anyhow::Result<Exit>,
 ) -> anyhow::Result<Exit> {
-    match knows_old_ttls(&properties.sources()) {
+    match knows_old_ttls(sources) {
         Ok(true) => understand_old_ttls(),
         Ok(false) => {}
         Err(faults) => return Ok(refuse(&faults)),

@@ -6,6 +6,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use serde_json::json;
 use tokio_rustls::rustls::StreamOwned;
 
 use crate::config::{self, Config};
@@ -15,6 +16,7 @@ use crate::tls::TlsClient;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes of the answer that are read.
 const ANSWER_MAX: u64 = 4096;
+const MODE: &str = "Mode: ";
 const NO_ANSWER: &str =
     "a process accepts connections on the port, but gave no answer: see the log of the server";
 
@@ -22,13 +24,26 @@ const NO_ANSWER: &str =
 ///
 /// # Errors
 /// Why the server does not serve or cannot be reached.
-pub fn print(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
+pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Result<()> {
     let plain = config.client.address.as_ref();
     let secure = plain.is_none() || config.protection.client_forced;
     let address = plain
         .or(config.protection.secure_client_port.as_ref())
         .context("the configuration has no client port")?;
     let host = if address.is_wildcard() { "localhost" } else { &address.host };
+    if as_json {
+        let mode = ask(host, address.port, secure);
+        let (name, error) = (
+            mode.as_ref().ok().map(|line| &line[MODE.len()..]),
+            mode.as_ref().err().map(|error| format!("{error:#}")),
+        );
+        writeln!(
+            out,
+            "{}",
+            json!({"host": host, "port": address.port, "tls": secure, "mode": name, "error": error})
+        )?;
+        return mode.map(drop);
+    }
     writeln!(out, "Client port found: {}. Client address: {host}. Client SSL: {secure}.", address.port)?;
     let mode = ask(host, address.port, secure);
     writeln!(out, "{}", mode.as_deref().unwrap_or("Error contacting service. It is probably not running."))?;
@@ -61,7 +76,7 @@ fn mode(mut stream: impl Read + Write) -> anyhow::Result<String> {
     }
     for line in answer.lines() {
         let line = line?;
-        if line.starts_with("Mode: ") {
+        if line.starts_with(MODE) {
             return Ok(line);
         }
     }

@@ -118,7 +118,7 @@ impl Access {
             if let Some(file) = file {
                 secrets.insert(
                     field,
-                    zk_text::read(&file).with_context(|| format!("cannot read {}", file.display()))?,
+                    zk_plain::file::read(&file).with_context(|| format!("cannot read {}", file.display()))?,
                 );
             }
         }
@@ -161,7 +161,8 @@ impl Access {
             Origin::Command(secrets) => return Ok(secrets.clone()),
         };
         let read = |(field, secret): (&'static str, zk_crd::SecretKey)| {
-            let value = zk_text::read(root.join(SECRETS).join(field)).unwrap_or_default().trim().to_owned();
+            let value =
+                zk_plain::file::read(root.join(SECRETS).join(field)).unwrap_or_default().trim().to_owned();
             match value.is_empty() {
                 true => Err((
                     field,

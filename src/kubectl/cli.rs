@@ -8,12 +8,14 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_agent::args::{BackupsArgs, DrillArgs};
 use zk_incident::{Incident, Target};
 
+use super::help::GROUPS;
+
 /// Manages ZooKeeper ensembles on Kubernetes.
 ///
 /// Commands that change an ensemble are requests to the operator. It carries them out when that is safe, and the status
 /// says what it waits for. A MEMBER is an id or the name of a pod.
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-zk", bin_name = "kubectl zk", version, disable_help_subcommand = true)]
+#[command(name = "kubectl-zk", bin_name = "kubectl zk", version)]
 pub(super) struct Cli {
     #[command(flatten)]
     pub(super) scope: Scope,
@@ -24,7 +26,7 @@ pub(super) struct Cli {
 impl Cli {
     /// Parses a command line. The flags of [`Scope`] may also stand among the words for `zk-cli`, up to a `--`.
     pub(super) fn read(mut line: Vec<OsString>) -> Result<Self, clap::Error> {
-        let cli = Self::try_parse_from(&line)?;
+        let cli: Self = zk_usage::parse(GROUPS, line.clone())?;
         let Command::Cli { words, .. } = &cli.command else { return Ok(cli) };
         let mut rest = line.split_off(line.len().saturating_sub(words.len())).into_iter();
         if line.last().is_some_and(|word| word == "--") {
@@ -42,7 +44,7 @@ impl Cli {
                 passed.push(word);
             }
         }
-        Self::try_parse_from(line.into_iter().chain(["--".into()]).chain(passed).chain(rest))
+        zk_usage::parse(GROUPS, line.into_iter().chain(["--".into()]).chain(passed).chain(rest))
     }
 }
 
@@ -117,6 +119,7 @@ pub(super) enum Command {
   kubectl zk cli zoo grep -i db-7 /app -o json
   kubectl zk cli zoo -- setquota -n 1000 /app")]
     Cli {
+        /// The ensemble.
         name: String,
         /// Options of zk-cli, and a command with its arguments [default: read commands].
         #[arg(value_name = "ARG", allow_hyphen_values = true, trailing_var_arg = true)]
@@ -124,24 +127,37 @@ pub(super) enum Command {
     },
     /// Restart all members, one by one, the leader last.
     Restart {
+        /// The ensemble.
         name: String,
         #[command(flatten)]
         wait: WaitArgs,
     },
     /// Stop all steps of the operator for the ensemble. The ensemble continues to serve.
-    Pause { name: String },
+    Pause {
+        /// The ensemble.
+        name: String,
+    },
     /// Let the operator continue.
-    Resume { name: String },
+    Resume {
+        /// The ensemble.
+        name: String,
+    },
     /// Let a supervised rollout restart the leader.
-    Approve { name: String },
+    Approve {
+        /// The ensemble.
+        name: String,
+    },
     /// Keep members from taking part: no votes, no clients. Their processes continue to run.
     Fence {
+        /// The ensemble.
         name: String,
+        /// The members to fence.
         #[arg(required = true, value_name = "MEMBER")]
         members: Vec<String>,
     },
     /// Let fenced members take part again.
     Unfence {
+        /// The ensemble.
         name: String,
         /// The members to unfence [default: all].
         #[arg(value_name = "MEMBER")]
@@ -149,7 +165,9 @@ pub(super) enum Command {
     },
     /// Replace a member's data with the leader's. The member keeps a copy of its old data.
     Resync {
+        /// The ensemble.
         name: String,
+        /// The id of a member, or the name of its pod.
         member: String,
         #[command(flatten)]
         wait: WaitArgs,
@@ -174,17 +192,28 @@ pub(super) enum Command {
         confirm: Option<String>,
     },
     /// Have a member hand over, drain and restart, if the ensemble can do without it for that time.
-    Drain { name: String, member: String },
+    Drain {
+        /// The ensemble.
+        name: String,
+        /// The id of a member, or the name of its pod.
+        member: String,
+    },
     /// Verify the files of a member: continuity, epochs, checksums, digests.
     ///
     /// The check builds a second copy of the data in the member's container. It refuses if that copy does not fit into the memory.
-    Check { name: String, member: String },
+    Check {
+        /// The ensemble.
+        name: String,
+        /// The id of a member, or the name of its pod.
+        member: String,
+    },
     /// Continue with one member's data after a majority of the voters lost theirs for good.
     ///
     /// Members whose volumes no node can use get new ones. Members with damaged data keep their files.
     Recover(RecoverArgs),
     /// Let the members take over from the old ensemble of spec.bootstrap as soon as its voters have stopped.
     Promote {
+        /// The ensemble.
         name: String,
         /// Withdraw the request.
         #[arg(long)]
@@ -192,6 +221,7 @@ pub(super) enum Command {
     },
     /// Take a snapshot for spec.backup now, and wait until it is verified.
     Backup {
+        /// The ensemble.
         name: String,
         /// Seconds to wait. With 0, only make the request.
         #[arg(long, default_value_t = 600, value_name = "N", value_parser = seconds)]
@@ -210,13 +240,24 @@ pub(super) enum Command {
         timeout: u32,
     },
     /// Write all data to a new file, as a ZooKeeper snapshot.
-    Export { name: String, file: PathBuf },
+    Export {
+        /// The ensemble.
+        name: String,
+        /// The file to write. It must not exist.
+        file: PathBuf,
+    },
     /// Give the file of `export` to a new ensemble that has `spec.bootstrap.file: true`.
-    Restore { name: String, file: PathBuf },
+    Restore {
+        /// The ensemble.
+        name: String,
+        /// The file that `export` wrote.
+        file: PathBuf,
+    },
     /// Collect objects, events and logs in one file, without secrets.
     ///
     /// Only you may read the file. It has the logs of sidecars, so read it before you send it if a sidecar logs secrets.
     Report {
+        /// The ensemble.
         name: String,
         /// The file to write [default: NAME-TIME.tar.gz].
         #[arg(short, long, value_name = "FILE")]
@@ -226,7 +267,12 @@ pub(super) enum Command {
     ///
     /// For `kubectl zk`, create a link to this program with the name that kubectl looks for:
     /// ln -s "$(command -v kubectl-zk)" /usr/local/bin/kubectl_complete-zk
-    Completion { shell: clap_complete::Shell },
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Print the version of this plugin.
+    Version,
 }
 
 fn seconds(text: &str) -> Result<u32, String> {
@@ -240,7 +286,6 @@ fn minutes(text: &str) -> Result<u16, &'static str> {
         .filter(|minutes| (1..=1440).contains(minutes))
         .ok_or("give 1 to 1440 minutes, or a duration such as 2h")
 }
-
 /// The ensemble of a command for incidents.
 #[derive(Debug, Args)]
 pub(super) struct Named {
@@ -255,7 +300,9 @@ impl Target for Named {
 /// Arguments of a request about one member.
 #[derive(Debug, Args)]
 pub(super) struct MemberRequest {
+    /// The ensemble.
     pub(super) name: String,
+    /// The id of a member, or the name of its pod.
     #[arg(required_unless_present = "cancel")]
     pub(super) member: Option<String>,
     /// Withdraw the request.
@@ -279,6 +326,7 @@ pub(super) struct WaitArgs {
 /// Arguments of `recover`.
 #[derive(Debug, Args)]
 pub(super) struct RecoverArgs {
+    /// The ensemble.
     pub(super) name: String,
     /// The member whose data to keep.
     #[arg(value_name = "SURVIVOR")]
@@ -300,6 +348,11 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn each_command_has_a_group_descriptions_and_an_example() {
+        assert_eq!(zk_usage::faults(Cli::command(), GROUPS), Vec::<String>::new());
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod cluster;
 mod complete;
 mod edits;
 mod forward;
+mod help;
 mod incident;
 mod recover;
 mod report;
@@ -66,6 +67,10 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Completion { shell } => {
             clap_complete::generate(*shell, &mut Cli::command(), "kubectl-zk", &mut std::io::stdout());
         }
+        Command::Version if as_json => {
+            println!("{}", serde_json::json!({"version": env!("CARGO_PKG_VERSION")}))
+        }
+        Command::Version => print!("{}", Cli::command().render_version()),
         Command::Backups(args) if args.from.is_some() => destination::backups(args, as_json).await?,
         Command::Drill { args, .. } if args.backups.from.is_some() => {
             destination::drills(args, as_json).await?
@@ -79,7 +84,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
     let cluster = Cluster::connect(&scope).await?;
     let now = Timestamp::now();
     match command {
-        Command::Completion { .. } => {}
+        Command::Completion { .. } | Command::Version => {}
         Command::Status { name, all_namespaces, watch } => {
             status::run(&cluster, name.as_deref(), all_namespaces, watch, scope.output).await?;
         }

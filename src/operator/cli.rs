@@ -2,17 +2,18 @@
 
 use std::io::Write as _;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use zk_agent::args::{AgentArgs, BackupsArgs, DrillArgs};
 use zk_plain::{LogFields, OneLine};
 
 use crate::args::{LocalArgs, LogFormat, RunArgs};
+use crate::help::GROUPS;
 use crate::{controller, local};
 
 /// Runs ensembles of zk-server through the ZkEnsemble resource.
 #[derive(Debug, Parser)]
-#[command(name = "zk-operator", version, about)]
+#[command(name = "zk-operator", version)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -34,17 +35,37 @@ enum Command {
     Agent(AgentArgs),
     /// List the backups of a destination, as `kubectl zk backups` does. A pod can run this on a volume.
     #[command(mut_arg("from", |from| from.required(true)))]
-    Backups(BackupsArgs),
+    Backups(Report<BackupsArgs>),
     /// Restore the backups of a destination in memory, as `kubectl zk drill` does.
     #[command(mut_arg("from", |from| from.required(true)))]
-    Drill(DrillArgs),
+    Drill(Report<DrillArgs>),
     /// Run ensembles on a Kubernetes cluster until a signal stops the operator.
     Run(RunArgs),
     /// Run the ensemble that a file describes as child processes on this machine, and apply edits of the file.
     Local(LocalArgs),
+    /// Print the version.
+    Version,
+}
+
+/// The arguments of a command that prints a report.
+#[derive(Debug, Args)]
+struct Report<T: Args> {
+    #[command(flatten)]
+    args: T,
+    /// Output format.
+    #[arg(short, long, value_parser = ["json"])]
+    output: Option<String>,
 }
 
 impl Cli {
+    /// Parses the command line of this process.
+    ///
+    /// # Errors
+    /// The line is wrong, or asks for the help or the version.
+    pub fn read() -> Result<Self, clap::Error> {
+        zk_usage::parse(GROUPS, std::env::args_os())
+    }
+
     /// Runs the command until it is done. `run` and `local` end after a signal.
     ///
     /// # Errors
@@ -67,8 +88,12 @@ impl Cli {
                 runtime.shutdown_background();
                 ended
             }
-            Command::Backups(args) => one_thread()?.block_on(zk_agent::destination::backups(&args, false)),
-            Command::Drill(args) => one_thread()?.block_on(zk_agent::destination::drills(&args, false)),
+            Command::Backups(Report { args, output }) => {
+                one_thread()?.block_on(zk_agent::destination::backups(&args, output.is_some()))
+            }
+            Command::Drill(Report { args, output }) => {
+                one_thread()?.block_on(zk_agent::destination::drills(&args, output.is_some()))
+            }
             Command::Run(args) => {
                 log(args.log_format);
                 tokio::runtime::Builder::new_multi_thread()
@@ -77,6 +102,7 @@ impl Cli {
                     .block_on(controller::run(args))
             }
             Command::Local(args) => one_thread()?.block_on(local::run(args)),
+            Command::Version => Ok(std::io::stdout().write_all(Self::command().render_version().as_bytes())?),
         }
     }
 }
@@ -95,5 +121,15 @@ fn log(format: LogFormat) {
             lines.fmt_fields(LogFields).with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init()
         }
         LogFormat::Json => lines.json().flatten_event(true).init(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_command_has_a_group_descriptions_and_an_example() {
+        assert_eq!(zk_usage::faults(Cli::command(), GROUPS), Vec::<String>::new());
     }
 }

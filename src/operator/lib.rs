@@ -12,6 +12,7 @@ pub mod args;
 pub mod cli;
 pub mod controller;
 mod exit_codes;
+mod help;
 pub mod kube;
 pub mod local;
 pub mod metrics;

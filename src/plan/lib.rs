@@ -52,7 +52,7 @@ pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::MemberFacts;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::observed::{
-    Ending, Hold, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, Volume,
+    Ending, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, UpgradeDelay, Volume,
 };
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};

@@ -240,7 +240,7 @@ def operators_kubeconfig(api, admins, folder):
 
 def rbac():
     head = f"apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata: {{ name: {OPERATOR} }}\n"
-    return head + (REPO / "src/operator/kube/rbac.yaml").read_text()
+    return head + (REPO / "charts/zk-operator/files/rbac.yaml").read_text()
 
 
 def requests(api):

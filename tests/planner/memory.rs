@@ -3,7 +3,7 @@
 use zk_crd::ConditionType;
 use zk_plan::status::summary;
 use zk_plan::status::summary::Mood;
-use zk_plan::{Hold, MemberId};
+use zk_plan::{MemberId, UpgradeDelay};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -90,7 +90,7 @@ fn starve(fake: &mut Fake, victims: u64, tick: u32) {
 #[test]
 #[ignore = "slow"]
 fn a_higher_limit_reaches_members_that_are_full_or_are_killed_again_and_again() {
-    for (victims, hold) in [(0, None), (1, Some(Hold::Unhealthy)), (2, None), (3, None)] {
+    for (victims, hold) in [(0, None), (1, Some(UpgradeDelay::Unhealthy)), (2, None), (3, None)] {
         let mut fake = limited();
         (fake.data_bytes, fake.hold) = (128 * MI, hold);
         for tick in 0..400 {

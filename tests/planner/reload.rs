@@ -1,7 +1,7 @@
 //! Settings that members reload reach them without a restart, and by a rollout where that cannot work.
 
 use zk_crd::{ConditionType, Phase, Reason};
-use zk_plan::{Hold, MemberId, Release, Revision};
+use zk_plan::{MemberId, Release, Revision, UpgradeDelay};
 
 use crate::fake::{Fake, Quality, REFUSED, ensemble};
 
@@ -77,7 +77,7 @@ fn the_way_back_from_a_broken_template_touches_only_the_broken_member() {
 #[test]
 fn an_ensemble_that_waits_for_the_template_of_a_new_operator_reloads_meanwhile() {
     let (mut fake, revision) = reloaded();
-    (fake.release, fake.hold) = (Release::recorded(Some("9.0.0-0123456789")), Some(Hold::Starting));
+    (fake.release, fake.hold) = (Release::recorded(Some("9.0.0-0123456789")), Some(UpgradeDelay::Starting));
     fake.limit_connections("200");
     let planned = fake.run(30);
     assert!(planned.status.is_true(ConditionType::Ready) && fake.log.is_empty(), "{:#?}", fake.log);

@@ -1,7 +1,7 @@
 //! A new operator renders another template. Tests which ensembles get it, and when.
 
 use zk_crd::{ConditionType, PAUSE, strict};
-use zk_plan::{Hold, Level, MemberId, Release, Revision, Stage, Upgrade, upgrade, was_upgrading};
+use zk_plan::{Level, MemberId, Release, Revision, Stage, Upgrade, UpgradeDelay, upgrade, was_upgrading};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -21,8 +21,8 @@ fn earlier() -> (Fake, Revision) {
     (fake, old)
 }
 
-fn after_other() -> Option<Hold> {
-    Some(Hold::After { other: ("default".to_owned(), "other".to_owned()) })
+fn after_other() -> Option<UpgradeDelay> {
+    Some(UpgradeDelay::After { other: ("default".to_owned(), "other".to_owned()) })
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
     let rollout = &mut fake.ensemble.status.as_mut().expect("a status").rollout;
     rollout.revision = old.to_string();
     (rollout.last_completed, rollout.last_completed_release) = (Some(old.to_string()), None);
-    fake.hold = Some(Hold::Pinned);
+    fake.hold = Some(UpgradeDelay::Pinned);
     fake.run(40);
     assert_eq!(fake.log, Vec::<String>::new());
     fake.annotate(PAUSE, "true");

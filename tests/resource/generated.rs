@@ -34,13 +34,11 @@ fn crds_zknodes_yaml_is_what_crdgen_prints() {
 
 /// Helm reads nothing outside of a chart, so it has copies.
 #[test]
-fn the_chart_has_the_same_crd_and_the_same_rights() {
+fn the_chart_has_the_same_crds() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap_or_default();
-    for file in ["crds/zkensembles.yaml", "crds/zknodes.yaml", "src/operator/kube/rbac.yaml"] {
-        let copy = file
-            .replace("crds/", "charts/zk-operator/files/")
-            .replace("src/operator/kube/", "charts/zk-operator/files/");
+    for file in ["crds/zkensembles.yaml", "crds/zknodes.yaml"] {
+        let copy = file.replace("crds/", "charts/zk-operator/files/");
         assert!(read(file) == read(&copy), "the chart's copy is out of date: cp {file} {copy}");
     }
 }

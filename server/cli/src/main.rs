@@ -9,6 +9,7 @@ mod commands;
 mod events;
 mod failure;
 mod getopt;
+mod help;
 mod options;
 mod output;
 mod progress;

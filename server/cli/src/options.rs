@@ -16,6 +16,7 @@ zk-cli [-server host:port[,host:port...][/chroot]] [-timeout ms] [-r] [-waitforc
   -client-configuration FILE  upstream's properties of a client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.*,
                        zookeeper.ssl.keyStore.* and their kin; java.security.auth.login.config, whose section Client logs in,
                        and java.security.krb5.conf for Kerberos; jute.maxbuffer for answers above 64 MiB
+  --config FILE        the same
   -Dproperty=value     one of them. CLIENT_JVMFLAGS in the environment may have them too
   -o, --output json    one line of JSON a command, on standard output
   --version            print the version
@@ -82,7 +83,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
             "--output=text" => json = false,
             "-h" | "-help" | "--help" => return Ok(Wanted::Help),
             "--version" => return Ok(Wanted::Version),
-            "-client-configuration" => properties.file = Some(value()?.into()),
+            "-client-configuration" | "--config" => properties.file = Some(value()?.into()),
             define if define.len() > 2 && define.starts_with("-D") => {
                 properties.defines.push(define[2..].to_owned())
             }

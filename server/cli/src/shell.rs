@@ -11,7 +11,7 @@ use crate::events::Events;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Output, complain};
-use crate::words;
+use crate::{help, words};
 
 /// The commands of the shell itself, with their arguments.
 const OWN: [(&str, &str); 7] = [
@@ -135,11 +135,9 @@ impl Shell {
                 self.ended = true;
                 Ok(())
             }
-            ("help", []) => Ok(out.say("help", &usage(), usage())?),
-            ("help", [name, ..]) => {
-                let command = commands::find(name).ok_or_else(|| Failure::NotFound(name.clone()))?;
-                Ok(out.say("help", &command.usage(), command.usage())?)
-            }
+            ("help", []) => Ok(out.say("help", &help::list(), help::list())?),
+            ("help", [name, ..]) => show_help(name, out),
+            (_, [only]) if only == "--help" => show_help(name, out),
             ("history", _) => self.show_history(out),
             ("redo", rest) => self.redo(rest.first(), out),
             ("printwatches", []) => {
@@ -210,7 +208,19 @@ fn open(options: &Options, servers: Servers, events: &Events) -> Arc<Client> {
     Arc::new(Client::open(servers, options.settings.clone(), move |event| events.show(event)))
 }
 
-/// Every command with its arguments, sorted.
+fn show_help(name: &str, out: &mut Output) -> Done {
+    let topic = help::find(name).ok_or_else(|| Failure::NotFound(name.to_owned()))?;
+    let own = || {
+        OWN.iter()
+            .find(|(own, _)| *own == name)
+            .map(|(_, syntax)| format!("{name} {syntax}{}", help::examples(name)))
+    };
+    let usage = commands::find(name).map(commands::Command::usage).or_else(own).unwrap_or_default();
+    let text = format!("{}.\n{usage}", topic.purpose);
+    Ok(out.say("help", &text, text.as_str())?)
+}
+
+/// Every command with its arguments, sorted, as upstream prints them after an unknown command.
 fn usage() -> String {
     let mut lines: Vec<String> = COMMANDS.iter().map(|c| format!("\t{} {}", c.name, c.syntax)).collect();
     lines.extend(OWN.iter().map(|(name, syntax)| format!("\t{name} {syntax}")));
@@ -221,4 +231,15 @@ fn usage() -> String {
 /// The names of all commands.
 pub(crate) fn command_names() -> impl Iterator<Item = &'static str> {
     COMMANDS.iter().map(|command| command.name).chain(OWN.iter().map(|(name, _)| *name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_command_has_a_group_and_an_example() {
+        let lacks_help = |name: &&str| help::find(name).is_none_or(|topic| topic.examples.is_empty());
+        assert_eq!(command_names().filter(lacks_help).collect::<Vec<_>>(), Vec::<&str>::new());
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::election::Notification;
-use zk_jute::image::Hold;
+use zk_jute::image::UnappliedTail;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::request::{Response, WatcherEvent};
 use zk_jute::{Epoch, ServerId, SessionId, Zxid};
@@ -125,7 +125,7 @@ pub enum PersistOp {
     /// Read the whole data directory again, repairing a torn tail. Also clears a failed stream.
     Load {
         /// What has to stay out of the tree, beside the end of the log that always does.
-        hold: Option<Hold>,
+        hold: Option<UnappliedTail>,
         /// Clients in read-only mode may need the tree of the snapshot.
         readers: bool,
     },

@@ -41,7 +41,7 @@ pub trait LogSink {
 
 /// Transactions that have to stay out of a [`LogSink`]: those after `after`, or the last `bytes` of them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Hold {
+pub struct UnappliedTail {
     pub after: Zxid,
     pub bytes: usize,
 }

@@ -1,5 +1,6 @@
-//! Text from users, safe to print on a terminal or within one line of output. Every program may import this crate.
+//! Text from users: read as editors save it, and printed safely on a terminal or within one line. Every program may import this crate.
 
+pub mod file;
 mod log;
 pub mod redact;
 pub mod table;

@@ -15,7 +15,7 @@ use zk_core::replay::{Replay, Replayed};
 use zk_core::tree::{DataTree, TreeBuilder};
 use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
-use zk_jute::image::{Hold, LogSink};
+use zk_jute::image::{LogSink, UnappliedTail};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::{MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError};
 
@@ -294,7 +294,7 @@ impl Storage {
         })
     }
 
-    fn load(&mut self, hold: Option<Hold>, readers: bool) -> Result<Persisted, DiskError> {
+    fn load(&mut self, hold: Option<UnappliedTail>, readers: bool) -> Result<Persisted, DiskError> {
         let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
         let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
             self.fail();

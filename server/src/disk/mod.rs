@@ -35,7 +35,7 @@ use zk_core::effect::{IoId, PersistOp};
 use zk_core::input::{DiskError, Persisted, Recovery};
 use zk_core::replay::Replay;
 use zk_jute::Zxid;
-use zk_jute::image::Hold;
+use zk_jute::image::UnappliedTail;
 use zk_jute::snapshot::SnapshotTail;
 use zk_member_api::insight::TroubleKind;
 use zk_store::{FileDisk, Store, StoreError};
@@ -400,7 +400,7 @@ impl Storage {
         self.driver.input(Input::Persisted { io, result });
     }
 
-    fn load(&mut self, hold: Option<Hold>, readers: bool) -> Result<Recovery, StoreError> {
+    fn load(&mut self, hold: Option<UnappliedTail>, readers: bool) -> Result<Recovery, StoreError> {
         let began = Instant::now();
         let compare = self.config.digest_enabled;
         let recovered = self.store.recover_as(hold, Loader::new, |image, at| {

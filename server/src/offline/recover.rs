@@ -1,4 +1,4 @@
-//! `zk-server recover`: repairs a damaged log (upstream `TxnLogToolkit --recover`, and `--chop` with a last zxid).
+//! `zk-server repair-log`: repairs a damaged log (upstream `TxnLogToolkit --recover`, and `--chop` with a last zxid).
 
 use std::ffi::OsString;
 use std::fs::{self, File};

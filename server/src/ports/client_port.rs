@@ -11,8 +11,8 @@ use zk_core::Shared;
 use zk_core::client::{ClientConfig, CloseReason, RequestThrottle};
 use zk_jute::SessionId;
 
+use super::loop_permits::LoopPermits;
 use super::request_budget::RequestBudget;
-use super::seats::Seats;
 use crate::admin::context::Admin;
 use crate::admin::thread::AdminThread;
 use crate::clock::Clock;
@@ -42,7 +42,7 @@ pub struct ClientPort {
     /// Wakes a connection that waits because `request_throttle_max_requests` are in flight.
     pub request_slot_freed: Notify,
     pub request_budget: RequestBudget,
-    pub seats: Seats,
+    pub permits: LoopPermits,
 }
 
 impl ClientPort {

@@ -9,10 +9,10 @@ pub mod client_port;
 pub mod election_port;
 mod link_reader;
 mod link_writer;
+pub mod loop_permits;
 pub mod quorum_port;
 pub mod request_budget;
 mod sasl;
-pub mod seats;
 mod session;
 mod spool;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! One client connection. Its task moves bytes between the socket and a [`ClientConn`], the protocol without I/O.
 //!
 //! The task answers reads from the shared tree. In one round it parses all that was received, hands the requests for
-//! the core to the driver in one message, and writes all answers at once. While it has a [seat](super::seats), it runs on the loop.
+//! the core to the driver in one message, and writes all answers at once. While it has a [permit](super::loop_permits), it runs on the loop.
 
 use std::io;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use zk_jute::records::Id;
 use zk_member_api::insight;
 
 use super::client_port::ClientPort;
+use super::loop_permits::{Habits, LoopPermit};
 use super::request_budget::{ALLOWANCE, Share, stalled};
-use super::seats::{Habits, Seat};
 use crate::handle::Message;
 use crate::mailbox::Mailbox;
 use crate::metrics::RecentSummaries;
@@ -55,7 +55,7 @@ enum Turn {
 /// One connection that speaks the client protocol.
 pub(super) struct Session {
     port: Arc<ClientPort>,
-    seat: Option<Seat>,
+    permit: Option<LoopPermit>,
     habits: Habits,
     stream: Stream,
     conn: ClientConn,
@@ -87,7 +87,7 @@ impl Session {
         input: BytesMut,
     ) {
         let mut session = Box::new(Self {
-            seat: None,
+            permit: None,
             habits: Habits::new(port.clock.mono()),
             stream,
             mailbox: Arc::new(Mailbox::new(conn.inbox())),
@@ -111,16 +111,16 @@ impl Session {
         session.spawn();
     }
 
-    /// Goes on in a new task: on the loop with a seat, and else on the threads for clients.
+    /// Goes on in a new task: on the loop with a permit, and else on the threads for clients.
     fn spawn(mut self: Box<Self>) {
-        self.port.seats.runtime(self.seat.as_ref()).clone().spawn(async move {
-            if self.seat.is_none() {
+        self.port.permits.runtime(self.permit.as_ref()).clone().spawn(async move {
+            if self.permit.is_none() {
                 self.conn.end_brief();
             }
             if self.conn.closing().is_none() && self.run().await == Turn::Moves {
-                self.stream.move_to(self.port.seats.runtime(self.seat.as_ref()));
+                self.stream.move_to(self.port.permits.runtime(self.permit.as_ref()));
                 self.spawn();
-            } else if self.seat.take().is_some() {
+            } else if self.permit.take().is_some() {
                 self.spawn();
             } else {
                 self.finish().await;
@@ -128,18 +128,19 @@ impl Session {
         });
     }
 
-    /// Takes a seat or gives it up, after a turn that began at `began`. True if the connection has to move.
-    fn changes_seat(&mut self, began: zk_core::time::Instant) -> bool {
-        let (now, is_seated) = (self.port.clock.mono(), self.seat.is_some());
+    /// Takes a permit or gives it up, after a turn that began at `began`. True if the connection has to move.
+    fn changes_permit(&mut self, began: zk_core::time::Instant) -> bool {
+        let (now, is_on_loop) = (self.port.clock.mono(), self.permit.is_some());
         if self.conn.needs_time() {
             self.habits.needed_time();
         }
-        let is_one_too_many = self.seat.as_ref().is_some_and(|seat| seat.is_one_too_many(now));
-        if self.habits.wants_seat(began, now, is_seated) == is_seated && !is_one_too_many {
+        let is_one_too_many = self.permit.as_ref().is_some_and(|permit| permit.is_one_too_many(now));
+        if self.habits.wants_permit(began, now, is_on_loop) == is_on_loop && !is_one_too_many {
             return false;
         }
-        self.seat = if is_seated { None } else { self.port.seats.take().filter(|_| self.conn.begin_brief()) };
-        self.seat.is_some() != is_seated
+        self.permit =
+            if is_on_loop { None } else { self.port.permits.take().filter(|_| self.conn.begin_brief()) };
+        self.permit.is_some() != is_on_loop
     }
 
     /// Returns when the connection closes or moves.
@@ -152,7 +153,7 @@ impl Session {
             if self.conn.closing().is_some() {
                 return Turn::Closes;
             }
-            if self.changes_seat(began.mono) {
+            if self.changes_permit(began.mono) {
                 return Turn::Moves;
             }
             if more {
@@ -218,7 +219,7 @@ impl Session {
             let was_full = self.conn.output_full();
             if was_full {
                 self.habits.needed_time();
-                if self.seat.is_some() {
+                if self.permit.is_some() {
                     return true;
                 }
             }

@@ -66,10 +66,10 @@ use crate::net::connections::{ConnView, Connections};
 use crate::net::own_thread;
 use crate::ports::client_port::ClientPort;
 use crate::ports::election_port::ElectionPort;
+use crate::ports::loop_permits::LoopPermits;
 use crate::ports::quorum_port::QuorumPort;
 use crate::ports::request_budget;
 use crate::ports::request_budget::RequestBudget;
-use crate::ports::seats::Seats;
 use crate::record::Record;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
@@ -423,7 +423,7 @@ fn client_port(
         config: Arc::new(client_config(config, admin.limits.clone())).into(),
         request_slot_freed: tokio::sync::Notify::new(),
         request_budget: RequestBudget::new(config.peer.memory.requests, config.peer.rules.max_buffer),
-        seats: Seats::new(the_loop, runtime::Handle::current()),
+        permits: LoopPermits::new(the_loop, runtime::Handle::current()),
         shared: admin.shared.clone(),
         driver: admin.driver.clone(),
         connections: admin.connections.clone(),

@@ -122,7 +122,7 @@ impl StoreError {
     pub fn remedy(&self) -> Option<String> {
         match self {
             Self::Corrupt { .. } => Some(format!(
-                "`zk-server check DATADIR` lists all faults, and `zk-server recover` repairs a log. To replace the data: {REPLACE}"
+                "`zk-server check DATADIR` lists all faults, and `zk-server repair-log` repairs a log. To replace the data: {REPLACE}"
             )),
             Self::Gap { .. } => Some(format!(
                 "A log or a newer snapshot is missing. Put it back, and check that dataDir and dataLogDir are the \

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
 use zk_jute::Zxid;
-use zk_jute::image::Hold;
+use zk_jute::image::UnappliedTail;
 use zk_jute::txn::LoggedTxn;
 
 use crate::config::StoreConfig;
@@ -27,7 +27,7 @@ pub(crate) struct LogReplay<'a, D> {
     pub(crate) logs: &'a [Named],
     /// The zxid of the snapshot.
     pub(crate) after: Option<Zxid>,
-    pub(crate) hold: Option<Hold>,
+    pub(crate) hold: Option<UnappliedTail>,
 }
 
 /// A record with a zxid that was read before.

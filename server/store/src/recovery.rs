@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use zk_jute::image::{Hold, LogSink, SnapshotSink};
+use zk_jute::image::{LogSink, SnapshotSink, UnappliedTail};
 use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Zxid};
@@ -119,7 +119,7 @@ impl<D: Disk> Store<D> {
         &mut self,
         new_sink: impl FnMut() -> S,
     ) -> Result<Recovered<S>, StoreError> {
-        let all = Hold { after: Zxid::NONE, bytes: usize::MAX };
+        let all = UnappliedTail { after: Zxid::NONE, bytes: usize::MAX };
         self.recover_as(Some(all), new_sink, |image, _| Ok(Unchanged(image)))
     }
 
@@ -136,7 +136,7 @@ impl<D: Disk> Store<D> {
     /// [`StoreError::Config`]: directories are mixed up. [`StoreError::Dead`]: an fsync failed before.
     pub fn recover_as<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<Hold>,
+        hold: Option<UnappliedTail>,
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
@@ -165,7 +165,7 @@ impl<D: Disk> Store<D> {
 
     fn recover_closed<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<Hold>,
+        hold: Option<UnappliedTail>,
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
@@ -272,7 +272,7 @@ impl<D: Disk> Store<D> {
 
     fn read_history<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<Hold>,
+        hold: Option<UnappliedTail>,
         mut new_sink: impl FnMut() -> S,
         mut open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<History<L::Database>, StoreError> {
@@ -333,7 +333,7 @@ impl<D: Disk> Store<D> {
         after: Option<Zxid>,
         logs: &[Named],
         skipped: &[(Named, String)],
-        hold: Option<Hold>,
+        hold: Option<UnappliedTail>,
         sink: &mut impl LogSink,
     ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
         let mut around = vec![Around { before: after.unwrap_or(Zxid::ZERO), next: None }; skipped.len()];

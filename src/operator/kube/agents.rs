@@ -13,7 +13,7 @@ use tracing::warn;
 use zk_plan::agent::{Job, PORT, Report};
 use zk_plan::template::objects::{AGENT, Blueprint, Kind, Manifest, agent, runs_agent};
 
-use super::apply::{Applied, Marks};
+use super::apply::{Applied, ObjectVersions};
 use super::seen::address;
 use super::{Cluster, pods};
 
@@ -58,8 +58,11 @@ impl<'a> Agents<'a> {
             *applied == manifest && (pod.is_some() || at.elapsed() < APPLY_AGAIN)
         });
         if !current && !ensemble.reconciliation_paused() {
-            let applied =
-                self.cluster.applier(ensemble).apply(&manifest, &Marks::new(), &mut Applied::default()).await;
+            let applied = self
+                .cluster
+                .applier(ensemble)
+                .apply(&manifest, &ObjectVersions::new(), &mut Applied::default())
+                .await;
             applied.map_err(|error| format!("Deployment {name}: {error}"))?;
             self.deployed.0.insert(name.clone(), (manifest, Instant::now()));
         }

@@ -25,9 +25,9 @@ type Key = (Kind, String);
 
 /// The version of an object. It changes with every edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Mark(String);
+pub(super) struct ObjectVersion(String);
 
-impl Mark {
+impl ObjectVersion {
     /// The generation counts only edits of the spec. So a change of the status does not make the operator apply the
     /// object again.
     pub(super) fn of(metadata: &ObjectMeta) -> Self {
@@ -37,12 +37,12 @@ impl Mark {
 }
 
 /// The existing objects of this ensemble.
-pub(super) type Marks = BTreeMap<Key, Mark>;
+pub(super) type ObjectVersions = BTreeMap<Key, ObjectVersion>;
 
 /// What was applied last, with the version of each object right after that.
 #[derive(Debug, Default)]
 pub(super) struct Applied {
-    objects: BTreeMap<Key, (u64, Mark)>,
+    objects: BTreeMap<Key, (u64, ObjectVersion)>,
     /// Whether the user was informed that the cluster has no PodMonitors.
     pub(super) no_monitors: bool,
     /// Why Certificates could not be applied in the last pass.
@@ -56,7 +56,7 @@ impl Applied {
     }
 
     /// The version of the object right after it was last applied.
-    pub(super) fn mark(&self, kind: Kind, name: &str) -> Option<&Mark> {
+    pub(super) fn mark(&self, kind: Kind, name: &str) -> Option<&ObjectVersion> {
         self.objects.get(&(kind, name.to_owned())).map(|(_, mark)| mark)
     }
 
@@ -87,7 +87,7 @@ impl Applier {
     pub(super) async fn apply(
         &self,
         manifest: &Manifest,
-        live: &Marks,
+        live: &ObjectVersions,
         applied: &mut Applied,
     ) -> Result<bool, Error> {
         let key = (manifest.kind, manifest.name.clone());
@@ -114,7 +114,7 @@ impl Applier {
         let api = self.api(manifest.kind);
         let object = api.patch(&manifest.name, &params, &Patch::Apply(&manifest.body)).await?;
         drop(name);
-        applied.objects.insert(key, (wanted, Mark::of(object.meta())));
+        applied.objects.insert(key, (wanted, ObjectVersion::of(object.meta())));
         Ok(true)
     }
 
@@ -136,13 +136,13 @@ impl Applier {
     ///
     /// # Errors
     /// The API server refused. If it does not know the kind, there is no such object, and that is not an error.
-    pub(super) async fn mark(&self, kind: Kind, name: &str) -> Result<Option<Mark>, Error> {
+    pub(super) async fn mark(&self, kind: Kind, name: &str) -> Result<Option<ObjectVersion>, Error> {
         let found = match self.api(kind).get_metadata_opt(name).await {
             Err(error) if missing(&error) => None,
             other => other?.map(|found| found.metadata),
         };
         let ours = |metadata: &ObjectMeta| controller(metadata).is_some_and(|owner| owner.uid == self.owner);
-        Ok(found.filter(ours).map(|metadata| Mark::of(&metadata)))
+        Ok(found.filter(ours).map(|metadata| ObjectVersion::of(&metadata)))
     }
 
     /// Deletes an object that is no longer wanted.

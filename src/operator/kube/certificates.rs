@@ -11,7 +11,7 @@ use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{Blueprint, CERTIFICATE_KIND, Kind, selector_text};
 use zk_plan::{AUTHORITY, Certificate, CertificateFault, issuers, secrets_of};
 
-use super::apply::{Applied, Applier, Mark, controller, missing};
+use super::apply::{Applied, Applier, ObjectVersion, controller, missing};
 use super::context::PassContext;
 use super::seen::Seen;
 use super::{Cluster, Error};
@@ -28,7 +28,7 @@ pub(super) struct Certificates {
     /// Those that the resource asks for.
     pub(super) wanted: BTreeMap<String, Certificate>,
     /// Those that exist.
-    pub(super) marks: BTreeMap<String, Mark>,
+    pub(super) marks: BTreeMap<String, ObjectVersion>,
 }
 
 impl Certificates {
@@ -77,7 +77,8 @@ impl Cluster {
             let names = names.map(|names| names.split(',').map(str::to_owned).collect());
             wanted.insert(name.to_owned(), Certificate { fault, lacks_authority, names });
         }
-        let marks = existing.iter().map(|found| (found.name_any(), Mark::of(&found.metadata))).collect();
+        let marks =
+            existing.iter().map(|found| (found.name_any(), ObjectVersion::of(&found.metadata))).collect();
         Ok(Certificates { wanted, marks })
     }
 }

@@ -20,7 +20,7 @@ use zk_plan::template::objects::{
 };
 use zk_plan::{History, Layout, MemberId, Observed, Process, Timestamp};
 
-use super::apply::{Applied, Mark, Marks, controller};
+use super::apply::{Applied, ObjectVersion, ObjectVersions, controller};
 use super::cache::Objects;
 use super::seen::{Seen, address};
 use super::unwatched::UnwatchedObjects;
@@ -102,7 +102,7 @@ impl Cluster {
         };
         let unwatched = unwatched.insert(current);
         let owner = ensemble.metadata.uid.as_deref().unwrap_or_default();
-        let mut marks = Marks::new();
+        let mut marks = ObjectVersions::new();
         mark(&mut marks, &sets, owner);
         mark(&mut marks, &configs, owner);
         mark(&mut marks, &services, owner);
@@ -198,14 +198,14 @@ fn own_sets(sets: &[StatefulSet], name: &str, owner: &str) -> BTreeMap<Component
 }
 
 /// Adds the objects that belong to the resource with the UID `owner`.
-fn mark<K>(marks: &mut Marks, objects: &[K], owner: &str)
+fn mark<K>(marks: &mut ObjectVersions, objects: &[K], owner: &str)
 where
     K: Resource + kube::Resource<DynamicType = ()>,
 {
     for metadata in objects.iter().map(kube::Resource::meta) {
         if controller(metadata).is_some_and(|found| found.uid == owner) {
             let key = (Kind::of::<K>(), metadata.name.clone().unwrap_or_default());
-            marks.insert(key, Mark::of(metadata));
+            marks.insert(key, ObjectVersion::of(metadata));
         }
     }
 }

@@ -10,7 +10,7 @@ use zk_plan::template::objects::{
 };
 use zk_plan::{MemberId, Observed, PendingRestarts, Revision};
 
-use super::apply::Marks;
+use super::apply::ObjectVersions;
 
 /// How long the facts of the members may be the basis of a step.
 const VALID: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ pub(super) struct Seen {
     pub(super) token: Option<String>,
     pub(super) has_session_secret: bool,
     /// The existing objects that belong to this resource.
-    pub(super) marks: Marks,
+    pub(super) marks: ObjectVersions,
     /// Whether the objects were read from the API server in this pass, and not taken from the watches.
     pub(super) fresh: bool,
     /// Whether the cluster assigns the user ids of pods.

@@ -9,7 +9,7 @@ use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
 use zk_plan::{issuers, secrets_of, session_secret_name};
 
-use super::apply::{Applied, Mark, Marks};
+use super::apply::{Applied, ObjectVersion, ObjectVersions};
 use super::certificates::Certificates;
 use super::{Cluster, Error};
 
@@ -25,7 +25,7 @@ pub(super) struct UnwatchedObjects {
     pub(super) missing_secrets: Vec<String>,
     /// Whether the resource asks for the secret of session passwords, and it exists.
     pub(super) has_session_secret: bool,
-    monitor: Option<Mark>,
+    monitor: Option<ObjectVersion>,
     pub(super) certificates: Certificates,
     /// The Secrets that were looked up.
     secrets: Vec<String>,
@@ -34,7 +34,7 @@ pub(super) struct UnwatchedObjects {
 
 impl UnwatchedObjects {
     /// The versions of the PodMonitor and the Certificates of ensemble `name`.
-    pub(super) fn marks(&self, name: &str) -> Marks {
+    pub(super) fn marks(&self, name: &str) -> ObjectVersions {
         let monitor = self.monitor.iter().map(|mark| (POD_MONITOR, name, mark));
         let certificates =
             self.certificates.marks.iter().map(|(name, mark)| (CERTIFICATE_KIND, name.as_str(), mark));

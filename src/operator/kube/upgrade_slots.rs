@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use zk_crd::{ConditionType, ZkEnsemble};
-use zk_plan::{Hold, Upgrade};
+use zk_plan::{Upgrade, UpgradeDelay};
 
 /// Namespace and name.
 type Name = (String, String);
@@ -38,7 +38,7 @@ impl UpgradeSlots {
         ensemble: &ZkEnsemble,
         upgrade: Upgrade,
         looked: bool,
-    ) -> Option<Hold> {
+    ) -> Option<UpgradeDelay> {
         let is = |kind| ensemble.status.as_ref().is_some_and(|status| status.is_true(kind));
         let healthy = looked && is(ConditionType::Ready) && !is(ConditionType::Degraded);
         let mut going = self.going.lock();
@@ -47,7 +47,7 @@ impl UpgradeSlots {
                 if healthy {
                     going.remove(&name);
                 }
-                (upgrade == Upgrade::Pinned).then_some(Hold::Pinned)
+                (upgrade == Upgrade::Pinned).then_some(UpgradeDelay::Pinned)
             }
             Upgrade::Begun => {
                 going.insert(name);
@@ -56,13 +56,13 @@ impl UpgradeSlots {
             // It would hold its slot and never use it.
             Upgrade::Due if ensemble.reconciliation_paused() || ensemble.spec.rollout.paused => {
                 going.remove(&name);
-                Some(Hold::Paused)
+                Some(UpgradeDelay::Paused)
             }
             Upgrade::Due if going.contains(&name) => None,
-            Upgrade::Due if !looked => Some(Hold::Starting),
-            Upgrade::Due if !healthy => Some(Hold::Unhealthy),
+            Upgrade::Due if !looked => Some(UpgradeDelay::Starting),
+            Upgrade::Due if !healthy => Some(UpgradeDelay::Unhealthy),
             Upgrade::Due => match going.first().filter(|_| going.len() >= self.max) {
-                Some(other) => Some(Hold::After { other: other.clone() }),
+                Some(other) => Some(UpgradeDelay::After { other: other.clone() }),
                 None => {
                     going.insert(name);
                     None
@@ -105,9 +105,9 @@ mod tests {
         let (upgrade_slots, ready, broken) =
             (UpgradeSlots::new(1), ensemble(true, "{}"), ensemble(false, "{}"));
         let ask = |of: &str, ensemble, upgrade| upgrade_slots.hold(name(of), ensemble, upgrade, true);
-        assert_eq!(ask("a", &broken, Upgrade::Due), Some(Hold::Unhealthy));
+        assert_eq!(ask("a", &broken, Upgrade::Due), Some(UpgradeDelay::Unhealthy));
         assert_eq!(ask("a", &ready, Upgrade::Due), None);
-        let after_a = Some(Hold::After { other: name("a") });
+        let after_a = Some(UpgradeDelay::After { other: name("a") });
         assert_eq!(ask("b", &ready, Upgrade::Due), after_a);
         assert_eq!(ask("a", &broken, Upgrade::Begun), None);
         assert_eq!(ask("a", &broken, Upgrade::None), None);
@@ -123,8 +123,8 @@ mod tests {
         let (upgrade_slots, ready) = (UpgradeSlots::new(1), ensemble(true, "{}"));
         upgrade_slots.learn([name("z")]);
         let ask = |of: &str, looked| upgrade_slots.hold(name(of), &ready, Upgrade::Due, looked);
-        assert_eq!(ask("a", false), Some(Hold::Starting));
-        assert_eq!(ask("a", true), Some(Hold::After { other: name("z") }));
+        assert_eq!(ask("a", false), Some(UpgradeDelay::Starting));
+        assert_eq!(ask("a", true), Some(UpgradeDelay::After { other: name("z") }));
         assert_eq!(ask("z", true), None);
     }
 
@@ -136,7 +136,7 @@ mod tests {
         annotated.metadata.annotations = Some([(zk_crd::PAUSE.to_owned(), "true".to_owned())].into());
         for paused in [annotated, ensemble(true, "{ rollout: { paused: true } }")] {
             assert_eq!(slots.hold(name("a"), &ready, Upgrade::Due, true), None);
-            assert_eq!(slots.hold(name("a"), &paused, Upgrade::Due, true), Some(Hold::Paused));
+            assert_eq!(slots.hold(name("a"), &paused, Upgrade::Due, true), Some(UpgradeDelay::Paused));
             assert_eq!(slots.hold(name("b"), &ready, Upgrade::Due, true), None);
             slots.forget(&name("b"));
         }
@@ -146,7 +146,7 @@ mod tests {
     fn an_ensemble_that_names_its_version_is_left_alone_and_gives_up_its_slot() {
         let (upgrade_slots, pinned) = (UpgradeSlots::new(1), ensemble(true, "{ version: 0.1.0 }"));
         upgrade_slots.learn([name("a")]);
-        assert_eq!(upgrade_slots.hold(name("a"), &pinned, Upgrade::Pinned, true), Some(Hold::Pinned));
+        assert_eq!(upgrade_slots.hold(name("a"), &pinned, Upgrade::Pinned, true), Some(UpgradeDelay::Pinned));
         assert_eq!(upgrade_slots.hold(name("b"), &ensemble(true, "{}"), Upgrade::Due, true), None);
     }
 }

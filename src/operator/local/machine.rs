@@ -16,9 +16,9 @@ use zk_plan::{
 use super::banner;
 use super::binary::Binary;
 use super::directory::Root;
-use super::keeper::{Event, Keeper};
 use super::printer::Printer;
 use super::source::{Edit, Source};
+use super::supervisor::{Event, Supervisor};
 use crate::metrics::{Finding, Metrics};
 use crate::retries::Retries;
 
@@ -33,7 +33,7 @@ pub(super) struct Machine {
     pub(super) layout: Layout,
     pub(super) binary: Binary,
     pub(super) membership: Option<Membership>,
-    pub(super) keepers: BTreeMap<MemberId, Keeper>,
+    pub(super) supervisors: BTreeMap<MemberId, Supervisor>,
     pub(super) retries: Retries,
     history: History,
     pub(super) printer: Printer,
@@ -69,7 +69,7 @@ impl Machine {
             layout,
             binary,
             membership,
-            keepers: BTreeMap::new(),
+            supervisors: BTreeMap::new(),
             retries: Retries::default(),
             history: History::default(),
             printer,
@@ -148,8 +148,8 @@ impl Machine {
 
     fn look_at_children(&mut self) {
         let name = self.source.ensemble().name();
-        for (id, keeper) in &mut self.keepers {
-            if let Some(event) = keeper.tick() {
+        for (id, supervisor) in &mut self.supervisors {
+            if let Some(event) = supervisor.tick() {
                 self.printer.event(*id, &event);
             }
             if let Err(error) = self.root.trim_log(&self.layout.address(name, *id).name) {
@@ -160,15 +160,19 @@ impl Machine {
 
     async fn observe(&self) -> Observed {
         let name = self.source.ensemble().name();
-        let asked = self.keepers.iter().filter(|(_, keeper)| keeper.running()).map(|(id, _)| async {
-            let at = self.layout.address(name, *id);
-            // The planner needs only the fact that a member does not answer. The reason is in the member's log.
-            Some((*id, zk_probe::member(&at.host, at.admin_port).await.ok()?))
-        });
+        let asked =
+            self.supervisors.iter().filter(|(_, supervisor)| supervisor.running()).map(|(id, _)| async {
+                let at = self.layout.address(name, *id);
+                // The planner needs only the fact that a member does not answer. The reason is in the member's log.
+                Some((*id, zk_probe::member(&at.host, at.admin_port).await.ok()?))
+            });
         let mut answers: BTreeMap<MemberId, MemberFacts> =
             join_all(asked).await.into_iter().flatten().collect();
-        let members =
-            self.keepers.iter().map(|(id, keeper)| (*id, observed(keeper, answers.remove(id)))).collect();
+        let members = self
+            .supervisors
+            .iter()
+            .map(|(id, supervisor)| (*id, observed(supervisor, answers.remove(id))))
+            .collect();
         Observed {
             membership: self.membership.clone(),
             members,
@@ -231,17 +235,17 @@ impl Machine {
     pub(super) fn drain(&mut self) {
         let drain =
             Duration::from_secs(self.source.ensemble().spec.rollout.drain_seconds.unsigned_abs().into());
-        for keeper in self.keepers.values_mut() {
-            keeper.stop(drain.min(LAST_PATIENCE));
+        for supervisor in self.supervisors.values_mut() {
+            supervisor.stop(drain.min(LAST_PATIENCE));
         }
         // The message comes last, because printing may block if the terminal is not read.
-        self.printer.say(&format!("stopping: {} members drain", self.keepers.len()));
+        self.printer.say(&format!("stopping: {} members drain", self.supervisors.len()));
     }
 
     /// Kills all members at once.
     pub(super) fn kill(&mut self) {
-        for keeper in self.keepers.values_mut() {
-            keeper.stop(Duration::ZERO);
+        for supervisor in self.supervisors.values_mut() {
+            supervisor.stop(Duration::ZERO);
         }
         self.printer.say("asked again: what still drains is killed");
     }
@@ -249,7 +253,7 @@ impl Machine {
     /// Whether all members have ended. The caller repeats the call until they have.
     pub(super) fn stopped(&mut self) -> bool {
         self.look_at_children();
-        let stopped = self.keepers.values().all(Keeper::stopped);
+        let stopped = self.supervisors.values().all(Supervisor::stopped);
         if stopped {
             self.printer.say("stopped: no member is left running");
         }
@@ -257,13 +261,13 @@ impl Machine {
     }
 }
 
-fn observed(keeper: &Keeper, facts: Option<MemberFacts>) -> ObservedMember {
+fn observed(supervisor: &Supervisor, facts: Option<MemberFacts>) -> ObservedMember {
     ObservedMember {
-        uid: keeper.uid().to_owned(),
-        revision: keeper.revision().clone(),
-        process: keeper.process(),
-        created_at: keeper.created_at(),
-        restarts: keeper.restarts(),
+        uid: supervisor.uid().to_owned(),
+        revision: supervisor.revision().clone(),
+        process: supervisor.process(),
+        created_at: supervisor.created_at(),
+        restarts: supervisor.restarts(),
         oom_killed_at: None,
         last_end: None,
         // On one machine, no network can fail between this process and the member. So if there is no answer, the member

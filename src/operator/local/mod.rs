@@ -9,11 +9,11 @@
 mod banner;
 mod binary;
 mod directory;
-mod keeper;
 mod machine;
 mod printer;
 mod source;
 mod steps;
+mod supervisor;
 #[cfg(test)]
 mod tests;
 

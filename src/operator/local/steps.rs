@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use zk_plan::{MemberId, Membership, Objects, Plan, Step, StepKey, Timestamp};
 
-use super::keeper::{Keeper, Launch};
 use super::machine::Machine;
+use super::supervisor::{Launch, Supervisor};
 
 /// The key for the restart of a member that was stopped.
 const START_AGAIN: &str = "start again";
@@ -35,12 +35,16 @@ impl Machine {
     /// Starts the members that were stopped for a restart, with the present template and not that of the time when the
     /// step was decided. Members that were removed do not start again.
     fn bring_back(&mut self, plan: &Plan, now: Timestamp) {
-        let gone: Vec<MemberId> =
-            self.keepers.iter().filter(|(_, keeper)| keeper.stopped()).map(|(id, _)| *id).collect();
+        let gone: Vec<MemberId> = self
+            .supervisors
+            .iter()
+            .filter(|(_, supervisor)| supervisor.stopped())
+            .map(|(id, _)| *id)
+            .collect();
         for id in gone {
             let key = (START_AGAIN, Some(id));
             if plan.objects.member(id).is_none() {
-                self.keepers.remove(&id);
+                self.supervisors.remove(&id);
             } else if self.retries.waits(key, Instant::now()).is_none() {
                 let result = self.launch(id, &plan.objects, now);
                 self.ended(key, result);
@@ -102,9 +106,9 @@ impl Machine {
             zoo_cfg: self.root.zoo_cfg(desired),
             log: self.root.log(&desired.address.name)?,
         };
-        let (keeper, event) = Keeper::start(launch, now);
+        let (supervisor, event) = Supervisor::start(launch, now);
         self.printer.event(id, &event);
-        self.keepers.insert(id, keeper);
+        self.supervisors.insert(id, supervisor);
         Ok(())
     }
 
@@ -113,8 +117,8 @@ impl Machine {
     fn stop(&mut self, id: MemberId, uid: &str) {
         let patience =
             Duration::from_secs(self.source.ensemble().spec.rollout.drain_seconds.unsigned_abs().into());
-        if let Some(keeper) = self.keepers.get_mut(&id).filter(|keeper| keeper.uid() == uid) {
-            keeper.stop(patience);
+        if let Some(supervisor) = self.supervisors.get_mut(&id).filter(|supervisor| supervisor.uid() == uid) {
+            supervisor.stop(patience);
         }
     }
 }

@@ -8,8 +8,8 @@ use zk_plan::{Layout, MemberId, Membership, Objects, Observed, Revision, Step, T
 
 use super::directory::Root;
 use super::file_directory;
-use super::keeper::{Event, Keeper, Launch};
 use super::source::{Edit, Source};
+use super::supervisor::{Event, Launch, Supervisor};
 
 const THREE: &str = include_str!("../../../examples/three-members.yaml");
 const NAME: &str = "three-members";
@@ -199,7 +199,7 @@ fn a_path_in_a_file_without_a_directory_is_beside_the_file() {
 /// Fault: local mode did not wait for a member that it killed at exit. The member continued to write to a directory
 /// that was being removed.
 #[tokio::test]
-async fn a_keeper_that_is_dropped_leaves_no_process() {
+async fn a_supervisor_that_is_dropped_leaves_no_process() {
     use std::os::unix::fs::PermissionsExt as _;
     let directory = tempfile::tempdir().expect("a directory");
     let binary = directory.path().join("fake");
@@ -213,8 +213,8 @@ async fn a_keeper_that_is_dropped_leaves_no_process() {
         zoo_cfg: directory.path().join("zoo.cfg"),
         log: fs::File::create(directory.path().join("log")).expect("the log"),
     };
-    let (keeper, event) = Keeper::start(launch, Timestamp::now());
+    let (supervisor, event) = Supervisor::start(launch, Timestamp::now());
     let Event::Started { pid } = event else { panic!("it runs") };
-    drop(keeper);
+    drop(supervisor);
     assert!(!PathBuf::from(format!("/proc/{pid}")).exists(), "process {pid} is there, or waits to be reaped");
 }

@@ -99,7 +99,7 @@ pub(crate) fn whole(
 ) -> Result<(), Closed> {
     one_leader(scene.view)?;
     for seat in scene.view.seats.iter().filter(|seat| !excused(seat.id)) {
-        if seat.held() {
+        if seat.is_fenced_or_resyncing() {
             return Err(Closed::Held(seat.id));
         }
         if let Some(what) = seat.lacks() {
@@ -223,7 +223,7 @@ fn everyone_back(
     now: Timestamp,
 ) -> Result<(), Closed> {
     let settle = i64::from(ensemble.spec.rollout.settle_seconds);
-    let held = view.seat(id).is_some_and(Seat::held);
+    let held = view.seat(id).is_some_and(Seat::is_fenced_or_resyncing);
     let is_stray = view.seat(id).is_some_and(|seat| view.stray(seat));
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
     for seat in &view.seats {
@@ -234,7 +234,7 @@ fn everyone_back(
             Standing::Lost => continue,
             // A stuck resync does not hold up a member that an earlier template broke. Neither takes part.
             _ if is_stray && !held && seat.outdated && seat.stuck(deadline) => continue,
-            _ if seat.held() && seat.id != id => return Err(Closed::Held(seat.id)),
+            _ if seat.is_fenced_or_resyncing() && seat.id != id => return Err(Closed::Held(seat.id)),
             _ if seat.outdated => continue,
             // This member copies data after `id` has had its turn.
             _ if held && seat.unusable() => continue,

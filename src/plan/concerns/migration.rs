@@ -102,8 +102,9 @@ impl Migration<'_> {
             Some(facts) => all_answer || facts.no_history,
             None => true,
         };
-        let seat =
-            seats.iter().find(|seat| seat.outdated && !seat.stops() && !seat.held() && spared(seat))?;
+        let seat = seats
+            .iter()
+            .find(|seat| seat.outdated && !seat.stops() && !seat.is_fenced_or_resyncing() && spared(seat))?;
         let (uid, reason) = (seat.observed?.uid.clone(), "it runs an old revision".to_owned());
         (!self.ensemble.spec.rollout.paused).then_some(Step::Restart {
             member: seat.id,

@@ -113,7 +113,8 @@ fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> R
     let waiting = voters.iter().filter(|seat| {
         seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced) || seat.unusable()
     });
-    let lost = waiting.min_by_key(|seat| (!empty.contains(&seat.id), seat.unusable() || seat.held()));
+    let lost = waiting
+        .min_by_key(|seat| (!empty.contains(&seat.id), seat.unusable() || seat.is_fenced_or_resyncing()));
     if empty.len() + 1 >= quorum && !lost.is_some_and(|seat| empty.contains(&seat.id)) {
         let ids: Vec<u64> = empty.iter().map(|id| id.0).collect();
         return Err(format!(

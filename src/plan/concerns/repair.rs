@@ -19,7 +19,8 @@ const TWO_CHECKS: i64 = 150;
 
 /// Handles the first member that has had such trouble for some time.
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    let mut seats: Vec<&Seat<'_>> = scene.view.seats.iter().filter(|seat| !seat.held()).collect();
+    let mut seats: Vec<&Seat<'_>> =
+        scene.view.seats.iter().filter(|seat| !seat.is_fenced_or_resyncing()).collect();
     // A member that needs another template first may wait for a restart, which in turn waits for the others. So it
     // comes last.
     seats.sort_by_key(|seat| {

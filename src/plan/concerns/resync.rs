@@ -210,7 +210,7 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     if seat.facts().is_none() {
         return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
     }
-    if seat.held() {
+    if seat.is_fenced_or_resyncing() {
         return Turn::Wait(format!("member {id} must wait {WHAT}: {}", Closed::Held(id)));
     }
     if keeps_its_vote(scene, seat) {

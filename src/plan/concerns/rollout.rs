@@ -20,7 +20,7 @@ use super::rollout_state::Rollout;
 use super::turn::Concern;
 use super::{migration, sessions};
 use crate::membership::MemberId;
-use crate::observation::observed::{Hold, Observed, Process};
+use crate::observation::observed::{Observed, Process, UpgradeDelay};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::step::Step;
 use crate::template::revision::Revision;
@@ -150,7 +150,7 @@ fn failing(
     }
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
     // A held member takes no part on purpose. For data that cannot be used, the template is not the cause.
-    let free = view.seats.iter().filter(|seat| !seat.held() && !seat.unusable());
+    let free = view.seats.iter().filter(|seat| !seat.is_fenced_or_resyncing() && !seat.unusable());
     let suspects = free.filter(|seat| match seat.standing {
         Standing::Dead | Standing::Silent => !seat.outdated,
         // Without a leader no member can join, whatever its template.
@@ -194,7 +194,7 @@ fn complete(
     ensemble: &ZkEnsemble,
     view: &View<'_>,
     stalled: Option<(MemberId, String)>,
-    hold: Option<&Hold>,
+    hold: Option<&UpgradeDelay>,
 ) -> Rollout {
     if let Some((id, message)) = stalled {
         return Rollout::idle(Phase::Stalled, Some(id), message);
@@ -262,7 +262,7 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
     if strays.is_empty() && view.has_strays() {
         return None;
     }
-    let hopeless = kept.iter().copied().filter(|seat| !seat.left_to_keeper());
+    let hopeless = kept.iter().copied().filter(|seat| !seat.awaits_restart());
     let chosen: Vec<&Seat<'_>> = strays.into_iter().chain(hopeless).collect();
     if chosen.is_empty() {
         let first = kept.first().map(|seat| seat.id);
@@ -284,13 +284,14 @@ fn starved(view: &View<'_>, dead: &[&Seat<'_>]) -> bool {
 
 fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
-    let free = |seat: &Seat<'_>| !seat.held() || seat.stuck(deadline);
+    let free = |seat: &Seat<'_>| !seat.is_fenced_or_resyncing() || seat.stuck(deadline);
     let mut candidates: Vec<&Seat<'_>> =
         view.seats.iter().filter(|s| s.outdated && s.standing >= Standing::Silent && free(s)).collect();
     // A member whose resync makes no progress blocks all others, so only members that an earlier template broke come before it.
-    candidates.sort_by_key(|seat| (!view.stray(seat), !seat.held(), turn(view, observed, seat)));
+    candidates
+        .sort_by_key(|seat| (!view.stray(seat), !seat.is_fenced_or_resyncing(), turn(view, observed, seat)));
     let Some(next) = candidates.first() else {
-        if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.held()) {
+        if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.is_fenced_or_resyncing()) {
             let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
             return Rollout::idle(Phase::Waiting, Some(held.id), message);
         }
@@ -375,7 +376,7 @@ fn leaderless(
         return None;
     }
     let idle = candidates.iter().find(|seat| match seat.facts() {
-        Some(facts) => facts.role == Role::Looking && !seat.held(),
+        Some(facts) => facts.role == Role::Looking && !seat.is_fenced_or_resyncing(),
         // The member does not answer, so the platform's report counts, as in `History::leaderless_for_long`.
         None => !seat.server_ready(),
     })?;

@@ -148,7 +148,7 @@ impl Scaling<'_> {
         let follows = facts.synced && facts.leader_id == Some(self.leader.my_id) && near;
         // The guest's template may keep it from reaching the leader.
         let deadline = i64::from(scene.ensemble.spec.rollout.progress_deadline_seconds);
-        if guest.held() && !(guest.outdated && guest.stuck(deadline)) {
+        if guest.is_fenced_or_resyncing() && !(guest.outdated && guest.stuck(deadline)) {
             return Turn::closed(first, WHAT, &Closed::Held(first));
         }
         // The rollout restarts members only, so scaling restarts this guest.

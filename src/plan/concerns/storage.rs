@@ -234,8 +234,10 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
     let is_out = |seat: &Seat<'_>| {
         let has_no_leader = || scene.observed.history.leaderless_for_long(scene.view, scene.now);
         let stops = scene.view.seats.iter().any(|other| other.standing == Standing::Terminating);
-        let is_apart =
-            seat.is_short_of_disk() && !seat.outdated && !seat.held() && !scene.view.counted(seat.id);
+        let is_apart = seat.is_short_of_disk()
+            && !seat.outdated
+            && !seat.is_fenced_or_resyncing()
+            && !scene.view.counted(seat.id);
         is_apart && !stops && (scene.view.leader().is_some() || has_no_leader())
     };
     // A member that an earlier template broke tries the new one first.
@@ -246,7 +248,8 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
             || scene.rollout.waits_for_disk && seat.is_short_of_disk() && (!seat.outdated || !has_strays)
     };
     let due = |seat: &&Seat<'_>| {
-        let Some(member) = seat.observed.filter(|_| !seat.stops() && !seat.lacks_volume() && !seat.held())
+        let Some(member) =
+            seat.observed.filter(|_| !seat.stops() && !seat.lacks_volume() && !seat.is_fenced_or_resyncing())
         else {
             return false;
         };

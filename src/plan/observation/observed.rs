@@ -50,7 +50,7 @@ pub struct Observed {
     pub release: Release,
     /// Why members keep the template of an earlier operator. None if they do not. A change of the resource overrides
     /// it.
-    pub hold: Option<Hold>,
+    pub hold: Option<UpgradeDelay>,
     /// The old ensemble of a migration.
     pub old: OldEnsemble,
     /// The templates from which the platform creates no member now.
@@ -271,7 +271,7 @@ impl Process {
 
 /// Why an ensemble keeps the template of an earlier operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hold {
+pub enum UpgradeDelay {
     /// The resource names the image or the version of zk-server.
     Pinned,
     /// A user has paused the ensemble or its rollouts.
@@ -287,7 +287,7 @@ pub enum Hold {
     },
 }
 
-impl std::fmt::Display for Hold {
+impl std::fmt::Display for UpgradeDelay {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Pinned => f.write_str(

@@ -345,7 +345,7 @@ impl<'a> Seat<'a> {
 
     /// Whether it takes no part on purpose: it is fenced, or replaces its data with the leader's.
     #[must_use]
-    pub fn held(&self) -> bool {
+    pub fn is_fenced_or_resyncing(&self) -> bool {
         self.facts().is_some_and(|facts| facts.fenced || facts.resyncing())
     }
 
@@ -385,7 +385,7 @@ impl<'a> Seat<'a> {
     /// Whether the platform will restart the dead member soon: its process ended exactly once at this revision. A
     /// process that ended more often, or never started, is unlikely to recover without a change.
     #[must_use]
-    pub fn left_to_keeper(&self) -> bool {
+    pub fn awaits_restart(&self) -> bool {
         self.standing == Standing::Dead && self.restarts() == 1
     }
 

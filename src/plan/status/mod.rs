@@ -31,7 +31,7 @@ use crate::concerns::turn::Concern;
 use crate::concerns::{handover, recovery, reload, storage, storage_class};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
-use crate::observation::observed::{Hold, Process};
+use crate::observation::observed::{Process, UpgradeDelay};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::observation::{stage_progress, upgrade};
 use crate::step::Step;
@@ -269,7 +269,12 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
         started_at: before_of(&before.started_at).or(Some(Time(now))),
         progressed_at: before_of(&before.progressed_at).filter(|_| !moved).or(Some(Time(now))),
         last_step: rollout.steps.last().map(ToString::to_string).or_else(|| before.last_step.clone()),
-        hold: scene.observed.hold.as_ref().filter(|hold| **hold != Hold::Pinned).map(ToString::to_string),
+        hold: scene
+            .observed
+            .hold
+            .as_ref()
+            .filter(|hold| **hold != UpgradeDelay::Pinned)
+            .map(ToString::to_string),
         restarted_at: before.restarted_at.clone(),
         revision: target,
     }

@@ -157,7 +157,8 @@ impl Advisor<'_> {
             return self.plugin(purpose, "lead", Some(newest)).filter(|_| !is_asked);
         }
         let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
-        let covered = self.ids(|seat| is_manual && !seat.held() && resync::keeps_its_vote(scene, seat));
+        let covered = self
+            .ids(|seat| is_manual && !seat.is_fenced_or_resyncing() && resync::keeps_its_vote(scene, seat));
         self.ask("To let it vote again, without a loss", RequestKind::Resync, &covered)
     }
 

@@ -25,8 +25,8 @@ use zk_member_api::Promised;
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::status::summary;
 use zk_plan::{
-    Certificate, History, Hold, MemberFacts, MemberId, Membership, Observed, Plan, Refusal, Release,
-    Reloaded, ResyncPhase, Revision, Room, Stage, Timestamp, Volume, plan,
+    Certificate, History, MemberFacts, MemberId, Membership, Observed, Plan, Refusal, Release, Reloaded,
+    ResyncPhase, Revision, Room, Stage, Timestamp, UpgradeDelay, Volume, plan,
 };
 
 use self::clock::Clock;
@@ -193,7 +193,7 @@ pub(crate) struct Fake {
     /// The operator's part of the template.
     pub(crate) release: Release,
     /// Why members keep the template of an earlier operator.
-    pub(crate) hold: Option<Hold>,
+    pub(crate) hold: Option<UpgradeDelay>,
     /// The templates that a limit range or a webhook refuses.
     pub(crate) forbidden: BTreeSet<Revision>,
     /// The templates that a quota refuses only after the old pod is gone, so that a dry run passes.

@@ -22,6 +22,7 @@ pub(crate) use self::call::Done;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::getopt::{Arguments, Opt, flag, value};
+use crate::help;
 use crate::output::Output;
 
 /// A command of the table.
@@ -49,15 +50,12 @@ impl Command {
     pub(crate) fn usage(&self) -> String {
         let mut text = format!("{} {}", self.name, self.syntax);
         let width = self.options.iter().map(|o| o.name.len()).max().unwrap_or(0) + 6;
-        for option in self.options.iter().filter(|option| !option.about.is_empty()) {
+        for option in self.options {
             let form = format!("-{}{}", option.name, if option.takes_value { " <arg>" } else { "" });
             // Writing into a string cannot fail.
             let _ = write!(text, "\n {form:<width$}   {}", option.about);
         }
-        for example in EXAMPLES.iter().filter(|example| example.split(' ').next() == Some(self.name)) {
-            let _ = write!(text, "\nExample: {example}");
-        }
-        text
+        text + &help::examples(self.name)
     }
 
     /// Its options, as a user types them.
@@ -76,20 +74,12 @@ const WATCH: Opt = flag("w", "Watch for changes on the znode");
 const VERSION: Opt = value("v", "Only if the znode has this version");
 const DEPTH: Opt = value("d", "Only so many levels below the path");
 
-const EXAMPLES: [&str; 5] = [
-    "find /app -name 'lock-*' -e",
-    "find / -size +100k",
-    "grep -i 'db-[0-9]+' /app",
-    "grep -l password",
-    "tree -d 2 /app",
-];
-
 /// The commands by name.
 pub(crate) const COMMANDS: &[Command] = &[
     Command {
         name: "addWatch",
         syntax: watching::ADD_SYNTAX,
-        options: &[value("m", "")],
+        options: &[value("m", "PERSISTENT, or PERSISTENT_RECURSIVE by default")],
         words: 1,
         run: watching::add,
     },
@@ -177,8 +167,7 @@ pub(crate) const COMMANDS: &[Command] = &[
             flag("i", "Ignore case"),
             flag("l", "Print only the paths"),
             DEPTH,
-            // It always reads the subtree, but users of grep type this.
-            flag("r", ""),
+            flag("r", "Has no effect, because the command always reads the subtree"),
         ],
         words: 1,
         run: search::grep,
@@ -255,3 +244,20 @@ pub(crate) const COMMANDS: &[Command] = &[
     Command { name: "version", syntax: "", options: &[], words: 0, run: ensemble::version },
     Command { name: "whoami", syntax: "", options: &[], words: 0, run: access::who_am_i },
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_option_has_a_description_and_each_example_parses() {
+        for command in COMMANDS {
+            assert!(command.options.iter().all(|option| !option.about.is_empty()), "{}", command.name);
+            for example in help::find(command.name).expect(command.name).examples {
+                let words = crate::words::split(example).expect(example);
+                let arguments = Arguments::parse(command.options, &words[1..]).expect(example);
+                assert!(words[0] == command.name && arguments.words.len() >= command.words, "{example}");
+            }
+        }
+    }
+}

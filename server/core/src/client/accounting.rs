@@ -17,7 +17,7 @@ impl ClientConn {
     /// `bytes` is the length of the whole request.
     #[inline]
     pub(super) fn count_request(&mut self, op: i32, body: &[u8], bytes: usize) {
-        if !self.flow.has_seat() && self.meter.is_none() || op == OpCode::Ping as i32 {
+        if !self.flow.has_limiter() && self.meter.is_none() || op == OpCode::Ping as i32 {
             return;
         }
         self.flow.count(bytes);
@@ -35,7 +35,7 @@ impl ClientConn {
 
     /// Finds the application of the connection. If the client `has_logged_in` just now, and that application has all its sessions,
     /// the session ends.
-    pub(super) fn take_seat(&mut self, has_logged_in: bool) {
+    pub(super) fn join_tenant(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
         let version = tenants.version();
         let hosting = |path: &Arc<str>| tenants.host(&self.ids, |chroot| chroot == &**path);
@@ -52,7 +52,7 @@ impl ClientConn {
             _ => self.guest = Guest::No,
         }
         let tenant = tenant.filter(|_| self.closing().is_none() && self.refusal.is_none());
-        if tenant.is_some() || self.flow.has_seat() {
+        if tenant.is_some() || self.flow.has_limiter() {
             let limit = |tenant: &Arc<super::Tenant>| {
                 tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
             };
@@ -63,7 +63,7 @@ impl ClientConn {
         }
         let arrival = if self.claimed.0 == 0 { Arrival::New } else { Arrival::Resumed };
         let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
-        if !self.flow.take_seat((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
+        if !self.flow.join_tenant((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
             self.refuse_session(CloseReason::TooManySessions(name.to_string()));
         }
     }
@@ -78,7 +78,7 @@ impl ClientConn {
         };
         if let Some(host) = self.config.limits.tenants.host(&self.ids, is_inside) {
             self.guest = Guest::At(host.name.clone());
-            self.take_seat(since_login);
+            self.join_tenant(since_login);
         }
         self.closing().is_none() && self.refusal.is_none()
     }

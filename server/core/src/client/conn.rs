@@ -176,7 +176,7 @@ impl ClientConn {
         self.flow.begin_round(now.mono);
         if self.flow.tenants_version() != self.config.limits.tenants.version() {
             self.check_chroot_login();
-            self.take_seat(false);
+            self.join_tenant(false);
         }
         let before = input.len();
         loop {

@@ -272,7 +272,7 @@ impl ClientConn {
         self.ids = ids.into();
         self.shared.watches.lock().set_auth(self.conn, self.session, &self.ids);
         self.check_chroot_login();
-        self.take_seat(true);
+        self.join_tenant(true);
         Ok(())
     }
 

@@ -244,7 +244,7 @@ impl zk_jute::image::LogSink for Applied {
 
 #[test]
 fn only_the_end_of_a_long_log_and_what_is_held_stay_in_memory() {
-    use zk_jute::image::Hold;
+    use zk_jute::image::UnappliedTail;
     let disk = two_logs();
     remove(&disk, "snapshot.100000003");
     let split = |replay_bytes, hold| {
@@ -255,7 +255,7 @@ fn only_the_end_of_a_long_log_and_what_is_held_stay_in_memory() {
         assert!(all.eq((1..=6).map(|counter| zxid(1, counter))));
         Ok::<_, StoreError>(found.tail.len())
     };
-    let hold = |counter, bytes| Some(Hold { after: zxid(1, counter), bytes });
+    let hold = |counter, bytes| Some(UnappliedTail { after: zxid(1, counter), bytes });
     let cases =
         [(1 << 20, None, 6), (1300, None, 2), (0, None, 1), (0, hold(2, 1 << 20), 4), (0, hold(2, 1300), 2)];
     for (replay_bytes, hold, stay) in cases {

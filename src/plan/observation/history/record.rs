@@ -50,7 +50,7 @@ impl History {
     /// Records one pass's view of the ensemble.
     pub(crate) fn note(&mut self, view: &View<'_>, now: Timestamp) {
         // A voter that the platform will restart soon gets the same time to find the others.
-        let returning = view.seats.iter().any(|seat| seat.voter && seat.left_to_keeper());
+        let returning = view.seats.iter().any(|seat| seat.voter && seat.awaits_restart());
         self.leaderless_since = match view.leadership {
             Leadership::None if !returning && !view.may_serve() => self.leaderless_since.or(Some(now)),
             Leadership::None | Leadership::One(_) | Leadership::Many(_) | Leadership::Foreign(_) => None,

@@ -2,8 +2,8 @@
 
 mod credit;
 mod delay;
+mod limiter;
 mod look_ahead;
-mod seat;
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use zk_jute::OpCode;
 pub use self::credit::CREDIT_LEAST;
 use self::credit::Credit;
 pub(super) use self::delay::{Delay, Reading};
+use self::limiter::TenantLimiter;
 use self::look_ahead::LookAhead;
-use self::seat::Seat;
 use super::ClientConfig;
 use super::fifo::{Fifo, Gate};
 use super::limits::{Arrival, LimitShare, Tenant};
@@ -50,8 +50,8 @@ pub(super) struct FlowControl {
     /// Requests taken since all were answered.
     round: usize,
     share: LimitShare,
-    seat: Option<Box<Seat>>,
-    /// The version of the table from which `seat` is.
+    limiter: Option<Box<TenantLimiter>>,
+    /// The version of the table from which `limiter` is.
     tenants_version: u64,
     backs_off_until: Option<Instant>,
     catches_up_for_login: bool,
@@ -67,7 +67,7 @@ impl FlowControl {
             overloaded: false,
             round: 0,
             share: LimitShare::of(config.limits.clone()),
-            seat: None,
+            limiter: None,
             tenants_version: 0,
             backs_off_until: None,
             catches_up_for_login: false,
@@ -84,7 +84,7 @@ impl FlowControl {
             Delay::AnswerMemory => self.retry_at.is_some(),
             Delay::Overload => self.overloaded && self.round >= ROUND && !fifo.is_empty(),
             Delay::Place => self.share.waits(),
-            Delay::RateLimit => self.seat.as_ref().is_some_and(|seat| seat.waits_until.is_some()),
+            Delay::RateLimit => self.limiter.as_ref().is_some_and(|limiter| limiter.waits_until.is_some()),
             Delay::BackOff => self.backs_off_until.is_some(),
             Delay::Login => self.catches_up_for_login,
         })
@@ -105,7 +105,7 @@ impl FlowControl {
 
     /// When a wait ends, or has to be looked at. `needs_lease`: the next step waits for the lease.
     pub(super) fn next_deadline(&self, needs_lease: bool) -> Option<Instant> {
-        let turn = self.seat.as_ref().and_then(|seat| seat.waits_until);
+        let turn = self.limiter.as_ref().and_then(|limiter| limiter.waits_until);
         let look = self.lease.filter(|_| needs_lease).map(|wait| wait.look_at);
         [turn, look, self.retry_at, self.backs_off_until].into_iter().flatten().min()
     }
@@ -136,7 +136,7 @@ impl FlowControl {
     pub(super) fn close(&mut self) {
         self.share.keep(0, 0);
         self.share.stop_waiting();
-        self.seat = None;
+        self.limiter = None;
     }
 
     /// True if no read, ping or handshake may be answered.
@@ -235,42 +235,43 @@ impl FlowControl {
         self.tenants_version
     }
 
-    pub(super) const fn has_seat(&self) -> bool {
-        self.seat.is_some()
+    pub(super) const fn has_limiter(&self) -> bool {
+        self.limiter.is_some()
     }
 
     /// Makes the connection one of `tenant`, from the table of `version`. `login` is set if the client has just logged in, and
     /// `output` is its total of bytes. False if the application has all its sessions.
-    pub(super) fn take_seat(
+    pub(super) fn join_tenant(
         &mut self,
         (tenant, version): (Option<Arc<Tenant>>, u64),
         login: Option<Arrival>,
         output: u64,
     ) -> bool {
         self.tenants_version = version;
-        let before = self.seat.take().map(|seat| seat.tenant.clone());
+        let before = self.limiter.take().map(|limiter| limiter.tenant.clone());
         let Some(tenant) = tenant else { return true };
         let stays = before.is_some_and(|before| Arc::ptr_eq(&before, &tenant));
-        self.seat =
-            Seat::take(tenant, login.filter(|_| !stays).unwrap_or(Arrival::Present), output).map(Box::new);
+        self.limiter =
+            TenantLimiter::take(tenant, login.filter(|_| !stays).unwrap_or(Arrival::Present), output)
+                .map(Box::new);
         // Otherwise a login again and again would be free.
         login.iter().for_each(|_| self.count(1));
-        self.has_seat()
+        self.has_limiter()
     }
 
     /// Counts a request of `bytes` for the application.
     pub(super) fn count(&mut self, bytes: usize) {
-        self.seat.iter_mut().for_each(|seat| seat.count(bytes));
+        self.limiter.iter_mut().for_each(|limiter| limiter.count(bytes));
     }
 
-    /// See [`Seat::pay`].
+    /// See [`TenantLimiter::pay`].
     pub(super) fn pay(&mut self, output: u64, now: Instant, longest_ms: u64) {
-        self.seat.iter_mut().for_each(|seat| seat.pay(output, now, longest_ms));
+        self.limiter.iter_mut().for_each(|limiter| limiter.pay(output, now, longest_ms));
     }
 
     /// The requests that the connection may take before it pays.
     pub(super) fn at_once(&self) -> usize {
-        self.seat.as_ref().map_or(usize::MAX, |seat| seat.at_once)
+        self.limiter.as_ref().map_or(usize::MAX, |limiter| limiter.at_once)
     }
 
     pub(super) const fn wait_for_login(&mut self) {
@@ -296,7 +297,7 @@ impl FlowControl {
         ping_len: usize,
         most: usize,
     ) -> Vec<Bytes> {
-        let sessions = || self.seat.as_ref().map(|seat| seat.tenant.counts().sessions);
+        let sessions = || self.limiter.as_ref().map(|limiter| limiter.tenant.counts().sessions);
         if most == 0 || input.len() >= LookAhead::most(sessions()) {
             self.ahead = None;
             return Vec::new();

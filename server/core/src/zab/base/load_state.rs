@@ -1,6 +1,6 @@
 //! The state that belongs to reading the disk (invariant 20).
 
-use zk_jute::image::Hold;
+use zk_jute::image::UnappliedTail;
 
 use crate::replay::Replayed;
 use crate::tree::DataTree;
@@ -22,5 +22,5 @@ pub(super) struct LoadState {
     pub(super) tree: TreePlace,
     pub(super) replayed: Replayed,
     /// Stays until the member serves.
-    pub(super) hold: Option<Hold>,
+    pub(super) hold: Option<UnappliedTail>,
 }

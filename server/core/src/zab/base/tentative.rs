@@ -3,7 +3,7 @@
 //! Such a tree stays here, where no client and no snapshot sees it, until all of it is committed. A transaction cannot be
 //! taken out of a tree. If the member needs an earlier state, it reads its disk again and applies less.
 
-use zk_jute::image::Hold;
+use zk_jute::image::UnappliedTail;
 use zk_jute::{Epoch, Zxid};
 
 use super::load_state::TreePlace;
@@ -52,7 +52,7 @@ impl Base {
         let tentative =
             self.is_tentative() && (self.known_committed()..self.journal.applied()).contains(&after);
         if tentative && !tried {
-            self.load.hold = Some(Hold { after, bytes });
+            self.load.hold = Some(UnappliedTail { after, bytes });
             self.journal.mark_dirty();
         }
         tentative && !tried

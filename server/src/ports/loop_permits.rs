@@ -1,7 +1,7 @@
-//! Decides which client connections run on the loop. A *seat* there saves each write two changes of thread.
+//! Decides which client connections run on the loop. A *permit* for the loop saves each write two changes of thread.
 //!
-//! Only a client that waits for each write gains from that. The loop also sends the heartbeats, so the seats are few, and a
-//! connection gives its seat up before long work. If the loop fills a whole core, some connections go back to the other cores.
+//! Only a client that waits for each write gains from that. The loop also sends the heartbeats, so the permits are few, and a
+//! connection gives its permit up before long work. If the loop fills a whole core, some connections go back to the other cores.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +11,20 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::Handle;
 use zk_core::time::Instant;
 
-const SEATS_MOST: usize = 128;
-/// Seated connections measure the loop, so some always stay.
-const SEATS_LEAST: usize = 4;
-/// Percent of a core. Above the first share, the loop loses a quarter of its seats. Below the second, it gains some.
+const PERMITS_MOST: usize = 128;
+/// Connections on the loop measure it, so some always stay.
+const PERMITS_LEAST: usize = 4;
+/// Percent of a core. Above the first share, the loop loses a quarter of its permits. Below the second, it gains some.
 const BUSY_PERCENT: u128 = 92;
 const SPARE_PERCENT: u128 = 80;
 /// A connection is judged by its requests in this time, so it moves at most twice in it.
 const WINDOW_MS: u64 = 100;
-/// The writes in one window that earn a seat, and the reads for each write that still allow that. Twice as many end the seat.
+/// The writes in one window that earn a permit, and the reads for each write that still allow that. Twice as many end the permit.
 const WRITES_LEAST: u64 = 4;
 const READS_MOST: u64 = 4;
-/// The writes that a connection may hand over at once, on average, to earn a seat. Twice as many end the seat.
+/// The writes that a connection may hand over at once, on average, to earn a permit. Twice as many end the permit.
 const BATCH_MOST: u64 = 2;
-/// A connection gives its seat up at its first turn after this time without a write. A ping causes such a turn.
+/// A connection gives its permit up at its first turn after this time without a write. A ping causes such a turn.
 const IDLE_MS: u64 = 1_000;
 /// Brief requests can take long too, such as reads under an ACL with thousands of entries.
 const LONG_TURN_MS: u64 = 5;
@@ -45,17 +45,17 @@ impl Room {
         let (then, before) = std::mem::replace(&mut self.measured, (now, processor_time()));
         let percent = 100 * self.measured.1.saturating_sub(before).as_nanos() / now.until(then).as_nanos();
         if percent > BUSY_PERCENT {
-            self.most = (self.taken.min(self.most) * 3 / 4).max(SEATS_LEAST);
+            self.most = (self.taken.min(self.most) * 3 / 4).max(PERMITS_LEAST);
         } else if percent < SPARE_PERCENT {
-            self.most = (self.most + 2 * SEATS_LEAST).min(SEATS_MOST);
+            self.most = (self.most + 2 * PERMITS_LEAST).min(PERMITS_MOST);
         }
     }
 }
 
-/// The seat is free again when this is dropped.
-pub(super) struct Seat(Arc<Mutex<Room>>);
+/// The permit is free again when this is dropped.
+pub(super) struct LoopPermit(Arc<Mutex<Room>>);
 
-impl Seat {
+impl LoopPermit {
     /// True if the loop has too many connections. Call this only on the loop.
     pub(super) fn is_one_too_many(&self, now: Instant) -> bool {
         let mut room = self.0.lock();
@@ -64,36 +64,36 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for LoopPermit {
     fn drop(&mut self) {
         self.0.lock().taken -= 1;
     }
 }
 
 #[derive(Debug)]
-pub struct Seats {
+pub struct LoopPermits {
     room: Arc<Mutex<Room>>,
     the_loop: Handle,
     others: Handle,
 }
 
-impl Seats {
-    /// `others` has the threads for all connections without a seat.
+impl LoopPermits {
+    /// `others` has the threads for all connections without a permit.
     pub fn new(the_loop: Handle, others: Handle) -> Self {
-        let room = Room { taken: 0, most: SEATS_MOST, measured: (Instant(0), Duration::ZERO) };
+        let room = Room { taken: 0, most: PERMITS_MOST, measured: (Instant(0), Duration::ZERO) };
         Self { room: Arc::new(room.into()), the_loop, others }
     }
 
-    pub(super) fn take(&self) -> Option<Seat> {
+    pub(super) fn take(&self) -> Option<LoopPermit> {
         let mut room = self.room.lock();
         (room.taken < room.most).then(|| {
             room.taken += 1;
-            Seat(self.room.clone())
+            LoopPermit(self.room.clone())
         })
     }
 
-    pub(super) const fn runtime(&self, seat: Option<&Seat>) -> &Handle {
-        if seat.is_some() { &self.the_loop } else { &self.others }
+    pub(super) const fn runtime(&self, permit: Option<&LoopPermit>) -> &Handle {
+        if permit.is_some() { &self.the_loop } else { &self.others }
     }
 }
 
@@ -127,12 +127,12 @@ impl Habits {
         self.needed_time = true;
     }
 
-    /// Whether the connection should have a seat after its turn from `began` until `now`.
-    pub(super) fn wants_seat(&mut self, began: Instant, now: Instant, is_seated: bool) -> bool {
+    /// Whether the connection should have a permit after its turn from `began` until `now`.
+    pub(super) fn wants_permit(&mut self, began: Instant, now: Instant, is_on_loop: bool) -> bool {
         self.needed_time |= now.ms_since(began) >= LONG_TURN_MS;
         let window_ms = now.ms_since(self.since);
         if window_ms < WINDOW_MS {
-            return is_seated && !self.needed_time;
+            return is_on_loop && !self.needed_time;
         }
         let Self { requests, writes, batches, needed_time, last_write, .. } =
             std::mem::replace(self, Self::new(now));
@@ -140,14 +140,14 @@ impl Habits {
             self.last_write = last_write;
         }
         let reads = requests.saturating_sub(writes);
-        let writes_enough = if is_seated {
+        let writes_enough = if is_on_loop {
             reads <= 2 * READS_MOST * (writes + 1) && now.ms_since(self.last_write) < IDLE_MS
         } else {
             reads <= READS_MOST * writes && writes >= WRITES_LEAST * (window_ms / WINDOW_MS)
         };
         writes_enough
             && !needed_time
-            && writes <= batches * if is_seated { 2 * BATCH_MOST } else { BATCH_MOST }
+            && writes <= batches * if is_on_loop { 2 * BATCH_MOST } else { BATCH_MOST }
     }
 }
 
@@ -155,59 +155,60 @@ impl Habits {
 mod tests {
     use super::*;
 
-    /// Whether a connection has a seat after each of these turns: its end and its length in milliseconds, its writes and its reads.
-    fn seated<const N: usize>(turns: [(u64, u64, usize, u64); N]) -> [bool; N] {
-        let (mut habits, mut is_seated) = (Habits::new(Instant(0)), false);
+    /// Whether a connection has a permit after each of these turns: its end and its length in milliseconds, its writes and its reads.
+    fn on_loop<const N: usize>(turns: [(u64, u64, usize, u64); N]) -> [bool; N] {
+        let (mut habits, mut is_on_loop) = (Habits::new(Instant(0)), false);
         turns.map(|(end, took, writes, reads)| {
             (0..writes).for_each(|_| habits.wrote(1));
             habits.received(writes as u64 + reads);
-            is_seated = habits.wants_seat(Instant(0).plus_ms(end - took), Instant(0).plus_ms(end), is_seated);
-            is_seated
+            is_on_loop =
+                habits.wants_permit(Instant(0).plus_ms(end - took), Instant(0).plus_ms(end), is_on_loop);
+            is_on_loop
         })
     }
 
     #[test]
-    fn only_frequent_writes_with_few_reads_earn_a_seat() {
-        assert_eq!(seated([(99, 0, 50, 0), (100, 0, 0, 0)]), [false, true]);
-        assert_eq!(seated([(100, 0, 3, 0), (200, 0, 4, 17), (1_200, 0, 39, 0)]), [false; 3]);
-        assert_eq!(seated([(100, 0, 4, 16)]), [true]);
+    fn only_frequent_writes_with_few_reads_earn_a_permit() {
+        assert_eq!(on_loop([(99, 0, 50, 0), (100, 0, 0, 0)]), [false, true]);
+        assert_eq!(on_loop([(100, 0, 3, 0), (200, 0, 4, 17), (1_200, 0, 39, 0)]), [false; 3]);
+        assert_eq!(on_loop([(100, 0, 4, 16)]), [true]);
     }
 
     #[test]
-    fn a_connection_that_only_reads_or_pings_gives_its_seat_up() {
-        assert_eq!(seated([(100, 0, 4, 0), (200, 0, 4, 40), (300, 0, 4, 41)]), [true, true, false]);
-        assert_eq!(seated([(100, 0, 4, 0), (1_099, 0, 0, 1), (1_200, 0, 0, 1)]), [true, true, false]);
+    fn a_connection_that_only_reads_or_pings_gives_its_permit_up() {
+        assert_eq!(on_loop([(100, 0, 4, 0), (200, 0, 4, 40), (300, 0, 4, 41)]), [true, true, false]);
+        assert_eq!(on_loop([(100, 0, 4, 0), (1_099, 0, 0, 1), (1_200, 0, 0, 1)]), [true, true, false]);
     }
 
     #[test]
-    fn a_client_that_pipelines_its_writes_has_no_seat() {
-        let wants_seat = |batch, is_seated| {
+    fn a_client_that_pipelines_its_writes_has_no_permit() {
+        let wants_permit = |batch, is_on_loop| {
             let mut habits = Habits::new(Instant(0));
             (0..10).for_each(|_| habits.wrote(batch));
             let now = Instant(0).plus_ms(WINDOW_MS);
-            habits.wants_seat(now, now, is_seated)
+            habits.wants_permit(now, now, is_on_loop)
         };
         assert_eq!(
             [(2, false), (3, false), (4, true), (5, true)]
-                .map(|(batch, is_seated)| wants_seat(batch, is_seated)),
+                .map(|(batch, is_on_loop)| wants_permit(batch, is_on_loop)),
             [true, false, true, false]
         );
     }
 
     #[test]
-    fn a_loop_that_fills_a_core_loses_seats_until_it_has_time_again() {
-        let mut room = Room { taken: 8, most: SEATS_MOST, measured: (Instant(0), Duration::ZERO) };
+    fn a_loop_that_fills_a_core_loses_permits_until_it_has_time_again() {
+        let mut room = Room { taken: 8, most: PERMITS_MOST, measured: (Instant(0), Duration::ZERO) };
         let most = [80, 93, 100, 100, 92, 79].map(|percent| {
             let (then, before) = room.measured;
             room.measure(then.plus_ms(100), || before + Duration::from_millis(percent));
             room.most
         });
-        assert_eq!(most, [SEATS_MOST, 6, 4, 4, 4, 12]);
+        assert_eq!(most, [PERMITS_MOST, 6, 4, 4, 4, 12]);
     }
 
     #[test]
-    fn a_long_turn_ends_the_seat_at_once_and_for_the_whole_window() {
+    fn a_long_turn_ends_the_permit_at_once_and_for_the_whole_window() {
         let turns = [(100, 0, 4, 0), (110, 4, 4, 0), (120, 5, 4, 0), (200, 0, 4, 0), (300, 0, 4, 0)];
-        assert_eq!(seated(turns), [true, true, false, false, true]);
+        assert_eq!(on_loop(turns), [true, true, false, false, true]);
     }
 }

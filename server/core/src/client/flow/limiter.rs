@@ -1,4 +1,4 @@
-//! The place of one connection in an application with limits.
+//! Holds one connection to the limits of its application.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ const READ_BYTES: u64 = 4 << 10;
 
 /// It counts as a session of the application until it is dropped.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct TenantLimiter {
     pub tenant: Arc<Tenant>,
     /// Not paid for yet.
     requests: u64,
@@ -23,7 +23,7 @@ pub(super) struct Seat {
     pub at_once: usize,
 }
 
-impl Seat {
+impl TenantLimiter {
     /// `None` if the application has all its sessions.
     pub(super) fn take(tenant: Arc<Tenant>, arrival: Arrival, output: u64) -> Option<Self> {
         let limits = tenant.limits();
@@ -63,7 +63,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for TenantLimiter {
     fn drop(&mut self) {
         self.tenant.leave();
     }

@@ -1,6 +1,6 @@
 //! Runs one member's process: starts it, restarts it when it ends without a request, and stops it on request.
 //!
-//! The keeper does what the kubelet does for a pod, and no more. It restarts a process *with the same revision*, with a
+//! The supervisor does what the kubelet does for a pod, and no more. It restarts a process *with the same revision*, with a
 //! growing pause. Only the planner gives a member another revision.
 
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use crate::exit_codes;
 const RESTART: Backoff = Backoff { first: Duration::from_millis(500), longest: Duration::from_secs(30) };
 /// After a run of this length, the pause starts again with the first one.
 const LONG_RUN: Duration = Duration::from_secs(60);
-/// Longest wait for a killed process to end when the keeper is dropped.
+/// Longest wait for a killed process to end when the supervisor is dropped.
 const REAP_PATIENCE: Duration = Duration::from_secs(5);
 /// Environment variables from which zk-server takes settings, as upstream does. They belong to another server of this
 /// user. For example, `forceSync=no` in one of them would make this ensemble lose its durability.
@@ -41,7 +41,7 @@ pub(super) struct Launch {
 }
 
 /// One member's process.
-pub(super) struct Keeper {
+pub(super) struct Supervisor {
     launch: Launch,
     created_at: Timestamp,
     restarts: u32,
@@ -68,7 +68,7 @@ enum State {
     Stopped,
 }
 
-/// A change since the last call of [`Keeper::tick`].
+/// A change since the last call of [`Supervisor::tick`].
 pub(super) enum Event {
     Started {
         pid: u32,
@@ -85,13 +85,13 @@ pub(super) enum Event {
     Overrun,
 }
 
-impl Keeper {
+impl Supervisor {
     /// Starts a new instance. If it cannot be started, that counts as a process that ended at once.
     pub(super) fn start(launch: Launch, now: Timestamp) -> (Self, Event) {
         let state = State::Stopped;
-        let mut keeper = Self { launch, created_at: now, restarts: 0, failures: 0, state };
-        let event = keeper.spawn();
-        (keeper, event)
+        let mut supervisor = Self { launch, created_at: now, restarts: 0, failures: 0, state };
+        let event = supervisor.spawn();
+        (supervisor, event)
     }
 
     fn spawn(&mut self) -> Event {
@@ -220,7 +220,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for Supervisor {
     /// Ends the process and waits until it is gone, because its directory may be removed next.
     fn drop(&mut self) {
         let (State::Running { child, .. } | State::Stopping { child, .. }) = &mut self.state else { return };

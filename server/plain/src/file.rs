@@ -1,4 +1,4 @@
-//! Reads text files in the encodings and with the line ends that editors write. Every program may import this crate.
+//! Reads text files in the encodings and with the line ends that editors write.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,0 +1,167 @@
+//! The help of a program, in the form of kubectl's: commands in groups, and each with examples.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+
+use clap::{Command, Parser};
+
+const DISCARDS: &str = "This command can discard data.";
+const EXAMPLES: &str = "Examples:";
+
+/// What the help adds to one command.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry {
+    name: &'static str,
+    /// The words after the name. Empty if the command brings its own examples.
+    examples: &'static [&'static str],
+    discards: bool,
+}
+
+impl Entry {
+    pub const fn new(name: &'static str, examples: &'static [&'static str]) -> Self {
+        Self { name, examples, discards: false }
+    }
+
+    /// Marks a command that can delete or replace data.
+    #[must_use]
+    pub const fn discards(self) -> Self {
+        Self { discards: true, ..self }
+    }
+}
+
+/// The title of a group, and its commands.
+pub type Group = (&'static str, &'static [Entry]);
+
+/// Parses a command line that begins with the name of the program.
+///
+/// # Errors
+/// The line is wrong, or asks for the help or the version.
+pub fn parse<P: Parser>(
+    groups: &[Group],
+    words: impl IntoIterator<Item = OsString>,
+) -> Result<P, clap::Error> {
+    P::from_arg_matches(&arrange(P::command(), groups).try_get_matches_from(words)?)
+}
+
+/// Lists the commands of `root` by group, and gives them their examples.
+fn arrange(mut root: Command, groups: &[Group]) -> Command {
+    let (program, mut list) = (program(&root), String::new());
+    let entries = || groups.iter().flat_map(|(_, entries)| *entries);
+    let width = entries().map(|entry| entry.name.len()).max().unwrap_or(0);
+    let header = *root.get_styles().get_header();
+    for (title, entries) in groups {
+        // Writing into a string cannot fail.
+        let _ = writeln!(list, "{header}{title}:{header:#}");
+        for Entry { name, discards, .. } in *entries {
+            let about = root.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
+            let first_sentence =
+                about.as_deref().and_then(|about| about.split(". ").next()).unwrap_or_default();
+            let _ = writeln!(list, "  {name:width$} {} {first_sentence}", if *discards { '!' } else { ' ' });
+        }
+        list.push('\n');
+    }
+    if entries().any(|entry| entry.discards) {
+        list.push_str("A command with ! can discard data. ");
+    }
+    let _ = write!(list, "`{program} help COMMAND` shows the arguments of a command, and examples.");
+    for entry in entries() {
+        root = root.mut_subcommand(entry.name, |command| with_examples(command, &program, entry));
+    }
+    root.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{list}\n\n{header}Options:{header:#}\n{{options}}{{after-help}}"
+    ))
+}
+
+fn program(root: &Command) -> String {
+    root.get_bin_name().unwrap_or_else(|| root.get_name()).to_owned()
+}
+
+fn with_examples(command: Command, program: &str, entry: &Entry) -> Command {
+    let line = |rest: &&str| format!("\n  {program} {} {rest}", entry.name).trim_end().to_owned();
+    let examples: String = entry.examples.iter().map(line).collect();
+    let paragraphs = [
+        entry.discards.then(|| DISCARDS.to_owned()),
+        (!examples.is_empty()).then(|| format!("{EXAMPLES}{examples}")),
+        command.get_after_help().map(ToString::to_string),
+    ];
+    command.after_help(paragraphs.into_iter().flatten().collect::<Vec<_>>().join("\n\n"))
+}
+
+/// For tests: each way in which the help of `root` breaks the convention.
+pub fn faults(root: Command, groups: &[Group]) -> Vec<String> {
+    let mut root = arrange(root, groups);
+    root.build();
+    let (program, list, mut found) = (program(&root), root.render_help().to_string(), Vec::new());
+    for name in ["help", "version"].into_iter().filter(|name| root.find_subcommand(name).is_none()) {
+        found.push(format!("there is no command {name}"));
+    }
+    for command in
+        root.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help")
+    {
+        let name = command.get_name();
+        if list.lines().filter(|line| line.starts_with(&format!("  {name} "))).count() != 1 {
+            found.push(format!("{name} must be in exactly one group"));
+        }
+        let undescribed = command.get_arguments().filter(|argument| argument.get_help().is_none());
+        found.extend(undescribed.map(|argument| format!("{name}: {} has no description", argument.get_id())));
+        if command.get_arguments().any(|argument| argument.get_id() == "json")
+            && command.get_arguments().all(|argument| argument.get_short() != Some('o'))
+        {
+            found.push(format!("{name} has --json without -o json"));
+        }
+        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let examples: Vec<&str> =
+            after.lines().filter_map(|line| line.trim().strip_prefix(&program)).collect();
+        if !after.contains(EXAMPLES) || examples.is_empty() {
+            found.push(format!("{name} has no example"));
+        }
+        for example in examples {
+            if let Err(error) =
+                root.clone().try_get_matches_from([&*program].into_iter().chain(example.split_whitespace()))
+            {
+                found.push(format!("the example `{program}{example}` is wrong: {}", error.kind()));
+            }
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Arg;
+
+    use super::*;
+
+    fn tool() -> Command {
+        let remove = Command::new("remove")
+            .about("Remove a file. Nothing restores it")
+            .arg(Arg::new("file").required(true));
+        Command::new("tool").subcommand(remove).subcommand(Command::new("list"))
+    }
+
+    #[test]
+    fn a_command_that_discards_data_is_marked_in_the_list_and_in_its_own_help() {
+        const GROUPS: &[Group] = &[("Repair", &[Entry::new("remove", &["a.txt"]).discards()])];
+        let mut root = arrange(tool(), GROUPS);
+        assert!(root.render_help().to_string().contains("Repair:\n  remove ! Remove a file\n"));
+        let own = root.find_subcommand_mut("remove").expect("the command").render_help().to_string();
+        assert!(own.ends_with("This command can discard data.\n\nExamples:\n  tool remove a.txt\n"), "{own}");
+    }
+
+    #[test]
+    fn the_check_finds_each_kind_of_fault() {
+        const GROUPS: &[Group] = &[("Repair", &[Entry::new("remove", &[""])])];
+        let mut found = faults(tool(), GROUPS);
+        found.sort();
+        assert_eq!(
+            found,
+            [
+                "list has no example",
+                "list must be in exactly one group",
+                "remove: file has no description",
+                "the example `tool remove` is wrong: one or more required arguments were not provided",
+                "there is no command version",
+            ]
+        );
+    }
+}
