@@ -13,15 +13,20 @@ RUN_TESTS := python3 tests/harness/run_tests.py
 BENCH_SECS ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help quickstart check test test-full test-release e2e acceptance deploy release publish image site package bench profile fmt deny advisories setup build clean
+.PHONY: help quickstart demo programs check test test-full test-release e2e acceptance deploy release publish image site package bench profile fmt deny advisories setup build clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
-quickstart: setup-build ## a three-member ensemble on this machine, until Ctrl-C
+quickstart: programs ## a three-member ensemble on this machine, until Ctrl-C
+	@exec $(TARGET)/debug/zk-operator local examples/three-members.yaml --server-binary $(TARGET)/debug/zk-server
+
+demo: programs ## restarts a throw-away ensemble and damages a disk beside a writer, then counts the lost writes
+	@exec examples/demo.sh $(TARGET)/debug
+
+programs: setup-build
 	@[ -x $(TARGET)/debug/zk-operator ] || echo "building zk-server, zk-operator and zk-cli: about 3 minutes on two cores, once"
 	@$(CARGO) build --locked -p zk-server -p zk-operator -p zk-cli --bin zk-server --bin zk-operator --bin zk-cli
-	@exec $(TARGET)/debug/zk-operator local examples/three-members.yaml --server-binary $(TARGET)/debug/zk-server
 
 check: ## the quick gate: format, lints, unit tests, the planner, a short run of the simulator
 	@$(SETUP) check

@@ -51,3 +51,9 @@ def test_the_check_finds_broken_links_and_no_others(tmp_path, text, wrong):
     (tmp_path / "docs/a.md").write_text(text)
     (tmp_path / "docs/b.md").write_text("# The `zoo.cfg` file\n## Twice\n```sh\n# comment\n```\n## Twice\n")
     assert broken(tmp_path, "docs/a.md") == wrong
+
+
+@pytest.mark.parametrize(("page", "example"), [("README.md", "minimal.yaml"), ("docs/backup.md", "backup.yaml")])
+def test_a_page_shows_the_example_that_other_tests_run(page, example):
+    _comment, _, manifest = (REPO / "examples" / example).read_text().partition("\n")
+    assert f"```yaml\n{manifest}```" in (REPO / page).read_text()

@@ -1,5 +1,6 @@
-"""Each `zoo.cfg` of examples/ starts a server or an ensemble that serves."""
+"""Each `zoo.cfg` of examples/ starts a server or an ensemble that serves, and the demonstration loses no write."""
 
+import json
 import os
 import re
 import shutil
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 from zkharness.clients import client
 from zkharness.places import REPO
-from zkharness.ports import free_port
+from zkharness.ports import base_port, free_port
 from zkharness.servers import OURS, Member, server_binary, wait_until
 
 EXAMPLES = sorted((REPO / "examples").rglob("*.cfg"))
@@ -59,6 +60,7 @@ def initialize_script(tmp_path):
 def run(*command):
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done
+    return done.stdout
 
 
 def grow_old(member):
@@ -127,3 +129,30 @@ def test_an_ensemble_begins_by_the_command_that_its_members_name(members):
         run(server_binary(), "initialize", member.config)
     assert_serve(members)
     assert [len(warnings(member)) for member in members] == [1] * len(members)
+
+
+@each(ENSEMBLES)
+def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, members):
+    page = (REPO / "docs/hosts.md").read_text()
+    assert f"```properties\n{example.read_text()}```" in page
+    commands = re.findall(r"^(?:sudo -u zookeeper )?zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#\n]*)", page, re.MULTILINE)
+    assert [command for command, _ in commands[:2]] == ["initialize --config", "status --config"]
+    for member in members:
+        member.launch()
+    wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
+    for member in members:
+        run(server_binary(), "initialize", "--config", member.config, "-o", "json")
+    assert_serve(members)
+    modes = {json.loads(run(server_binary(), "status", "--config", member.config, "-o", "json"))["mode"]: member for member in members}
+    assert set(modes) == {"leader", "follower"}
+    follower = modes["follower"]
+    for command, rest in commands[1:]:
+        if command == "check --config":
+            follower.stop()
+        run(server_binary(), *command.split(), follower.config, *rest.split())
+    assert not follower.alive(), "the page ends with the check of a stopped member"
+
+
+def test_the_demonstration_shows_a_repair_and_loses_no_write():
+    printed = run(REPO / "examples/demo.sh", Path(server_binary()).parent, str(base_port()))
+    assert re.search(r"(?s)hand over .*member 1 logs: .*damaged files are kept in quarantine-.*\n\d{3,} writes were acknowledged, .* and 0 are lost", printed), printed
