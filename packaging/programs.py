@@ -26,7 +26,8 @@ def build(architecture: Architecture) -> Path:
     }
     say(f"building the programs for {architecture}")
     # `auditable` writes the list of crates into each program, for the SBOM and for scanners.
-    run(REPO / "packaging/profile/cargo.sh", "auditable", "build", "--release", "--locked", f"--target={target}", "-pzk-server", "-pzk-cli", "-pzk-operator", environment=environment, folder=REPO)
+    cargo = REPO / "packaging/profile/cargo.sh"
+    run(cargo, "auditable", "build", "--release", "--locked", f"--target={target}", "-pzk-server", "-pzk-cli", "-pzk-operator", environment=environment, folder=REPO)
     return TARGET / target / "release"
 
 

@@ -16,5 +16,6 @@ else
   # The compiler optimises a function that has changed since the recording as if there were no profile.
   flags+=("-Cprofile-use=$here/zk-server.profdata" -Cllvm-args=-no-pgo-warn-mismatch)
 fi
+export PROFILE_NEXT_WRAPPER=${RUSTC_WRAPPER:-}
 IFS=$'\x1f'
 CARGO_ENCODED_RUSTFLAGS="${flags[*]}" RUSTC_WRAPPER=$here/rustc.sh exec "${CARGO:-cargo}" "$@"

@@ -5,4 +5,4 @@ case ${CARGO_PKG_NAME:-} in
 zk-*) metadata=$CARGO_PKG_NAME ;;
 *) metadata=${CARGO_PKG_NAME:-}-${CARGO_PKG_VERSION:-} ;;
 esac
-exec "${@/#metadata=*/metadata=$metadata}"
+exec ${PROFILE_NEXT_WRAPPER:+"$PROFILE_NEXT_WRAPPER"} "${@/#metadata=*/metadata=$metadata}"

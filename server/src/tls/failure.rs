@@ -10,7 +10,7 @@ pub(super) fn cause(error: &io::Error, prefix: &str) -> String {
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-                "it closed the connection: check that it trusts the certificate of this server".to_owned()
+                "it closed the connection. A member does that if it stops or has a newer connection. If this repeats, check that it trusts the certificate of this server".to_owned()
             }
             _ => error.to_string(),
         };
