@@ -154,11 +154,6 @@ impl Session {
                 return Turn::Closes;
             }
             if self.changes_permit(began.mono) {
-                // After a long step, the other threads may have a backlog. A ping that has waited for that step must not wait for it too.
-                if self.permit.is_none() && self.conn.wants_input() && !self.conn.needs_time() {
-                    self.receive();
-                    self.work(self.port.clock.now());
-                }
                 return Turn::Moves;
             }
             if more {
