@@ -494,7 +494,7 @@ fn a_client_that_waits_for_each_write_moves_to_the_loop_and_leaves_it_when_it_on
         sleeps_beside_the_loop(&member).saturating_sub(before)
     };
     eventually("the loop serves the writes", || {
-        sleeps_in_50(|client| _ = client.set("/a", b"").expect("set")) < 5
+        sleeps_in_50(|client| client.set("/a", b"").expect("set")) < 5
     });
     eventually("another thread serves the reads", || {
         sleeps_in_50(|client| _ = client.get("/a").expect("get")) >= 10

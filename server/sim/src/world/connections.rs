@@ -92,7 +92,7 @@ impl World {
             return;
         };
         // The server keeps some connections in brief mode, and lets them go on elsewhere when they need time.
-        let is_brief = conn.0 % 2 == 0 && server.conn.begin_brief();
+        let is_brief = conn.0.is_multiple_of(2) && server.conn.begin_brief();
         server.conn.drive(local, &mut server.input);
         if is_brief && server.conn.needs_time() {
             server.conn.end_brief();
