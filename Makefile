@@ -22,7 +22,7 @@ quickstart: programs ## a three-member ensemble on this machine, until Ctrl-C
 	@exec $(TARGET)/debug/zk-operator local examples/three-members.yaml --server-binary $(TARGET)/debug/zk-server
 
 demo: programs ## restarts a throw-away ensemble and damages a disk beside a writer, then counts the lost writes
-	@exec examples/demo.sh $(TARGET)/debug
+	@exec packaging/demo.sh $(TARGET)/debug
 
 programs: setup-build
 	@[ -x $(TARGET)/debug/zk-operator ] || echo "building zk-server, zk-operator and zk-cli: about 3 minutes on two cores, once"

@@ -154,5 +154,5 @@ def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, mem
 
 
 def test_the_demonstration_shows_a_repair_and_loses_no_write():
-    printed = run(REPO / "examples/demo.sh", Path(server_binary()).parent, str(base_port()))
+    printed = run(REPO / "packaging/demo.sh", Path(server_binary()).parent, str(base_port()))
     assert re.search(r"(?s)hand over .*member 1 logs: .*damaged files are kept in quarantine-.*\n\d{3,} writes were acknowledged, .* and 0 are lost", printed), printed

@@ -56,7 +56,7 @@ has_quarantine() { compgen -G "$work/data/demo-1/data/quarantine-*" >/dev/null; 
 cli() { "$programs/zk-cli" -server "$@"; }
 
 title "1. Start three members, and a client that writes all the time"
-sed 's/name: three-members/name: demo/' "$here/three-members.yaml" >"$resource"
+sed 's/name: three-members/name: demo/' "$here/../examples/three-members.yaml" >"$resource"
 : >"$work/operator.log"
 : >"$work/answers"
 "$programs/zk-operator" local "$resource" --data-dir "$work/data" --base-port "$port" --server-binary "$programs/zk-server" >>"$work/operator.log" 2>&1 &
