@@ -91,7 +91,16 @@ impl World {
         let Some(server) = node.proc.as_mut().and_then(|process| process.conns.get_mut(&conn)) else {
             return;
         };
+        // The server keeps some connections in brief mode, and lets them go on elsewhere when they need time.
+        let may_be_brief = conn.0.is_multiple_of(2);
+        if may_be_brief {
+            server.conn.begin_brief();
+        }
         server.conn.drive(local, &mut server.input);
+        if may_be_brief && server.conn.needs_time() {
+            server.conn.end_brief();
+            server.conn.drive(local, &mut server.input);
+        }
         let commands: Vec<_> = server.conn.drain_commands().collect();
         server.registered |= !commands.is_empty();
         let output = Bytes::copy_from_slice(server.conn.output());
