@@ -7,6 +7,7 @@
 //! thread begins it, any thread verifies the snapshots, and the storage thread removes files, if the verified
 //! snapshots are unchanged.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use crate::config::StoreConfig;
@@ -78,16 +79,14 @@ impl<D: Disk> PurgeCheck<D> {
             if kept.len() == self.retain {
                 break;
             }
-            let good = known && kept.len() >= self.reads || {
-                match load_within(&self.disk, &named.path, self.max_record, &mut NullSink) {
-                    Ok(_) => true,
-                    Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => false,
-                    Err(error) => return Err(error),
-                }
-            };
-            if good {
-                let len = length(&self.disk, &named.path)?;
-                kept.push((named, len));
+            let is_trusted = known && kept.len() >= self.reads;
+            let read = || load_within(&self.disk, &named.path, self.max_record, &mut NullSink).map(drop);
+            match if is_trusted { Ok(()) } else { read() }.and_then(|()| length(&self.disk, &named.path)) {
+                Ok(len) => kept.push((named, len)),
+                Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => {}
+                // The storage thread has cut or replaced the history meanwhile.
+                Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
             }
         }
         if kept.len() < self.retain {

@@ -210,6 +210,19 @@ fn a_purge_keeps_three_good_snapshots_and_every_log_they_need() {
     );
 }
 
+/// The fault: `zk-server purge` failed if the member synchronized at that moment.
+#[test]
+fn a_purge_removes_nothing_if_a_snapshot_goes_before_it_is_verified() {
+    for in_haste in [false, true] {
+        let (_, mut store) = history();
+        snapshot(&mut store, zxid(1, 14));
+        let check = store.begin_purge(3).expect("begin");
+        store.truncate(zxid(1, 7)).expect("truncate");
+        let plan = if in_haste { check.in_haste() } else { check }.verify().expect("verify");
+        assert!(store.finish_purge(plan).expect("finish").is_empty());
+    }
+}
+
 /// The fault: whole snapshots were read between two writes.
 #[test]
 fn a_purge_is_verified_beside_the_store_and_removes_only_if_what_was_verified_is_still_there() {
