@@ -25,6 +25,11 @@ def epochs(ensemble):
     return {(member.data / "version-2/acceptedEpoch").read_text() for member in ensemble.members}
 
 
+def occupy_cores(stack, programs_a_core):
+    for _ in range(programs_a_core * os.cpu_count()):
+        stack.callback(stack.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"])).kill)
+
+
 def list_again_and_again(address):
     end, listings = time.monotonic() + SECONDS, 0
     with client(address, timeout=40) as zk:
@@ -45,8 +50,7 @@ def test_ten_minutes_of_overload_cause_no_election(make_ensemble):
             batch.commit()
     before, load = epochs(ensemble), Load(binary("zk-load"))
     with contextlib.ExitStack() as stack, ThreadPoolExecutor(len(LOADS) + LISTERS) as pool:
-        for _ in range(os.cpu_count()):
-            stack.callback(stack.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"])).kill)
+        occupy_cores(stack, 1)
         runs = [pool.submit(load.run, ensemble.members, SECONDS, *arguments) for arguments in LOADS]
         listers = [pool.submit(list_again_and_again, ensemble.leader().address) for _ in range(LISTERS)]
         while wait(runs, 30).not_done:
@@ -57,6 +61,21 @@ def test_ten_minutes_of_overload_cause_no_election(make_ensemble):
     assert epochs(ensemble) == before
     assert all(rates) and all(listings)
     assert_no_digest_mismatch(ensemble.members)
+
+
+def test_a_snapshot_on_a_busy_machine_neither_starves_nor_stops_writes(make_ensemble):
+    """Fault: the thread of a snapshot had the lowest priority. It waited for a core while it held a lock, and the loop waited for that lock."""
+    ensemble = make_ensemble([OURS], {"snapCount": 2}).start()
+    with client(ensemble.hosts) as zk, contextlib.ExitStack() as stack:
+        zk.create("/a")
+        occupy_cores(stack, 4)
+        writes = 500
+        for _ in range(writes):
+            zk.set("/a", b"")
+            time.sleep(0.005)
+    log = ensemble[1].log.read_text()
+    assert "stood still" not in log
+    assert log.count("snapshot written") >= writes / 10
 
 
 def behind_a_narrow_link(ensemble):

@@ -1,5 +1,8 @@
 //! Long work of the store on threads of its own, so that writes do not wait: writing snapshots, and verifying them
 //! before a purge. The storage thread then only renames or removes files.
+//!
+//! These threads keep the priority of the process. They share the lock of the storage queue with the loop. On a busy
+//! machine, a thread of low priority can hold a lock for seconds while it waits for a core.
 
 use std::path::PathBuf;
 use std::thread;
@@ -29,7 +32,6 @@ impl Storage {
             (self.own.clone(), self.monitor.is_tight() || self.memory.may_wait_for_image(image.footprint()));
         let (monitor, metrics) = (self.monitor.clone(), self.metrics.clone());
         let write = move || {
-            yield_to_requests(tight);
             let writes = || (!tight && !monitor.is_tight()).then(|| metrics.logged.get());
             let result = writer.write(&Paced { image: &*image, writes: &writes }, zxid);
             own.send(Message::Written { zxid, began, result });
@@ -118,11 +120,8 @@ impl Storage {
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),
         };
-        let (own, tight) = (self.own.clone(), self.monitor.is_tight());
-        let verify = move || {
-            yield_to_requests(tight);
-            own.send(Message::Verified(check.verify()));
-        };
+        let own = self.own.clone();
+        let verify = move || own.send(Message::Verified(check.verify()));
         match thread::Builder::new().name("purge-verify".to_owned()).spawn(verify) {
             Ok(_) => self.purging = true,
             Err(failure) => warn!(error = %failure, "no thread for a purge"),
@@ -166,15 +165,4 @@ impl Storage {
             }
         }
     }
-}
-
-/// Gives the calling thread the lowest priority, so that it does not slow down requests. If the system does not allow
-/// that, the thread keeps its priority. It also does if space or memory is `tight`, because writes may wait for the thread then.
-fn yield_to_requests(tight: bool) {
-    const LOWEST: i32 = 19;
-    if tight {
-        return;
-    }
-    // On Linux this sets the priority of the calling thread alone.
-    let _ = rustix::process::setpriority_process(None, LOWEST);
 }

@@ -1,4 +1,6 @@
-//! The long jobs: walks of a clone of the tree, and readings of the files. Clients get the CPU before them.
+//! The long jobs: walks of a clone of the tree, and readings of the files.
+//!
+//! A job gives up its core after each step. It keeps its priority, because it shares locks with the loop.
 
 use std::fs::DirEntry;
 use std::path::Path;
@@ -16,8 +18,6 @@ use crate::admin::context::Admin;
 
 /// A clone keeps old versions of nodes in memory, so its walk ends after this time.
 const WALK_MAX: Duration = Duration::from_secs(30);
-/// With this, the thread still gets a tenth of a busy core.
-const NICE: i32 = 10;
 
 type Report<'a> = &'a dyn Fn(String) -> Result<(), String>;
 
@@ -25,8 +25,6 @@ type Report<'a> = &'a dyn Fn(String) -> Result<(), String>;
 pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: Job) -> Reply<Value> {
     validate_path(job.path()).map_err(|error| Unanswered::Refused(error.to_string()))?;
     admin.desk.clone().ask(ticket, move |report| {
-        // On Linux this changes only the thread. Without it, clients wait a little longer.
-        let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE);
         let polite = |line| {
             std::thread::yield_now();
             report(line)
