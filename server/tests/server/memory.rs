@@ -68,6 +68,32 @@ fn grow(client: &mut Client) -> usize {
     unreachable!("the rounds have no end")
 }
 
+/// 200 clients ask for a large listing. Each client that reads gets it. A member may disconnect the others after a second.
+fn list_at_once(member: &Member) {
+    let mut listers: Vec<Client> = (0..200).map(|_| member.client()).collect();
+    for lister in &mut listers {
+        lister
+            .send(OpCode::GetChildren, &Request::GetChildren { path: "/dir".into(), watch: true })
+            .expect("send");
+    }
+    let (stalled, reading) = listers.split_at_mut(150);
+    thread::scope(|scope| {
+        for lister in reading {
+            scope.spawn(|| assert!(lister.read_frame().expect("a listing").len() > 8000 * 400));
+        }
+    });
+    for lister in stalled {
+        match lister.read_frame() {
+            Ok(listing) => assert!(listing.len() > 8000 * 400),
+            Err(_) => eventually("the log names the cause", || {
+                let (log, session) = (member.log(), format!("session={:#x} ", lister.session));
+                log.lines()
+                    .any(|line| line.contains(&session) && line.contains("does not take its large answer"))
+            }),
+        }
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn no_load_gets_a_member_killed_and_deletes_bring_the_service_back() {
@@ -108,16 +134,7 @@ fn no_load_gets_a_member_killed_and_deletes_bring_the_service_back() {
     let pairs = Request::Multi(pairs.collect());
     at_once(&ports, 9, |_, client| client.call(OpCode::Multi, &pairs).map(drop));
     report(&mut ensemble, "large multis");
-    let mut listers: Vec<Client> = (0..200).map(|_| ensemble.members[leader].client()).collect();
-    for lister in &mut listers {
-        lister
-            .send(OpCode::GetChildren, &Request::GetChildren { path: "/dir".into(), watch: true })
-            .expect("send");
-    }
-    listers
-        .iter_mut()
-        .rev()
-        .for_each(|lister| assert!(lister.read_frame().expect("a listing").len() > 8000 * 400));
+    list_at_once(&ensemble.members[leader]);
     report(&mut ensemble, "listings");
 
     ensemble.members[first].kill();
