@@ -13,7 +13,7 @@ use zk_member_api::Zxid;
 use zk_store::log_piece;
 
 use crate::catalog::{Backup, Catalog, Folder};
-use crate::format::{Check, Description, File, MANIFEST, Manifest, Mark, Name, Rank, Stamp, seal, unseal};
+use crate::format::{Check, Description, EndMark, File, MANIFEST, Manifest, Name, Rank, Stamp, seal, unseal};
 use crate::ports::{Clock, Fault, Parts, Store, lasting};
 use crate::time::STEP_BACK_MAX;
 
@@ -160,7 +160,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
             }
             if folder.marks.iter().chain(&folder.last_write).all(|known| known.zxid < last) {
                 let stamp = self.piece(name, last).await?.txns.last().map(Stamp::of);
-                folder.last_write = stamp.map(|stamp| Mark { zxid: stamp.zxid, until: stamp.time });
+                folder.last_write = stamp.map(|stamp| EndMark { zxid: stamp.zxid, until: stamp.time });
             }
         }
         Ok(folder)
@@ -270,7 +270,7 @@ impl<S: Store, C: Clock> Archive<S, C> {
     }
 
     /// Stores a mark, and deletes those that it includes. If a deletion fails, the marks stay until retention deletes the folder.
-    pub(crate) async fn write_mark(&self, backup: &Backup, mark: Mark) -> Result<(), Fault> {
+    pub(crate) async fn write_mark(&self, backup: &Backup, mark: EndMark) -> Result<(), Fault> {
         if backup.marks.contains(&mark)
             || !self.store.create(&self.path(backup.name, File::End(mark)), Bytes::new()).await?
         {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zk_member_api::Zxid;
 
-use crate::format::{Check, Description, Extent, File, Manifest, Mark, Name, Rank};
+use crate::format::{Check, Description, EndMark, Extent, File, Manifest, Name, Rank};
 use crate::mutants::Mutant;
 use crate::ports::Object;
 use crate::time::{STEP_BACK_MAX, Time};
@@ -22,16 +22,16 @@ pub(crate) struct Folder {
     /// The first zxid and the size of each piece, in order.
     pub(crate) pieces: Vec<(Zxid, u64)>,
     pub(crate) links: Vec<(Zxid, Zxid)>,
-    pub(crate) marks: Vec<Mark>,
+    pub(crate) marks: Vec<EndMark>,
     /// Marks that stay, because the next transaction has an earlier time.
-    pub(crate) holds: Vec<Mark>,
+    pub(crate) holds: Vec<EndMark>,
     /// When it last got data or a mark, by the clock of the store.
     pub(crate) modified: Time,
     pub(crate) check_numbers: Vec<u64>,
     pub(crate) check: Option<Arc<Check>>,
     /// The first and the last transaction. They are read only if no manifest of the present format describes the folder.
     pub(crate) first_write: Option<Time>,
-    pub(crate) last_write: Option<Mark>,
+    pub(crate) last_write: Option<EndMark>,
 }
 
 impl Folder {
@@ -174,7 +174,7 @@ impl Backup {
 
     /// Times up to which its transactions are known to be all. Format 1 has no marks: without a piece, the name of the backup
     /// counts if the clock of the store agrees.
-    pub(crate) fn claims(&self) -> impl Iterator<Item = Mark> {
+    pub(crate) fn claims(&self) -> impl Iterator<Item = EndMark> {
         let by_name = matches!(self.description, Description::Old(_))
             && self.pieces.is_empty()
             && self.marks.is_empty();
@@ -182,7 +182,7 @@ impl Backup {
             .snapshot
             .as_ref()
             .is_some_and(|snapshot| self.name.time <= snapshot.modified + NAME_AHEAD_MAX);
-        let named = (by_name && agreed).then_some(Mark { zxid: self.name.zxid, until: self.name.time });
+        let named = (by_name && agreed).then_some(EndMark { zxid: self.name.zxid, until: self.name.time });
         self.marks.iter().copied().chain(self.last_write).chain(named)
     }
 

@@ -87,7 +87,7 @@ impl Stamp {
 
 /// The folder has the transactions up to `zxid`, and they include every write that was acknowledged by `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mark {
+pub(crate) struct EndMark {
     pub(crate) zxid: Zxid,
     pub(crate) until: Time,
 }
@@ -100,8 +100,8 @@ pub(crate) enum File {
     Snapshot(Zxid),
     Piece(Zxid),
     Link(Zxid, Zxid),
-    End(Mark),
-    Hold(Mark),
+    End(EndMark),
+    Hold(EndMark),
     Check(u64),
 }
 
@@ -112,7 +112,7 @@ fn read_zxid(text: &str) -> Option<Zxid> {
 impl File {
     pub(crate) fn read(text: &str) -> Option<Self> {
         let mark =
-            |zxid, until: &str| Some(Mark { zxid: read_zxid(zxid)?, until: Time(until.parse().ok()?) });
+            |zxid, until: &str| Some(EndMark { zxid: read_zxid(zxid)?, until: Time(until.parse().ok()?) });
         Some(match text.split('.').collect::<Vec<_>>()[..] {
             ["index", history, number, name] => Self::Index(
                 Rank { history: history.parse().ok()?, number: number.parse().ok()? },

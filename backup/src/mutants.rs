@@ -1,8 +1,6 @@
 //! Named wrong behaviours, which show that the simulation finds them. Outside of tests, each is the constant `false`.
 
-/// Most of them are faults that an agent once had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mutant {
+zk_mutants::for_tests! {
     /// An agent stays with its own backup, and a restore of all reads only the newest one.
     SecondAgentHidesWrites,
     /// The agent's clock tells from when a snapshot is valid.
@@ -17,21 +15,4 @@ pub(crate) enum Mutant {
     RetentionKeepsNoMinimum,
     /// A restore takes the end of the pieces for the end of the history.
     EndIsUnproven,
-}
-
-#[cfg(test)]
-thread_local! {
-    pub(crate) static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
-}
-
-impl Mutant {
-    #[cfg(test)]
-    pub(crate) fn is_on(self) -> bool {
-        ACTIVE.get() == Some(self)
-    }
-
-    #[cfg(not(test))]
-    pub(crate) const fn is_on(self) -> bool {
-        false
-    }
 }

@@ -6,9 +6,10 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::config::server_line::{HostPort, parse_host_port};
-use zk_incident::{Incident, Target};
+use zk_incident::Incident;
 use zk_jute::Zxid;
 use zk_settings::seconds;
+use zk_usage::Output;
 
 use crate::help::GROUPS;
 use crate::lifecycle::LINGER_MAX;
@@ -113,9 +114,8 @@ pub enum Command {
         /// of the container they would get no answer at all.
         #[arg(long, default_value_t = 0, value_parser = seconds::<u64, { LINGER_MAX.as_secs() }>)]
         linger: u64,
-        /// Output format. The answer is JSON in any case.
-        #[arg(short, long, value_parser = ["json"])]
-        output: Option<String>,
+        #[command(flatten)]
+        output: Output,
     },
     /// Run beside an application, and keep its connections open while members restart.
     Proxy(ProxyArgs),
@@ -338,13 +338,8 @@ pub struct MembersArgs {
     /// dataLogDir.
     #[arg(long, value_name = "DIR")]
     pub from: Vec<PathBuf>,
-    /// Output format.
-    #[arg(short, long, value_parser = ["json"])]
-    pub output: Option<String>,
-}
-
-impl Target for MembersArgs {
-    const EXAMPLE: (&'static str, &'static str) = ("zk-server", "--config zoo.cfg");
+    #[command(flatten)]
+    pub output: Output,
 }
 
 fn parse_admin(text: &str) -> Result<HostPort, String> {
@@ -361,9 +356,8 @@ pub struct AskArgs {
     /// Seconds to wait for the answer. The server continues if they are not enough.
     #[arg(long, default_value_t = 60, value_parser = seconds::<u64, { u64::MAX }>)]
     pub timeout: u64,
-    /// Output format. The answer is JSON in any case.
-    #[arg(short, long, value_parser = ["json"])]
-    output: Option<String>,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// The sources of the configuration.
@@ -390,9 +384,8 @@ impl ConfigArgs {
 /// The format of a report.
 #[derive(Debug, Args)]
 pub struct OutputArgs {
-    /// Output format.
-    #[arg(short, long, value_parser = ["json"])]
-    output: Option<String>,
+    #[command(flatten)]
+    output: Output,
     /// The same as `-o json`.
     #[arg(long)]
     json: bool,
@@ -400,7 +393,7 @@ pub struct OutputArgs {
 
 impl OutputArgs {
     pub const fn is_json(&self) -> bool {
-        self.json || self.output.is_some()
+        self.json || self.output.is_json()
     }
 }
 
@@ -460,7 +453,7 @@ mod tests {
             "status zoo.cfg",
             "cleanup data -n 3",
         ] {
-            Cli::try_parse_from(["zk-server"].into_iter().chain(line.split(' '))).expect(line);
+            zk_usage::parse::<Cli>(GROUPS, ["zk-server"].into_iter().chain(line.split(' '))).expect(line);
         }
     }
 }

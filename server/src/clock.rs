@@ -48,7 +48,7 @@ pub fn millis(duration: Duration) -> u64 {
 /// Milliseconds since 1970 as Java's `Date` prints them, in this machine's zone.
 pub fn java_date(wall_ms: i64) -> String {
     let Ok(time) = Timestamp::from_millisecond(wall_ms) else { return format!("{wall_ms} ms since 1970") };
-    time.to_zoned(TimeZone::system()).strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }
 
 /// Milliseconds since 1970.

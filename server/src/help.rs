@@ -17,14 +17,27 @@ pub(crate) const GROUPS: &[Group] = &[
         &[
             Entry::new("status", &["--config zoo.cfg", "--config zoo.cfg -o json"]),
             Entry::new("setting", &["dataDir --config zoo.cfg"]),
-            Entry::new("why", &[]),
-            Entry::new("top", &[]),
-            Entry::new("du", &[]),
-            Entry::new("locks", &[]),
-            Entry::new("limits", &[]),
-            Entry::new("diff", &[]),
-            Entry::new("history", &[]),
-            Entry::new("get", &[]),
+            Entry::new(
+                "why",
+                &[
+                    "--config zoo.cfg session",
+                    "--config zoo.cfg session 0x2000a41b7c30007",
+                    "--config zoo.cfg election",
+                ],
+            ),
+            Entry::new("top", &["--config zoo.cfg", "--config zoo.cfg --by path --once"]),
+            Entry::new("du", &["--config zoo.cfg", "--config zoo.cfg /clickhouse --depth 2 --sort nodes"]),
+            Entry::new("locks", &["--config zoo.cfg /app/locks"]),
+            Entry::new("limits", &["--config zoo.cfg"]),
+            Entry::new("diff", &["--config zoo.cfg", "--config zoo.cfg /app --kept"]),
+            Entry::new(
+                "history",
+                &["--config zoo.cfg /app/config", "--config zoo.cfg /app --recursive --backups"],
+            ),
+            Entry::new(
+                "get",
+                &["--config zoo.cfg /app/config --at 13:00", "--config zoo.cfg /app/config --at 2h --stat"],
+            ),
         ],
     ),
     (
@@ -34,14 +47,20 @@ pub(crate) const GROUPS: &[Group] = &[
             Entry::new("fence", &["--config zoo.cfg --reason maintenance"]),
             Entry::new("unfence", &["--config zoo.cfg"]),
             Entry::new("reconfig", &["--config zoo.cfg --remove 3"]),
-            Entry::new("rebalance", &[]),
+            Entry::new("rebalance", &["--config zoo.cfg --dry-run", "--config zoo.cfg"]),
             Entry::new("purge", &["--config zoo.cfg"]).discards(),
         ],
     ),
     (
         "Repair",
         &[
-            Entry::new("undelete", &[]),
+            Entry::new(
+                "undelete",
+                &[
+                    "--config zoo.cfg /app/config --at 14:00",
+                    "--config zoo.cfg /app/config --at 0x500001a2f --apply",
+                ],
+            ),
             Entry::new("resync", &["--config zoo.cfg"]).discards(),
             Entry::new("trust", &["--config zoo.cfg"]).discards(),
         ],

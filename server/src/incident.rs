@@ -41,7 +41,7 @@ pub fn run(command: &Incident<MembersArgs>) -> Exit {
     let done =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Into::into).and_then(
             |runtime| {
-                let done = runtime.block_on(command.run(ensemble, command.target().output.is_some()));
+                let done = runtime.block_on(command.run(ensemble, command.target().output.is_json()));
                 // A thread may still wait for a member that hangs.
                 runtime.shutdown_background();
                 done

@@ -20,6 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     server::memory::avoid_huge_pages();
+    server::memory::return_freed_pages_soon();
     let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(usage) => {

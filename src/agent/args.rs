@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use k8s_openapi::jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use zk_plan::agent::{PORT, TASK_VARIABLE};
 
 /// Arguments of `zk-operator agent`.
@@ -44,7 +44,9 @@ pub struct BackupsArgs {
 
 /// A time as people type it, in the form of `spec.bootstrap.backup.time`.
 fn time(text: &str) -> Result<String, String> {
-    text.parse::<Timestamp>().or_else(|_| zk_settings::time(text, &Zoned::now())).map(|time| time.to_string())
+    text.parse::<Timestamp>()
+        .or_else(|_| zk_settings::time(text, &ZonedDateTime::now()))
+        .map(|time| time.to_string())
 }
 
 /// What a drill restores.

@@ -26,9 +26,14 @@ pub(super) struct Backups {
     wrong_schedule: Option<String>,
 }
 
+/// k8s-openapi has an earlier version of jiff, with the same range of times.
+fn in_status(time: zk_backup::Time) -> Time {
+    Time(zk_plan::Timestamp::from_millisecond(time.timestamp().as_millisecond()).unwrap_or_default())
+}
+
 pub(super) fn describe(time: zk_backup::Time, tree: Summary) -> TreeStatus {
     TreeStatus {
-        time: Time(time.timestamp()),
+        time: in_status(time),
         zxid: tree.zxid.to_string(),
         digest: format!("{:#x}", tree.digest),
         nodes: i64::try_from(tree.nodes).unwrap_or(i64::MAX),
@@ -70,7 +75,7 @@ impl Backups {
 
     pub(super) fn report(&self) -> Report {
         let status = self.writer.status();
-        let time = |time: Option<zk_backup::Time>| time.map(|time| Time(time.timestamp()));
+        let time = |time: Option<zk_backup::Time>| time.map(in_status);
         let text = |text: Option<String>| text.as_deref().map(shortened);
         let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
         let backup = BackupStatus {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use zk_backup::Time;
 use zk_backup::ports::Clock;
-use zk_plan::Timestamp;
 
 pub(super) struct SystemClock(Instant);
 

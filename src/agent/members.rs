@@ -70,7 +70,8 @@ impl Members for Voters {
     }
 
     async fn clock(&self, member: usize) -> Result<Time, Fault> {
-        Ok(self.port(member)?.position(Zxid(0), Duration::ZERO).await.map_err(failed)?.0.into())
+        let clock = self.port(member)?.position(Zxid(0), Duration::ZERO).await.map_err(failed)?.0;
+        Ok(Time(clock.as_millisecond()))
     }
 
     async fn wait(&self, member: usize, zxid: Zxid, limit: Duration) -> Result<Zxid, Fault> {

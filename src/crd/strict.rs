@@ -77,7 +77,7 @@ fn core_schema() -> serde_yaml::Options {
     serde_yaml::options! {
         strict_booleans: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
         // The message has the line already.
         with_snippet: false,
     }

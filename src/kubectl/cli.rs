@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_agent::args::{BackupsArgs, DrillArgs};
-use zk_incident::{Incident, Target};
+use zk_incident::Incident;
 
 use super::help::GROUPS;
 
@@ -293,10 +293,6 @@ pub(super) struct Named {
     pub(super) name: String,
 }
 
-impl Target for Named {
-    const EXAMPLE: (&'static str, &'static str) = ("kubectl zk", "zoo");
-}
-
 /// Arguments of a request about one member.
 #[derive(Debug, Args)]
 pub(super) struct MemberRequest {
@@ -365,13 +361,13 @@ mod tests {
 
     #[test]
     fn flags_stand_where_kubectls_users_put_them() {
-        let read = |line: &str| Cli::try_parse_from(line.split(' ')).expect("a command line");
+        let read = |line: &str| zk_usage::parse::<Cli>(GROUPS, line.split(' '));
         for line in ["zk -n prod status zoo", "zk status zoo -n prod", "zk status -n=prod zoo -o json"] {
-            assert_eq!(read(line).scope.namespace.as_deref(), Some("prod"), "{line}");
+            assert_eq!(read(line).expect(line).scope.namespace.as_deref(), Some("prod"), "{line}");
         }
-        assert!(Cli::try_parse_from(["zk", "fence", "zoo"]).is_err(), "a member is required");
-        assert!(Cli::try_parse_from(["zk", "replace", "zoo"]).is_err(), "a member or --cancel is required");
-        assert!(Cli::try_parse_from(["zk", "replace", "zoo", "--cancel"]).is_ok());
+        assert!(read("zk fence zoo").is_err(), "a member is required");
+        assert!(read("zk replace zoo").is_err(), "a member or --cancel is required");
+        assert!(read("zk replace zoo --cancel").is_ok());
     }
 
     #[test]

@@ -52,9 +52,8 @@ enum Command {
 struct Report<T: Args> {
     #[command(flatten)]
     args: T,
-    /// Output format.
-    #[arg(short, long, value_parser = ["json"])]
-    output: Option<String>,
+    #[command(flatten)]
+    output: zk_usage::Output,
 }
 
 impl Cli {
@@ -89,10 +88,10 @@ impl Cli {
                 ended
             }
             Command::Backups(Report { args, output }) => {
-                one_thread()?.block_on(zk_agent::destination::backups(&args, output.is_some()))
+                one_thread()?.block_on(zk_agent::destination::backups(&args, output.is_json()))
             }
             Command::Drill(Report { args, output }) => {
-                one_thread()?.block_on(zk_agent::destination::drills(&args, output.is_some()))
+                one_thread()?.block_on(zk_agent::destination::drills(&args, output.is_json()))
             }
             Command::Run(args) => {
                 log(args.log_format);

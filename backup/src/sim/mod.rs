@@ -11,7 +11,7 @@ mod stories;
 mod world;
 
 use self::run::Run;
-use crate::mutants::{ACTIVE, Mutant};
+use crate::mutants::Mutant;
 
 // `tests/harness/rustc.sh` optimises these tests only for the full level. This makes cargo compile them again when the level changes.
 const _: Option<&str> = option_env!("ZK_TEST_LEVEL");
@@ -50,7 +50,7 @@ fn the_oracle_finds_each_mutant() {
         (Mutant::EndIsUnproven, 18, "a restore of all lacks"),
     ] {
         let fails = |seed: u64, mutant: Option<Mutant>| {
-            ACTIVE.set(mutant);
+            zk_mutants::activate(mutant.map(Mutant::name));
             Run::new(seed).play().err()
         };
         let shows = |seed: &u64| fails(*seed, Some(mutant)).is_some_and(|why| why.contains(symptom));

@@ -10,7 +10,7 @@ use super::state::{Duty, Writer};
 use super::tail::{Copied, Tail, set_back};
 use crate::archive::Depth;
 use crate::catalog::{Backup, Catalog, latest_time};
-use crate::format::{Mark, Stamp};
+use crate::format::{EndMark, Stamp};
 use crate::mutants::Mutant;
 use crate::ports::{Clock, Fault, Member, Members, Store};
 use crate::replay::{Halt, Replay, Target};
@@ -112,7 +112,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         let known = until.max(tail.time).map(|known| known.max(self.archive.clock.now()));
         let clock = clock.filter(|clock| known.is_none_or(|known| *clock <= known + JUMP_MAX));
         if let Some(until) = clock.max(tail.time).filter(|_| view.is_ok() || before != Some(tail.zxid)) {
-            self.archive.write_mark(head, Mark { zxid: tail.zxid, until }).await?;
+            self.archive.write_mark(head, EndMark { zxid: tail.zxid, until }).await?;
         }
         view.map(|view| Outcome::Whole(tail, view))
     }

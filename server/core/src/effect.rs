@@ -125,7 +125,7 @@ pub enum PersistOp {
     /// Read the whole data directory again, repairing a torn tail. Also clears a failed stream.
     Load {
         /// What has to stay out of the tree, beside the end of the log that always does.
-        hold: Option<UnappliedTail>,
+        unapplied: Option<UnappliedTail>,
         /// Clients in read-only mode may need the tree of the snapshot.
         readers: bool,
     },

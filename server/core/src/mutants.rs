@@ -3,8 +3,6 @@
 //! Without the cargo feature `mutants` every `mutant!` is the constant `false`. The code is the same with and without it, so
 //! the tests and lints of one build cover both.
 
-use std::cell::Cell;
-
 /// Every mutant, with the fault that it repeats.
 pub const ALL: &[(&str, &str)] = &[
     ("ack_before_sync", "a follower acknowledges a proposal that is only buffered (ZOOKEEPER-3911, 4646)"),
@@ -233,26 +231,20 @@ pub const ALL: &[(&str, &str)] = &[
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 
-thread_local! {
-    static ACTIVE: Cell<Option<&'static str>> = const { Cell::new(None) };
-}
-
-/// Switches one mutant on for this thread, or all off. Returns its name, for other crates that have mutants.
+/// Switches one mutant on for this thread, or all off.
 ///
 /// # Panics
 /// If no mutant has that name, or the build has no mutants.
-pub fn activate(name: Option<&str>) -> Option<&'static str> {
+pub fn activate(name: Option<&str>) {
     assert!(cfg!(feature = "mutants") || name.is_none(), "a mutant needs a build with --features mutants");
     let find = |name| ALL.iter().find(|(known, _)| *known == name).expect("a mutant of mutants::ALL");
-    let known = name.map(|name| find(name).0);
-    ACTIVE.set(known);
-    known
+    zk_mutants::activate(name.map(|name| find(name).0));
 }
 
 /// True if `name` is switched on.
 #[inline]
 pub fn is_active(name: &str) -> bool {
-    cfg!(feature = "mutants") && ACTIVE.get() == Some(name)
+    cfg!(feature = "mutants") && zk_mutants::is_active(name)
 }
 
 pub(crate) const fn is_known(name: &str) -> bool {

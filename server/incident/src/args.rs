@@ -7,25 +7,12 @@ use zk_settings::Letters;
 
 use crate::moment::Moment;
 
-/// The arguments with which a program names an ensemble.
-pub trait Target: Args {
-    /// The program, and such arguments.
-    const EXAMPLE: (&'static str, &'static str);
-}
-
-fn examples<T: Target>(command: &str, rests: &[&str]) -> String {
-    let (program, ensemble) = T::EXAMPLE;
-    let line = |rest: &&str| format!("\n  {program} {command} {ensemble} {rest}").trim_end().to_owned();
-    format!("Examples:{}", rests.iter().map(line).collect::<String>())
-}
-
-/// A command for incidents.
+/// A command for incidents. `T` has the arguments with which a program names an ensemble.
 #[derive(Debug, Subcommand)]
-pub enum Incident<T: Target> {
+pub enum Incident<T: Args> {
     /// Tell why a session ended, or why the leader changed.
     ///
     /// It merges what all members remember. A member forgets that when it restarts.
-    #[command(after_help = examples::<T>("why", &["session", "session 0x2000a41b7c30007", "election"]))]
     Why {
         #[command(flatten)]
         target: T,
@@ -39,7 +26,6 @@ pub enum Incident<T: Target> {
         limit: usize,
     },
     /// Show which subtrees hold the nodes and the bytes.
-    #[command(after_help = examples::<T>("du", &["", "/clickhouse --depth 2 --sort nodes"]))]
     Du {
         #[command(flatten)]
         target: T,
@@ -49,7 +35,6 @@ pub enum Incident<T: Target> {
     /// List the znodes that differ between the members, or between them and a kept directory.
     ///
     /// Exits with 0 only if it could read all members and no znode differs.
-    #[command(after_help = examples::<T>("diff", &["", "/app --kept"]))]
     Diff {
         #[command(flatten)]
         target: T,
@@ -59,7 +44,6 @@ pub enum Incident<T: Target> {
     /// Show which clients, identities and paths cause the load.
     ///
     /// In a terminal, it goes on until you press Ctrl-C.
-    #[command(after_help = examples::<T>("top", &["", "--by path --once"]))]
     Top {
         #[command(flatten)]
         target: T,
@@ -67,7 +51,6 @@ pub enum Incident<T: Target> {
         args: TopArgs,
     },
     /// Show how much of its limits each application of a ZkNode uses.
-    #[command(after_help = examples::<T>("limits", &[""]))]
     Limits {
         #[command(flatten)]
         target: T,
@@ -76,7 +59,6 @@ pub enum Incident<T: Target> {
     ///
     /// Each ephemeral node counts as a lock. Of sequential ones, the lowest number holds, and so do the readers before the
     /// first writer. For a semaphore, that is wrong.
-    #[command(after_help = examples::<T>("locks", &["/app/locks"]))]
     Locks {
         #[command(flatten)]
         target: T,
@@ -85,7 +67,6 @@ pub enum Incident<T: Target> {
         path: String,
     },
     /// Show who changed a node, and when.
-    #[command(after_help = examples::<T>("history", &["/app/config", "/app --recursive --backups"]))]
     History {
         #[command(flatten)]
         target: T,
@@ -93,7 +74,6 @@ pub enum Incident<T: Target> {
         args: HistoryArgs,
     },
     /// Print the data that a node held at a time.
-    #[command(after_help = examples::<T>("get", &["/app/config --at 13:00", "/app/config --at 2h --stat"]))]
     Get {
         #[command(flatten)]
         target: T,
@@ -107,7 +87,6 @@ pub enum Incident<T: Target> {
     ///
     /// Without --apply, it only shows what it would do. It never changes the data or the ACL of a node that exists, so you
     /// can repeat it. `history` names the zxid before a deletion.
-    #[command(after_help = examples::<T>("undelete", &["/app/config --at 14:00", "/app/config --at 0x500001a2f --apply"]))]
     Undelete {
         #[command(flatten)]
         target: T,
@@ -120,7 +99,6 @@ pub enum Incident<T: Target> {
     /// Close connections at the members that have too many, so that their clients connect elsewhere.
     ///
     /// Sessions go on. But an application notices a closed connection, and ClickHouse then gives up its session.
-    #[command(after_help = examples::<T>("rebalance", &["--dry-run", ""]))]
     Rebalance {
         #[command(flatten)]
         target: T,
@@ -129,7 +107,7 @@ pub enum Incident<T: Target> {
     },
 }
 
-impl<T: Target> Incident<T> {
+impl<T: Args> Incident<T> {
     pub const fn target(&self) -> &T {
         let (Self::Why { target, .. }
         | Self::Du { target, .. }

@@ -19,14 +19,14 @@ mod story;
 mod survey;
 mod top;
 
-pub use args::{Incident, Target};
+pub use args::Incident;
 pub use ensemble::{Ensemble, KeptElection, Member};
 pub use post::post;
 
 use self::args::Subject;
 use self::survey::Survey;
 
-impl<T: Target> Incident<T> {
+impl<T: clap::Args> Incident<T> {
     /// Runs the command, and prints its result. Returns false if `diff` has found a difference or could not read a member.
     ///
     /// # Errors

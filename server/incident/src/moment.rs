@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use jiff::{Span, Zoned};
+use jiff::{Span, ZonedDateTime};
 use zk_member_api::Zxid;
 use zk_member_api::insight::At;
 
@@ -25,7 +25,7 @@ impl Moment {
         }
     }
 
-    fn read(text: &str, now: &Zoned) -> Result<Self, String> {
+    fn read(text: &str, now: &ZonedDateTime) -> Result<Self, String> {
         if text.starts_with("0x") || text.starts_with("0X") {
             return text[2..]
                 .parse()
@@ -48,7 +48,7 @@ impl FromStr for Moment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::read(text.trim(), &Zoned::now())
+        Self::read(text.trim(), &ZonedDateTime::now())
     }
 }
 
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn times_are_read_as_people_type_them() {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("a zone");
-        let now = "2027-01-31T13:30:00Z".parse::<Timestamp>().expect("a time").to_zoned(zone);
+        let now = "2027-01-31T13:30:00Z".parse::<Timestamp>().expect("a time").to_zoned_datetime(zone);
         let time = |text: &str| {
             Ok(Moment::At(At::Time(text.parse::<Timestamp>().expect("a time").as_millisecond())))
         };

@@ -46,7 +46,7 @@ pub(crate) fn span(ms: u64) -> String {
 
 /// In the zone of this machine, and in a form that `--at` takes.
 pub(crate) fn time(ms: i64) -> String {
-    let zoned = Timestamp::from_millisecond(ms).map(|time| time.to_zoned(TimeZone::system()));
+    let zoned = Timestamp::from_millisecond(ms).map(|time| time.to_zoned_datetime(TimeZone::system()));
     zoned.map_or_else(|_| format!("{ms} ms since 1970"), |time| time.strftime("%F %T%.3f").to_string())
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn zone(ms: i64) -> String {
 
 /// The heading of a column of times.
 pub(crate) fn time_heading() -> String {
-    format!("TIME ({})", jiff::Zoned::now().strftime("%Z"))
+    format!("TIME ({})", jiff::ZonedDateTime::now().strftime("%Z"))
 }
 
 /// A time for JSON.

@@ -107,9 +107,9 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         number("jute.maxbuffer", 1024, INT).or("1048575").bare().spec(Within(1024, 536_870_911)),
         number("jute.maxbuffer.extrasize", 0, INT).or_computed("`jute.maxbuffer`"),
         text("keeper.availabilityZone")
-            .own("what a member gives as [`/keeper/availability_zone`](clickhouse.md#the-extensions), until the operator tells it another zone"),
+            .own("what a member gives as [`/keeper/availability_zone`](keeper.md#the-extensions), until the operator tells it another zone"),
         flag("keeper.extensions").or("true").spec(Plain)
-            .own("with `false`, a member has none of the [extensions of ClickHouse Keeper](clickhouse.md#the-extensions), its 64-bit xids or its four-letter words"),
+            .own("with `false`, a member has none of the [extensions of ClickHouse Keeper](keeper.md#the-extensions), its 64-bit xids or its four-letter words"),
         flag("localSessionsEnabled").or("false").parsed().spec(Plain),
         flag("localSessionsUpgradingEnabled").or("true").parsed().spec(Plain),
         number("maxClientCnxns", ANY, INT).or("60").parsed().reloads(NEW_CONNECTIONS).spec(Within(0, 10_000_000)),
@@ -263,7 +263,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
     (Topic::Monitoring, &[
         text("4lw.commands.whitelist").or_computed("`srvr`").reloads("the next word").spec(Words),
         text("admin.actsTokenFile")
-            .own("file with the token for `POST /acts/NAME` on the admin port, and for [snapshots](backup.md#admin-commands-in-pods)"),
+            .own("file with the token for `POST /acts/NAME` on the admin port, and for [snapshots](backup-rules.md#admin-commands-in-pods)"),
         text("admin.commandURL").or("/commands"),
         flag("admin.enableServer").or("true").if_bad(Bad::AsMeant),
         flag("admin.forceHttps").or("false").protects(),
@@ -271,7 +271,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         flag("admin.needClientAuth").or("false").protects(),
         flag("admin.portUnification").or("false"),
         number("admin.rateLimiterIntervalInMS", 0, INT).or("300000").spec(Within(0, BILLION)),
-        flag("admin.restore.enabled").or_computed("see [the commands](backup.md#admin-commands-in-pods)"),
+        flag("admin.restore.enabled").or_computed("see [the commands](backup-rules.md#admin-commands-in-pods)"),
         one_of("admin.restore.sessions", &["end", "keep"]).or("end")
             .own("what a restore does to the sessions of the snapshot"),
         text("admin.serverAddress").or("0.0.0.0"),

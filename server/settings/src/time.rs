@@ -2,7 +2,7 @@
 
 use jiff::fmt::rfc2822;
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Zoned, civil};
+use jiff::{Timestamp, ZonedDateTime, civil};
 
 const FORMS: &str = "expected a time such as 14:00, \"2027-01-31 14:00:30\" or 2027-01-31T13:00:30Z";
 
@@ -10,10 +10,10 @@ const FORMS: &str = "expected a time such as 14:00, \"2027-01-31 14:00:30\" or 2
 ///
 /// # Errors
 /// The text is no time, or its zone is not certain.
-pub fn time(text: &str, now: &Zoned) -> Result<Timestamp, String> {
+pub fn time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> {
     let text = text.trim();
     if text.ends_with(']') {
-        return text.parse::<Zoned>().map(|time| time.timestamp()).map_err(|error| error.to_string());
+        return text.parse::<ZonedDateTime>().map(|time| time.timestamp()).map_err(|error| error.to_string());
     }
     // That parser takes the name of any zone for UTC.
     let has_offset = text.rsplit(' ').next().and_then(offset).is_some();
@@ -73,7 +73,7 @@ fn offset(zone: &str) -> Option<Offset> {
     Offset::from_seconds(i32::try_from(-at_midnight.as_second()).ok()?).ok()
 }
 
-fn civil_time(text: &str, now: &Zoned) -> Option<civil::DateTime> {
+fn civil_time(text: &str, now: &ZonedDateTime) -> Option<civil::DateTime> {
     if let Some(time) = ["%Y %b %d %H:%M:%S", "%Y.%m.%d %H:%M:%S%.f"]
         .iter()
         .find_map(|form| civil::DateTime::strptime(form, text).ok())
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn times_are_read_as_programs_print_them_and_no_zone_is_dropped() {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("a zone");
-        let now = "2027-01-31T13:30:00Z".parse::<Timestamp>().expect("a time").to_zoned(zone);
+        let now = "2027-01-31T13:30:00Z".parse::<Timestamp>().expect("a time").to_zoned_datetime(zone);
         for (text, expected) in [
             ("14:00", "2027-01-31T13:00:00Z"),
             ("9:05:01.5", "2027-01-31T08:05:01.5Z"),

@@ -148,7 +148,7 @@ fn activate(mutant: Option<&str>) -> Result<()> {
     {
         bail!("no mutant is called {name}");
     }
-    zk_sim::sweep::activate(mutant);
+    zk_core::mutants::activate(mutant);
     Ok(())
 }
 

@@ -233,8 +233,8 @@ impl Storage {
     /// Carries one operation out.
     pub fn carry_out(&mut self, op: &PersistOp) -> Result<Persisted, DiskError> {
         let done = match op {
-            PersistOp::Load { hold, readers } => {
-                let loaded = self.load(*hold, *readers);
+            PersistOp::Load { unapplied, readers } => {
+                let loaded = self.load(*unapplied, *readers);
                 // Nothing waits behind a load, and a store that cannot be read takes an operator's marks only.
                 self.broken = false;
                 return loaded;
@@ -294,9 +294,9 @@ impl Storage {
         })
     }
 
-    fn load(&mut self, hold: Option<UnappliedTail>, readers: bool) -> Result<Persisted, DiskError> {
+    fn load(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Persisted, DiskError> {
         let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
-        let found = self.store.recover_as(hold, TreeBuilder::new, open).map_err(|error| {
+        let found = self.store.recover_as(unapplied, TreeBuilder::new, open).map_err(|error| {
             self.fail();
             self.store
                 .damage()

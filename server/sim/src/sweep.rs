@@ -109,7 +109,7 @@ impl Sweep {
     }
 
     fn work(&self, began: Instant, next: &AtomicU64, over: &AtomicBool, found: &Mutex<Found>) {
-        activate(self.mutant.as_deref());
+        zk_core::mutants::activate(self.mutant.as_deref());
         while !over.load(Ordering::Relaxed) && began.elapsed() < self.limit {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= self.from.saturating_add(self.count) {
@@ -169,12 +169,4 @@ impl std::fmt::Display for Found {
             self.counters
         )
     }
-}
-
-/// Switches one mutant on for this thread, or all off.
-///
-/// # Panics
-/// If no mutant has that name, or the build has no mutants.
-pub fn activate(mutant: Option<&str>) {
-    zk_store::mutants::activate(zk_core::mutants::activate(mutant));
 }

@@ -245,9 +245,10 @@ impl Storage {
         let repairs =
             load || matches!(op, PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. });
         let result = match op {
-            PersistOp::Load { hold, readers } => {
+            PersistOp::Load { unapplied, readers } => {
                 self.failed = false;
-                let loaded = self.load(hold, readers).map(|recovery| Persisted::Loaded(Box::new(recovery)));
+                let loaded =
+                    self.load(unapplied, readers).map(|recovery| Persisted::Loaded(Box::new(recovery)));
                 if loaded.is_ok() && !std::mem::replace(&mut self.loaded, true) {
                     self.start_purge_timer();
                     self.remind_of_kept();
@@ -400,10 +401,10 @@ impl Storage {
         self.driver.input(Input::Persisted { io, result });
     }
 
-    fn load(&mut self, hold: Option<UnappliedTail>, readers: bool) -> Result<Recovery, StoreError> {
+    fn load(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Recovery, StoreError> {
         let began = Instant::now();
         let compare = self.config.digest_enabled;
-        let recovered = self.store.recover_as(hold, Loader::new, |image, at| {
+        let recovered = self.store.recover_as(unapplied, Loader::new, |image, at| {
             let at = at.map(|(zxid, tail)| (zxid, if compare { tail } else { undigested(tail) }));
             Replay::new(image.finish()?, at, readers)
         })?;

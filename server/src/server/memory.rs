@@ -25,6 +25,14 @@ pub fn avoid_huge_pages() {
     let _ = disable_transparent_huge_pages(true);
 }
 
+/// By default, the allocator returns freed memory after 4 s, and only in blocks of 2 MiB. The limits of the server leave no
+/// room for that.
+pub fn return_freed_pages_soon() {
+    const LEAST_KIB: std::ffi::c_long = 4;
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_min_size, LEAST_KIB);
+}
+
 pub(super) fn size_pages(limit: usize) {
     let allowed =
         MAY_HAVE_HUGE_PAGES.get() == Some(&true) && wants_huge_pages(limit, rustix::param::page_size());

@@ -35,7 +35,7 @@ mod marks;
 pub mod mem_disk;
 mod member_files;
 pub mod mend;
-pub mod mutants;
+mod mutants;
 mod names;
 mod offer;
 mod padding;

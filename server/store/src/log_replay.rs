@@ -27,7 +27,7 @@ pub(crate) struct LogReplay<'a, D> {
     pub(crate) logs: &'a [Named],
     /// The zxid of the snapshot.
     pub(crate) after: Option<Zxid>,
-    pub(crate) hold: Option<UnappliedTail>,
+    pub(crate) unapplied: Option<UnappliedTail>,
 }
 
 /// A record with a zxid that was read before.
@@ -82,7 +82,10 @@ impl<D: Disk> LogReplay<'_, D> {
 
     /// How many bytes may stay from the transaction `oldest` on.
     fn room(&self, oldest: Zxid) -> usize {
-        let held = self.hold.filter(|hold| oldest > hold.after).map_or(0, |hold| hold.bytes);
+        let held = self
+            .unapplied
+            .filter(|unapplied| oldest > unapplied.after)
+            .map_or(0, |unapplied| unapplied.bytes);
         self.cfg.replay_bytes.max(held)
     }
 

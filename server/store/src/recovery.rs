@@ -128,7 +128,7 @@ impl<D: Disk> Store<D> {
     ///
     /// `new_sink` makes an empty database; it is called again when a snapshot turns out to be unusable. `open` gets the
     /// database that was read, and zxid and footer of its snapshot (`None`: there is none). Its result gets the log, except
-    /// for the last `replay_bytes` and for `hold`. If either says that the snapshot is not what it claims, an older one
+    /// for the last `replay_bytes` and for `unapplied`. If either says that the snapshot is not what it claims, an older one
     /// is tried.
     ///
     /// # Errors
@@ -136,7 +136,7 @@ impl<D: Disk> Store<D> {
     /// [`StoreError::Config`]: directories are mixed up. [`StoreError::Dead`]: an fsync failed before.
     pub fn recover_as<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<UnappliedTail>,
+        unapplied: Option<UnappliedTail>,
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
@@ -150,7 +150,7 @@ impl<D: Disk> Store<D> {
         self.rejected.clear();
         (self.record, self.damage) = (PromiseWriter::of(None), None);
         (self.refiller, self.is_mended) = (None, false);
-        let recovered = self.recover_closed(hold, new_sink, open);
+        let recovered = self.recover_closed(unapplied, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
                 self.state = State::Unusable { why: error.to_string() };
@@ -165,7 +165,7 @@ impl<D: Disk> Store<D> {
 
     fn recover_closed<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<UnappliedTail>,
+        unapplied: Option<UnappliedTail>,
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
@@ -173,7 +173,7 @@ impl<D: Disk> Store<D> {
         let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
         self.record = PromiseWriter::of(found.clone());
         let mut repairs = self.finish_install()?;
-        let history = self.read_history(hold, new_sink, open)?;
+        let history = self.read_history(unapplied, new_sink, open)?;
         let last_logged = history.walked.last;
         self.check_nothing_lost(last_logged)?;
         self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
@@ -272,7 +272,7 @@ impl<D: Disk> Store<D> {
 
     fn read_history<S: SnapshotSink, L: LogSink>(
         &mut self,
-        hold: Option<UnappliedTail>,
+        unapplied: Option<UnappliedTail>,
         mut new_sink: impl FnMut() -> S,
         mut open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<History<L::Database>, StoreError> {
@@ -295,7 +295,7 @@ impl<D: Disk> Store<D> {
                 Err(why) => why,
                 Ok(mut sink) => {
                     let (tail, walked) =
-                        self.read_tail(Some(named.zxid), &logs, &skipped, hold, &mut sink)?;
+                        self.read_tail(Some(named.zxid), &logs, &skipped, unapplied, &mut sink)?;
                     match sink.finish(&tail) {
                         Err(why) => why,
                         Ok(image) => {
@@ -320,7 +320,7 @@ impl<D: Disk> Store<D> {
         let began = Instant::now();
         let unusable = |why| StoreError::corrupt(&self.layout.snap_dir, 0, why);
         let mut sink = open(new_sink(), None).map_err(unusable)?;
-        let (tail, walked) = self.read_tail(None, &logs, &skipped, hold, &mut sink)?;
+        let (tail, walked) = self.read_tail(None, &logs, &skipped, unapplied, &mut sink)?;
         let image = sink.finish(&tail).map_err(unusable)?;
         let (snapshot_took, log_took) = (Duration::ZERO, began.elapsed());
         Ok(History { image, snapshot: None, tail, walked, skipped, snapshot_took, log_took })
@@ -333,7 +333,7 @@ impl<D: Disk> Store<D> {
         after: Option<Zxid>,
         logs: &[Named],
         skipped: &[(Named, String)],
-        hold: Option<UnappliedTail>,
+        unapplied: Option<UnappliedTail>,
         sink: &mut impl LogSink,
     ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
         let mut around = vec![Around { before: after.unwrap_or(Zxid::ZERO), next: None }; skipped.len()];
@@ -346,7 +346,7 @@ impl<D: Disk> Store<D> {
                 }
             }
         };
-        let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, hold };
+        let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, unapplied };
         let mut has_changed = false;
         let read = replay.run(&mut see, &mut |txn| {
             has_changed |= !changes_nothing(txn);

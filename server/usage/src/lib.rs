@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
-use clap::{Command, Parser};
+use clap::{Args, Command, Parser};
 
 const DISCARDS: &str = "This command can discard data.";
 const EXAMPLES: &str = "Examples:";
@@ -32,13 +32,27 @@ impl Entry {
 /// The title of a group, and its commands.
 pub type Group = (&'static str, &'static [Entry]);
 
+/// The option `-o json`.
+#[derive(Debug, Args)]
+pub struct Output {
+    /// Output format.
+    #[arg(short, long, value_parser = ["json"])]
+    output: Option<String>,
+}
+
+impl Output {
+    pub const fn is_json(&self) -> bool {
+        self.output.is_some()
+    }
+}
+
 /// Parses a command line that begins with the name of the program.
 ///
 /// # Errors
 /// The line is wrong, or asks for the help or the version.
 pub fn parse<P: Parser>(
     groups: &[Group],
-    words: impl IntoIterator<Item = OsString>,
+    words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> Result<P, clap::Error> {
     P::from_arg_matches(&arrange(P::command(), groups).try_get_matches_from(words)?)
 }

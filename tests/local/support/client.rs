@@ -1,19 +1,18 @@
-//! A client that writes one node after another, and keeps what was acknowledged.
-//!
-//! It encodes requests itself, because a check of the server should not share its codec.
+//! Sessions that outlast a change of leader, and a writer that keeps what was acknowledged.
 
-use std::io::{self, Read as _, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::io;
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const CREATE: i32 = 1;
-const GET_DATA: i32 = 4;
-const GET_CHILDREN: i32 = 8;
-const SYNC: i32 = 9;
-const CLOSE_SESSION: i32 = -11;
+use bytes::Bytes;
+use zk_jute::request::{Request, Response};
+use zk_jute::{OpCode, Reader};
+
+use super::wire::{self, Reply, SESSION_UNKNOWN, create_request};
+
 const NODE_EXISTS: i32 = -110;
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for one answer; then the writer goes to another member.
@@ -24,79 +23,34 @@ const LONG: Duration = Duration::from_secs(120);
 /// One session on one member.
 pub(crate) struct Client {
     port: u16,
-    stream: TcpStream,
-    xid: i32,
-    session: Session,
-}
-
-/// What a client needs to resume its session.
-#[derive(Clone, Copy, Default)]
-struct Session {
-    /// 0 asks for a new session.
-    id: i64,
-    password: [u8; 16],
+    wire: wire::Client,
+    socket: TcpStream,
     last_zxid: i64,
-}
-
-/// A reply: the zxid and error of its header, and its body.
-struct Reply {
-    zxid: i64,
-    error: i32,
-    body: Vec<u8>,
-}
-
-fn text(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.extend(u32::try_from(bytes.len()).expect("short").to_be_bytes());
-    out.extend(bytes);
-}
-
-fn int(bytes: &[u8], at: usize) -> i32 {
-    i32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
-}
-
-fn long(bytes: &[u8], at: usize) -> i64 {
-    i64::from_be_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
-}
-
-fn closed() -> io::Error {
-    io::Error::from(io::ErrorKind::ConnectionReset)
 }
 
 impl Client {
     /// Connects with a new session.
     pub(crate) fn connect(port: u16) -> io::Result<Self> {
-        Self::open(port, Session::default())?.ok_or_else(closed)
+        Self::open(port, 0, Bytes::from(vec![0; 16]), 0)
     }
 
-    /// Opens or resumes `session`; none if the member says that it has expired.
-    fn open(port: u16, session: Session) -> io::Result<Option<Self>> {
-        let stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_nodelay(true)?;
-        let mut client = Self { port, stream, xid: 0, session };
-        let mut hello = [0u8; 4].to_vec();
-        hello.extend(session.last_zxid.to_be_bytes());
-        hello.extend(i32::try_from(SESSION_TIMEOUT.as_millis()).expect("short").to_be_bytes());
-        hello.extend(session.id.to_be_bytes());
-        text(&mut hello, &session.password);
-        hello.push(0);
-        client.send(&hello)?;
-        let answer = client.receive()?;
-        // A timeout of zero is a session that was refused.
-        if int(&answer, 4) <= 0 {
-            return Ok(None);
-        }
-        client.session.id = long(&answer, 8);
-        client.session.password.copy_from_slice(&answer[20..36]);
-        Ok(Some(client))
+    fn open(port: u16, session: i64, password: Bytes, last_zxid: i64) -> io::Result<Self> {
+        let socket = TcpStream::connect(("127.0.0.1", port))?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_nodelay(true)?;
+        let timeout_ms = i32::try_from(SESSION_TIMEOUT.as_millis()).expect("short");
+        let stream = Box::new(socket.try_clone()?);
+        let wire = wire::Client::handshake(stream, timeout_ms, session, password, last_zxid, false)?;
+        Ok(Self { port, wire, socket, last_zxid })
     }
 
     /// Takes the session to the member on `port`. If that member does not serve, the next request fails.
     fn move_to(&mut self, port: u16) {
         // The member may have closed the connection already.
-        let _ = self.stream.shutdown(Shutdown::Both);
-        if let Ok(resumed) = Self::open(port, self.session) {
-            *self = resumed.unwrap_or_else(|| panic!("port {port} says that the session has expired"));
+        let _ = self.socket.shutdown(std::net::Shutdown::Both);
+        match Self::open(port, self.wire.session, self.wire.password.clone(), self.last_zxid) {
+            Ok(resumed) => *self = resumed,
+            Err(error) => assert_ne!(error.to_string(), SESSION_UNKNOWN, "on port {port}"),
         }
     }
 
@@ -113,10 +67,10 @@ impl Client {
     }
 
     /// Asks until there is an answer, in new sessions if need be; true if it took more than one try.
-    fn surely(&mut self, kind: i32, body: &[u8]) -> (Reply, bool) {
+    fn surely(&mut self, op: OpCode, request: &Request) -> (Reply, bool) {
         let (start, mut again) = (Instant::now(), false);
         loop {
-            match self.ask(kind, body) {
+            match self.ask(op, request) {
                 Ok(reply) => return (reply, again),
                 Err(error) => assert!(start.elapsed() < LONG, "port {} gives no answer: {error}", self.port),
             }
@@ -125,87 +79,53 @@ impl Client {
         }
     }
 
-    fn send(&mut self, packet: &[u8]) -> io::Result<()> {
-        let mut framed = Vec::with_capacity(packet.len() + 4);
-        text(&mut framed, packet);
-        self.stream.write_all(&framed)
+    fn ask(&mut self, op: OpCode, request: &Request) -> io::Result<Reply> {
+        let xid = self.wire.send(op, request)?;
+        let reply = self.wire.receive()?;
+        assert_eq!(reply.header.xid, xid, "replies come in order");
+        self.last_zxid = self.last_zxid.max(reply.header.zxid);
+        Ok(reply)
     }
 
-    fn receive(&mut self) -> io::Result<Vec<u8>> {
-        let mut length = [0u8; 4];
-        self.stream.read_exact(&mut length)?;
-        let mut packet = vec![0u8; usize::try_from(u32::from_be_bytes(length)).expect("a length")];
-        self.stream.read_exact(&mut packet)?;
-        Ok(packet)
-    }
-
-    fn ask(&mut self, kind: i32, body: &[u8]) -> io::Result<Reply> {
-        self.xid += 1;
-        let mut packet = [self.xid.to_be_bytes(), kind.to_be_bytes()].concat();
-        packet.extend(body);
-        self.send(&packet)?;
-        let answer = self.receive()?;
-        if answer.len() < 16 || int(&answer, 0) != self.xid {
-            return Err(closed());
-        }
-        let zxid = long(&answer, 4);
-        self.session.last_zxid = self.session.last_zxid.max(zxid);
-        Ok(Reply { zxid, error: int(&answer, 12), body: answer[16..].to_vec() })
-    }
-
-    fn create(&mut self, path: &str, data: &str) -> io::Result<Reply> {
-        self.ask(CREATE, &Self::create_request(path, data))
-    }
-
-    fn create_request(path: &str, data: &str) -> Vec<u8> {
-        let mut body = Vec::new();
-        text(&mut body, path.as_bytes());
-        text(&mut body, data.as_bytes());
-        body.extend(1i32.to_be_bytes());
-        body.extend(31i32.to_be_bytes());
-        text(&mut body, b"world");
-        text(&mut body, b"anyone");
-        body.extend(0i32.to_be_bytes());
-        body
+    fn read(&mut self, op: OpCode, request: &Request) -> Response {
+        let reply = self.surely(op, request).0;
+        assert_eq!(reply.header.err, 0, "data fault: {request:?}");
+        Response::decode(op, &mut Reader::new(reply.body)).expect("an answer")
     }
 
     /// Creates a node, and expects it to work.
     pub(crate) fn must_create(&mut self, path: &str, data: &str) {
-        let (reply, again) = self.surely(CREATE, &Self::create_request(path, data));
-        assert!(reply.error == 0 || again && reply.error == NODE_EXISTS, "create {path}: {}", reply.error);
+        let (reply, again) = self.surely(OpCode::Create, &create_request(path, data.as_bytes(), 0));
+        let error = reply.header.err;
+        assert!(error == 0 || again && error == NODE_EXISTS, "create {path}: {error}");
     }
 
     /// Ends the session.
-    pub(crate) fn close(mut self) {
-        assert_eq!(self.ask(CLOSE_SESSION, &[]).expect("an answer").error, 0, "close");
+    pub(crate) fn close(self) {
+        self.wire.close().expect("close");
     }
 
     /// Has the member catch up with the leader.
     pub(crate) fn sync(&mut self) {
-        let mut body = Vec::new();
-        text(&mut body, b"/");
-        assert_eq!(self.surely(SYNC, &body).0.error, 0, "sync");
+        self.read(OpCode::Sync, &Request::Sync { path: "/".into() });
     }
 
     /// Data and czxid of a node.
     pub(crate) fn get(&mut self, path: &str) -> (String, i64) {
-        let mut body = Vec::new();
-        text(&mut body, path.as_bytes());
-        body.push(0);
-        let reply = self.surely(GET_DATA, &body).0;
-        assert_eq!(reply.error, 0, "data fault: get {path}");
-        let end = 4 + usize::try_from(int(&reply.body, 0)).expect("a length");
-        (String::from_utf8_lossy(&reply.body[4..end]).into_owned(), long(&reply.body, end))
+        match self.read(OpCode::GetData, &Request::GetData { path: path.into(), watch: false }) {
+            Response::Data(data, stat) => {
+                (String::from_utf8_lossy(&data.unwrap_or_default()).into_owned(), stat.czxid)
+            }
+            other => panic!("{other:?}"),
+        }
     }
 
     /// Number of children of a node.
-    pub(crate) fn children(&mut self, path: &str) -> usize {
-        let mut body = Vec::new();
-        text(&mut body, path.as_bytes());
-        body.push(0);
-        let reply = self.surely(GET_CHILDREN, &body).0;
-        assert_eq!(reply.error, 0, "children of {path}");
-        usize::try_from(int(&reply.body, 0)).expect("a count")
+    fn children(&mut self, path: &str) -> usize {
+        match self.read(OpCode::GetChildren, &Request::GetChildren { path: path.into(), watch: false }) {
+            Response::Children(names) => names.len(),
+            other => panic!("{other:?}"),
+        }
     }
 }
 
@@ -266,12 +186,12 @@ impl Writer {
 fn write<'a>(n: usize, members: &mut impl Iterator<Item = &'a u16>, client: &mut Client) -> Written {
     let (began, mut tried) = (Instant::now(), false);
     loop {
-        let reply = client.create(&path(n), &n.to_string());
+        let reply = client.ask(OpCode::Create, &create_request(&path(n), n.to_string().as_bytes(), 0));
         let pause = began.elapsed();
         assert!(pause < SESSION_TIMEOUT, "node {n}: a pause of {pause:?} is longer than the session timeout");
         match reply {
-            Ok(reply) if reply.error == 0 => return Written { zxid: Some(reply.zxid) },
-            Ok(reply) if reply.error == NODE_EXISTS => {
+            Ok(reply) if reply.header.err == 0 => return Written { zxid: Some(reply.header.zxid) },
+            Ok(reply) if reply.header.err == NODE_EXISTS => {
                 assert!(tried, "data fault: node {n} exists and was never written");
                 return Written { zxid: None };
             }

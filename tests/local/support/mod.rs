@@ -2,6 +2,9 @@
 
 pub(crate) mod client;
 mod ports;
+#[path = "../../../server/tests/server/common/client.rs"]
+#[allow(dead_code, unreachable_pub, reason = "the tests of the server use all of it")]
+mod wire;
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

@@ -18,7 +18,7 @@ use zk_store::MemDisk;
 use self::history::{FOLDER, History};
 use self::oracle::{State, Step, Znode, above, within};
 use self::undelete::Undelete;
-use crate::mutants::{ACTIVE, Mutant};
+use crate::mutants::Mutant;
 use crate::{Files, Progress, Recalled};
 
 const SEEDS: u64 = 60;
@@ -248,7 +248,7 @@ fn the_oracle_catches_each_mutant() {
         (Mutant::CounterIsLost, "a number repeats"),
         (Mutant::CounterComesLate, "until a later multi"),
     ] {
-        ACTIVE.set(Some(mutant));
+        zk_mutants::activate(Some(mutant.name()));
         let why = run(SEEDS).expect_err(&format!("{mutant:?} was not caught"));
         assert!(why.contains(symptom), "{mutant:?}: {why}");
     }

@@ -93,7 +93,7 @@ impl World {
             let text = format!("{id} reports the loss of {commit}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
-        self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { hold: Some(_), .. }));
+        self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { unapplied: Some(_), .. }));
         if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
             self.oracles.epochs.entering(id, *epoch);
         }
@@ -214,7 +214,7 @@ impl World {
         // The mark of a resync can become durable together with an append. The files that it sets aside must have that append.
         copy.wipe(RESYNC);
         let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
-        let found = match storage.carry_out(&PersistOp::Load { hold: None, readers: false }) {
+        let found = match storage.carry_out(&PersistOp::Load { unapplied: None, readers: false }) {
             Ok(Persisted::Loaded(found)) => found.last_logged,
             Ok(Persisted::Done | Persisted::Refill(_)) => return,
             Err(error) => {

@@ -5,9 +5,8 @@
 
 use std::path::Path;
 
-use zk_core::mutants;
+use zk_core::mutants::{self, activate};
 use zk_sim::scenario::{Played, Scenario};
-use zk_sim::sweep::activate;
 
 /// Mutant, scenario, and what its failure must name: an oracle, or the step of the story.
 const PAIRS: &[(&str, &str, &str)] = &[

@@ -247,19 +247,24 @@ fn only_the_end_of_a_long_log_and_what_is_held_stay_in_memory() {
     use zk_jute::image::UnappliedTail;
     let disk = two_logs();
     remove(&disk, "snapshot.100000003");
-    let split = |replay_bytes, hold| {
+    let split = |replay_bytes, unapplied| {
         let mut store = Store::open(disk.clone(), StoreConfig { replay_bytes, ..config() });
         let open = |_, _| Ok(Applied { rejects: false, zxids: Vec::new() });
-        let found = store.recover_as(hold, Image::default, open)?;
+        let found = store.recover_as(unapplied, Image::default, open)?;
         let all = found.image.iter().copied().chain(found.tail.iter().map(|txn| txn.header.zxid));
         assert!(all.eq((1..=6).map(|counter| zxid(1, counter))));
         Ok::<_, StoreError>(found.tail.len())
     };
-    let hold = |counter, bytes| Some(UnappliedTail { after: zxid(1, counter), bytes });
-    let cases =
-        [(1 << 20, None, 6), (1300, None, 2), (0, None, 1), (0, hold(2, 1 << 20), 4), (0, hold(2, 1300), 2)];
-    for (replay_bytes, hold, stay) in cases {
-        assert_eq!(split(replay_bytes, hold).expect("usable"), stay, "{replay_bytes} {hold:?}");
+    let unapplied = |counter, bytes| Some(UnappliedTail { after: zxid(1, counter), bytes });
+    let cases = [
+        (1 << 20, None, 6),
+        (1300, None, 2),
+        (0, None, 1),
+        (0, unapplied(2, 1 << 20), 4),
+        (0, unapplied(2, 1300), 2),
+    ];
+    for (replay_bytes, unapplied, stay) in cases {
+        assert_eq!(split(replay_bytes, unapplied).expect("usable"), stay, "{replay_bytes} {unapplied:?}");
     }
 
     // A record that contradicts one that has left the memory.

@@ -92,7 +92,8 @@ impl Client {
         Self::handshake(Box::new(stream), timeout_ms, session, password, last_zxid_seen, false)
     }
 
-    fn handshake(
+    /// Opens or resumes a session. The reads of `stream` must have a timeout.
+    pub fn handshake(
         stream: Box<dyn Transport>,
         timeout_ms: i32,
         session: i64,

@@ -22,5 +22,5 @@ pub(super) struct LoadState {
     pub(super) tree: TreePlace,
     pub(super) replayed: Replayed,
     /// Stays until the member serves.
-    pub(super) hold: Option<UnappliedTail>,
+    pub(super) unapplied: Option<UnappliedTail>,
 }

@@ -459,7 +459,7 @@ impl Ctx<'_> {
         }
         // A quorum has the history of this member now, so it needs no snapshot.
         (self.base.needs_image, self.base.refuted) = (false, None);
-        (self.base.load.hold, self.base.lonely_attempts) = (None, 0);
+        (self.base.load.unapplied, self.base.lonely_attempts) = (None, 0);
         self.end_hold(epoch, clients);
         self.begin_local_sessions();
         self.base.shared.set_serving(clients);

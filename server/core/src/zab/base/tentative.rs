@@ -48,11 +48,12 @@ impl Base {
     /// the tree. Returns false if that would not help: the tree has none of them, they are committed, or the last load
     /// has tried it.
     pub(crate) fn reload_after(&mut self, after: Zxid, bytes: usize) -> bool {
-        let tried = self.load.hold.is_some_and(|hold| hold.after <= after && hold.bytes >= bytes);
+        let tried =
+            self.load.unapplied.is_some_and(|unapplied| unapplied.after <= after && unapplied.bytes >= bytes);
         let tentative =
             self.is_tentative() && (self.known_committed()..self.journal.applied()).contains(&after);
         if tentative && !tried {
-            self.load.hold = Some(UnappliedTail { after, bytes });
+            self.load.unapplied = Some(UnappliedTail { after, bytes });
             self.journal.mark_dirty();
         }
         tentative && !tried
@@ -85,7 +86,7 @@ impl Ctx<'_> {
         base.release_tree();
         base.load.tree = TreePlace::Released;
         let readers = base.config.rules.read_only_mode && base.config.membership.is_some();
-        base.io.submit(PersistOp::Load { hold: base.load.hold, readers }, self.out);
+        base.io.submit(PersistOp::Load { unapplied: base.load.unapplied, readers }, self.out);
     }
 
     /// Takes the tree of a load. The journal has started again at its zxid.
