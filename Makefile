@@ -12,17 +12,29 @@ RUN_TESTS := python3 tests/harness/run_tests.py
 # Seconds of measurement in each pass of the benchmark.
 BENCH_SECS ?= 10
 
+# The programs build on any Linux with Rust, and the images need Debian's tools. Other systems use a container. CONTAINER=1 or 0 decides instead.
+has = $(shell PATH="$(PATH)" command -v $(1))
+IS_DEBIAN := $(call has,apt-get)
+HAS_TOOLS := $(and $(filter Linux,$(shell uname -s)),$(call has,cargo),$(call has,cc),$(call has,pkg-config))
+PROGRAMS_IN_CONTAINER := $(filter 1,$(or $(CONTAINER),$(if $(IS_DEBIAN)$(HAS_TOOLS),0,1)))
+IMAGES_IN_CONTAINER := $(filter 1,$(or $(CONTAINER),$(if $(IS_DEBIAN),0,1)))
+
 .DEFAULT_GOAL := help
 .PHONY: help quickstart demo programs check test test-full test-release e2e acceptance deploy release publish image site package bench profile fmt deny advisories setup build clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
+ifdef PROGRAMS_IN_CONTAINER
+quickstart demo:
+	@exec packaging/container.sh $@
+else
 quickstart: programs ## a three-member ensemble on this machine, until Ctrl-C
 	@exec $(TARGET)/debug/zk-operator local examples/three-members.yaml --server-binary $(TARGET)/debug/zk-server
 
 demo: programs ## restarts a throw-away ensemble and damages a disk beside a writer, then counts the lost writes
 	@exec packaging/demo.sh $(TARGET)/debug
+endif
 
 programs: setup-build
 	@[ -x $(TARGET)/debug/zk-operator ] || echo "building zk-server, zk-operator and zk-cli: about 3 minutes on two cores, once"
@@ -53,8 +65,15 @@ acceptance: build ## suites of other projects against both servers; ACCEPTANCE="
 	@ZK_SERVER_BIN=$(TARGET)/release/zk-server python3 tests/acceptance/run.py $(ACCEPTANCE)
 
 deploy: ## the operator and an ensemble in kubectl's cluster: one of kind, or any with REGISTRY=HOST/PATH
+ifdef IMAGES_IN_CONTAINER
+	@packaging/container.sh check
+	@command -v python3 >/dev/null || { echo "error: install Python 3.11 or later, and run this again" >&2; exit 1; }
+	@CONTAINER=1 packaging/release.py deploy
+else
+	@! command -v python3 >/dev/null || packaging/release.py check-cluster
 	@$(SETUP) deploy
 	@packaging/release.py deploy
+endif
 
 release: ## images, chart, install.yaml, packages, the plugin, checksums and SBOMs, in target/dist
 	@$(SETUP) release

@@ -11,6 +11,7 @@ import package
 import plugin
 from archives import write
 from build import Build
+from programs import stripped
 from project import run, say
 from registry import Registry
 
@@ -46,11 +47,12 @@ def assemble(built: Build, registry: Registry, folder: Path) -> Dist:
     for name, archives in dist.images.items():
         for archive in archives:
             sbom(f"docker-archive:{archive}", registry.name(name), built.tag, archive.with_suffix(".cdx.json"))
-    plugins = {}
+    plugins = {platform: plugin.archive(program, platform, built.tag, folder) for platform, program in plugin.built_elsewhere().items()}
     for architecture, programs in built.programs.items():
         package.archive(programs, architecture, built.tag, folder)
         package.debian(programs, architecture, built.tag, folder)
-        plugins[architecture] = archive = plugin.archive(programs, architecture, built.tag, folder)
+        platform = plugin.Platform("linux", architecture)
+        plugins[platform] = archive = plugin.archive(stripped(programs / plugin.NAME, architecture), platform, built.tag, folder)
         sbom(f"file:{archive}", plugin.NAME, built.tag, archive.with_name(archive.name.replace(".tar.gz", ".cdx.json")))
     plugin.krew(plugins, built.tag, folder)
     sums = "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in sorted(folder.iterdir()))

@@ -5,32 +5,57 @@ import json
 import os
 from collections.abc import Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from archives import Tree, compressed, write
-from programs import stripped
-from project import PROJECT, REPO, Architecture, commit_time
+from project import PROJECT, REPO, Architecture, Failure, commit_time
 
 NAME = "kubectl-zk"
 
 
-def archive(programs: Path, architecture: Architecture, version: str, output: Path) -> Path:
+class Platform(NamedTuple):
+    """Named as krew does."""
+
+    system: str
+    architecture: Architecture
+
+    @property
+    def program(self) -> str:
+        return f"{NAME}.exe" if self.system == "windows" else NAME
+
+
+# Only these systems have the libraries to link their programs.
+ELSEWHERE = (Platform("darwin", Architecture.AMD64), Platform("darwin", Architecture.ARM64), Platform("windows", Architecture.AMD64))
+
+
+def archive(program: bytes, platform: Platform, version: str, output: Path) -> Path:
     tree = Tree()
-    tree.add(NAME, stripped(programs / NAME, architecture), 0o755)
+    tree.add(platform.program, program, 0o755)
     tree.copy(REPO / "LICENSE", "LICENSE")
-    return write(output / f"{NAME}-{version}-linux-{architecture}.tar.gz", compressed(tree.tar(commit_time())))
+    return write(output / f"{NAME}-{version}-{platform.system}-{platform.architecture}.tar.gz", compressed(tree.tar(commit_time())))
 
 
-def krew(archives: Mapping[Architecture, Path], version: str, output: Path) -> Path:
+def built_elsewhere() -> dict[Platform, bytes]:
+    """The programs in the folder PLUGINS, as the workflow `release` leaves them there."""
+    if not (folder := os.environ.get("PLUGINS")):
+        return {}
+    try:
+        return {platform: Path(folder, f"plugin-{platform.system}-{platform.architecture}", platform.program).read_bytes() for platform in ELSEWHERE}
+    except OSError as error:
+        raise Failure(f"PLUGINS={folder}: {error}") from None
+
+
+def krew(archives: Mapping[Platform, Path], version: str, output: Path) -> Path:
     fork = os.environ.get("GITHUB_REPOSITORY")
     home = f"https://github.com/{fork}" if fork else PROJECT["repository"]
     platforms = [
         {
-            "selector": {"matchLabels": {"os": "linux", "arch": architecture}},
+            "selector": {"matchLabels": {"os": platform.system, "arch": platform.architecture}},
             "uri": f"{home}/releases/download/v{version}/{path.name}",
             "sha256": hashlib.sha256(path.read_bytes()).hexdigest(),
-            "bin": NAME,
+            "bin": platform.program,
         }
-        for architecture, path in archives.items()
+        for platform, path in archives.items()
     ]
     spec = {
         "version": f"v{version}",

@@ -6,10 +6,14 @@ import re
 import shutil
 import subprocess
 import sys
-import tomllib
 from collections.abc import Callable, Mapping
-from enum import StrEnum
 from pathlib import Path
+
+try:
+    import tomllib
+    from enum import StrEnum
+except ImportError:
+    sys.exit(f"error: python3 has the version {platform.python_version()}: install Python 3.11 or later, and run this again")
 
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parent

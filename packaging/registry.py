@@ -52,6 +52,11 @@ class Registry:
     def check(self) -> None:
         """Fails if the registry does not answer or refuses the login. Call it before a long build."""
         self.manifest(self.name("zk-server"))
+        # The answer for a wrong login can equal that for a missing repository. So skopeo tests the stored login, if there is one.
+        command = [tool("skopeo"), "login", f"--tls-verify={not self.plain_http}", self.host]
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=os.environ)
+        if "credentials are invalid" in done.stdout:
+            raise Failure(f"{self.host} refuses the login: run `docker login {self.host}`, or correct REGISTRY_USER and REGISTRY_PASSWORD")
 
     def push_image(self, repository: str, tag: str, archives: Iterable[Path]) -> str:
         """Pushes one image for the platforms of all archives. Returns its name with its digest."""

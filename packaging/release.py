@@ -5,11 +5,13 @@ import argparse
 import contextlib
 import os
 import shlex
+import sys
+import tempfile
 from pathlib import Path
 
-from archives import write
+from archives import Tree, write
 from build import build
-from deploy import deploy
+from deploy import checked_cluster, deploy
 from dist import assemble
 from project import REGISTRY, TARGET, VERSION, Architecture, Failure, is_set, main_of
 from publish import publish, signer
@@ -49,14 +51,37 @@ def publish_release() -> None:
     print(f"kubectl apply --server-side -f {shlex.quote(str(dist.folder / 'install.yaml'))}")
 
 
+def archives() -> None:
+    """The part of `make deploy` that runs in a container. `deploy.in_container` reads the output."""
+    built, tree = build(map(Architecture, os.environ["ARCHITECTURES"].split())), Tree()
+    with tempfile.TemporaryDirectory() as scratch:
+        built.archives(Registry.parse(os.environ["REGISTRY"]), Path(scratch))
+        tree.copy(Path(scratch), ".")
+    tree.add("tag", built.tag)
+    sys.stdout.buffer.write(tree.tar())
+
+
+def chosen_values() -> Path | None:
+    text = os.environ.get("VALUES")
+    if text and not Path(text).is_file():
+        raise Failure(f"VALUES={text}: no such file")
+    return Path(text) if text else None
+
+
+def check_cluster() -> None:
+    """Names a mistake before the set-up, which takes minutes."""
+    chosen_values()
+    checked_cluster(chosen_registry())
+
+
 def deploy_checkout() -> None:
-    registry, values = chosen_registry(), os.environ.get("VALUES")
+    registry, values = chosen_registry(), chosen_values()
     with registry.login() if registry else contextlib.nullcontext():
-        deploy(registry, Path(values) if values else None)
+        deploy(registry, values)
 
 
 def main() -> None:
-    commands = {"image": image, "release": release, "publish": publish_release, "deploy": deploy_checkout}
+    commands = {"image": image, "release": release, "publish": publish_release, "deploy": deploy_checkout, "check-cluster": check_cluster, "archives": archives}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=commands)
     commands[parser.parse_args().command]()

@@ -21,16 +21,22 @@ setup_programs() {
   fill "$ZKE_CACHE/cargo-auditable-$CARGO_AUDITABLE_VERSION" build_crate "cargo-auditable@$CARGO_AUDITABLE_VERSION" || die "cargo-auditable could not be built"
 }
 
-# setup_compiler MACHINE DEBIAN-ARCHITECTURE
-setup_compiler() {
-  have "$1-linux-gnu-gcc" || apt_install "gcc-${1/_/-}-linux-gnu" "libc6-dev-$2-cross"
-  [ -d "$(cd "$REPO_DIR" && rustc --print target-libdir --target "$1-unknown-linux-gnu")" ] ||
-    (cd "$REPO_DIR" && rustup target add "$1-unknown-linux-gnu") || die "Rust has no standard library for $1-unknown-linux-gnu"
+setup_rust_target() {
+  [ -d "$(cd "$REPO_DIR" && rustc --print target-libdir --target "$1")" ] || (cd "$REPO_DIR" && rustup target add "$1") || die "Rust has no standard library for $1"
+}
+
+# setup_compilers DEBIAN-ARCHITECTURE...
+setup_compilers() {
+  local architecture machine
+  for architecture; do
+    machine=${architecture/amd64/x86_64} && machine=${machine/arm64/aarch64}
+    have "$machine-linux-gnu-gcc" || apt_install "gcc-${machine/_/-}-linux-gnu" "libc6-dev-$architecture-cross"
+    setup_rust_target "$machine-unknown-linux-gnu"
+  done
 }
 
 setup_pushing() {
-  setup_compiler x86_64 amd64
-  setup_compiler aarch64 arm64
+  setup_compilers amd64 arm64
   have skopeo || apt_install skopeo
 }
 
@@ -50,6 +56,11 @@ setup_release() {
 setup_release_tests() {
   setup_release
   setup_tool actionlint "$ACTIONLINT_VERSION" build_go "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
+  setup_rust_target aarch64-apple-darwin
+  setup_rust_target x86_64-pc-windows-msvc
+  setup_debian
+  # crun refuses a machine with both versions of cgroups.
+  have podman && have runc || apt_install podman runc catatonit netavark iptables
   have qemu-aarch64-static || apt_install qemu-user-static
   apt_has docker-registry || apt_update
   fill "$ZKE_CACHE/docker-registry" unpack_programs docker-registry || die "Debian's docker-registry could not be fetched"

@@ -14,10 +14,10 @@
 #   setup.sh cluster   a Kubernetes from conda-forge and Debian if micromamba is installed, else the next
 #   setup.sh newest    Go, and the newest Kubernetes built with it once (about 10 minutes)
 #   setup.sh oldest    the oldest Kubernetes that the chart supports
-#   setup.sh image     Rust, and the tools that write images                                  (make image)
+#   setup.sh image [ARCHITECTURE...]  Rust, the tools that write images, and cross compilers  (make image)
 #   setup.sh deploy    the above and Helm; with REGISTRY also skopeo and a cross compiler     (make deploy)
 #   setup.sh release   the above, syft, cosign                                                (make release, make publish)
-#   setup.sh release-tests  the above, all of `test`, a registry, an emulator of arm64, actionlint  (make test-release)
+#   setup.sh release-tests  the above, all of `test`, a registry, an emulator of arm64, actionlint, podman  (make test-release)
 #   setup.sh site      mdBook                                                                 (make site)
 #   setup.sh debian    a minimal system with systemd for the tests of the package, made once (about 2 minutes)
 #   setup.sh helm      Go, and Helm built with it once (about 3 minutes)
@@ -27,6 +27,10 @@
 #   setup.sh released  programs and chart of each release, built once (about 10 minutes each)
 #   setup.sh kerberos  those of krb5-kdc, for tests with tickets
 set -euo pipefail
+if [ "$(uname -s)" != Linux ]; then
+  echo "setup: error: this needs Linux. On this system, only make quickstart, make demo and make deploy work" >&2
+  exit 1
+fi
 . "$(dirname "$0")/common.sh"
 # shellcheck source=../acceptance/setup.sh
 . "$REPO_DIR/tests/acceptance/setup.sh"
@@ -77,13 +81,20 @@ unpack_packages() {
 # The channel of rust-toolchain.toml is the only one the project is built with.
 rust_channel() { sed -n 's/^channel *= *"\(.*\)"/\1/p' "$REPO_DIR/rust-toolchain.toml"; }
 
+NO_RUST="Rust is missing: install rustup (https://rustup.rs), and run this again. With Docker or Podman, make quickstart CONTAINER=1 needs no Rust"
+
+# Fails before the first download if this machine has no Rust and cannot get it. These releases have no package rustup.
+check_rust() {
+  [ -d "$HOME/.cargo/bin" ] && PATH=$HOME/.cargo/bin:$PATH
+  have rustup || have cargo || { have apt-get && [ "$(id -u)" = 0 ] && ! grep -qE 'CODENAME=(bullseye|bookworm|focal|jammy)' /etc/os-release; } || die "$NO_RUST"
+}
+
 setup_rust() {
   local channel
   channel=$(rust_channel)
-  [ -d "$HOME/.cargo/bin" ] && PATH=$HOME/.cargo/bin:$PATH
   if ! have rustup && ! have cargo; then
     say "no Rust found; trying Debian's rustup"
-    have apt-get && [ "$(id -u)" = 0 ] && apt-get update -qq && apt_updated=1
+    apt_update
     apt_has rustup && apt_install rustup
   fi
   if have rustup; then
@@ -94,12 +105,13 @@ setup_rust() {
         die "rustup could not install $channel"
     fi
   elif ! have cargo; then
-    die "no Rust toolchain, and this release of Debian packages none that is new enough: install rustup (https://rustup.rs), then run this again"
+    die "$NO_RUST"
   fi
   (cd "$REPO_DIR" && cargo --version >/dev/null) || die "cargo does not run; Rust $channel is needed"
 }
 
 setup_build() {
+  check_rust
   local need=()
   have cc || need+=(build-essential)
   have pkg-config || need+=(pkg-config)
@@ -369,7 +381,7 @@ applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;
 newest) setup_newest ;;
 oldest) setup_oldest ;;
-image) setup_programs ;;
+image) setup_programs && setup_compilers "${@:2}" ;;
 deploy) setup_deploy ;;
 release) setup_release ;;
 release-tests) setup_test && setup_kazoo_suite && setup_release_tests ;;

@@ -5,7 +5,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from making import Registry, make
+from engine import BASE, build_base, write_engine
+from making import Registry, call, make
 from project import TARGET, tool
 
 
@@ -24,6 +25,19 @@ def key(tmp_path_factory):
     folder = tmp_path_factory.mktemp("key")
     subprocess.run([tool("cosign"), "generate-key-pair"], cwd=folder, env=os.environ | {"COSIGN_PASSWORD": ""}, check=True, capture_output=True)
     return Path(folder, "cosign.key")
+
+
+@pytest.fixture(scope="session")
+def in_container(tmp_path_factory):
+    """The variables with which make uses a container."""
+    folder = tmp_path_factory.mktemp("engine")
+    engine = write_engine(folder)
+    try:
+        build_base(engine, folder)
+        yield {"CONTAINER": "1", "CONTAINER_ENGINE": str(engine), "BASE_IMAGE": BASE}
+    finally:
+        call(engine, "rm", "--all", "--force")
+        call(engine, "rmi", "--all", "--force")
 
 
 @pytest.fixture

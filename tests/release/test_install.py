@@ -5,10 +5,11 @@ import os
 import re
 import shlex
 import shutil
+from pathlib import Path
 
 import pytest
 from making import WITH_A_BUILD, call, make, one
-from project import REPO, TARGET, Architecture
+from project import REPO, TARGET, Architecture, tool
 from zkharness import places
 from zkharness.kubernetes import CLUSTER, host_address, kubectl
 
@@ -66,6 +67,12 @@ def test_deploy_through_a_registry_keeps_values_and_ensemble_when_it_runs_again(
     make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1")
     assert kubectl("get", "zke/zoo", "-o", "jsonpath={.spec.replicas}") == "1"
     assert "--log-format=json" in kubectl("get", "--namespace=zk-operator", "deployment/zk-operator", "-o", "yaml")
+
+
+def test_deploy_builds_in_a_container(registry, in_container, monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(tool("helm")).parent), prepend=":")
+    assert re.search(r"^zoo +True +3 ", make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1", **in_container), re.M)
+    assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
 
 
 # kind needs a container engine. Like this script, it names the context and passes archives to `ctr images import`.

@@ -4,6 +4,8 @@ import base64
 import json
 import os
 import re
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from making import PASSWORD, USER, WITH_A_BUILD, call, make, one, tag_of
@@ -59,6 +61,26 @@ def test_the_login_of_dockers_credential_store_is_used(start_registry, tmp_path,
         registry.check()
     with registry.login():
         registry.check()
+
+
+class Denying(BaseHTTPRequestHandler):
+    """Answers an expired token as GitHub's registry does."""
+
+    def do_GET(self):
+        self.send_response(403 if "Authorization" in self.headers else 401)
+        self.send_header("WWW-Authenticate", 'Basic realm="test"')
+        self.end_headers()
+        self.wfile.write(b'{"errors": [{"code": "DENIED", "message": "denied"}]}')
+
+
+def test_a_login_that_the_registry_denies_is_named_before_the_build(key):
+    """Fault: the check took the answer for that of a missing repository."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), Denying) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        given = {"REGISTRY": f"127.0.0.1:{server.server_port}", "PLAIN_HTTP": "1", "COSIGN_KEY": str(key), "REGISTRY_USER": USER, "REGISTRY_PASSWORD": "expired"}
+        said = call(REPO / "packaging/release.py", "publish", succeeds=False, **given)
+        server.shutdown()
+    assert "refuses the login" in said and "building" not in said, said
 
 
 def test_mistakes_are_named_before_the_build(key, start_registry):

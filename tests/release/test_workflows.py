@@ -1,13 +1,17 @@
-"""The workflows of GitHub, and the script with which one of them follows the manual. These tests build nothing."""
+"""The workflows of GitHub, and the script with which one of them follows the manual. These tests build no release."""
 
 import re
+import shutil
+from pathlib import Path
 from typing import Any
 
 import getting_started
+import plugin
 import pytest
 import yaml
+from archives import write
 from making import call
-from project import REPO
+from project import REPO, Failure
 
 WORKFLOWS = sorted((REPO / ".github/workflows").iterdir())
 GOOD_OUTPUT = "echo 'zoo  True  3  3  zoo-2'; echo world; echo 3 of 3 voters synced; echo 'zoo  True  5  5  zoo-2'"
@@ -38,6 +42,31 @@ def test_a_release_needs_the_tests() -> None:
 
 def test_the_release_is_tested_in_the_image_that_builds_it() -> None:
     assert jobs(".github/workflows/test-release.yaml")["test-release"]["container"]["image"] == jobs(".github/workflows/release.yaml")["publish"]["container"]
+
+
+def test_the_plugins_of_the_workflow_reach_the_manifest_of_krew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    built = jobs(".github/workflows/release.yaml")["plugin"]["strategy"]["matrix"]["include"]
+    monkeypatch.setenv("PLUGINS", str(tmp_path))
+    for entry in built:
+        with pytest.raises(Failure, match="PLUGINS="):
+            plugin.built_elsewhere()
+        write(tmp_path / f"plugin-{entry['platform']}" / entry["program"], entry["platform"].encode())
+    archives = {platform: plugin.archive(program, platform, "1.0.0", tmp_path) for platform, program in plugin.built_elsewhere().items()}
+    listed = yaml.safe_load(plugin.krew(archives, "1.0.0", tmp_path).read_text())["spec"]["platforms"]
+    assert len(listed) == len(built)
+    for entry in listed:
+        shutil.unpack_archive(tmp_path / entry["uri"].rpartition("/")[2], tmp_path / "unpacked")
+        assert (tmp_path / "unpacked" / entry["bin"]).read_text() == "{os}-{arch}".format(**entry["selector"]["matchLabels"])
+
+
+@pytest.mark.release
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("target", ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"])
+def test_the_plugin_compiles_for_other_systems(target: str) -> None:
+    """The C files of ring need the headers of that system, so cargo leaves them out."""
+    version = re.findall(r'name = "ring"\nversion = "(.*)"', (REPO / "Cargo.lock").read_text())[0].replace(".", "_")
+    without_c = f"--config=target.{target}.ring_core_{version}_.rustc-cfg=[]"
+    call("cargo", "check", "--locked", "--no-default-features", "--bin=kubectl-zk", f"--target={target}", without_c, folder=REPO)
 
 
 def test_the_workflows_call_targets_that_exist() -> None:

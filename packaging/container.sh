@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Does the work of a make target in the container of the Dockerfile. macOS runs this with bash 3.2.
+#
+#   container.sh check                               fails unless an engine answers
+#   container.sh quickstart | demo
+#   container.sh archives REGISTRY ARCHITECTURE...   writes a tar archive of the images to the standard output
+#
+# CONTAINER_ENGINE names another engine than docker or podman, and BASE_IMAGE a mirror of the image of Rust.
+set -euo pipefail
+repo=$(cd "$(dirname "$0")/.." && pwd)
+
+die() {
+  printf 'error: %s\n' "$*" >&2
+  exit 1
+}
+
+engine=${CONTAINER_ENGINE:-$(command -v docker || command -v podman || true)}
+[ -n "$engine" ] || die "on this system, the build runs in a container: install Docker or Podman, and run this again"
+said=$("$engine" info 2>&1 >/dev/null) || die "$engine does not answer: start it, and run this again. It says: $said"
+
+name=zkensemble-$$
+options=(--rm --init "--name=$name" --sig-proxy=false --security-opt=label=disable "--volume=$repo:$repo:ro" "--workdir=$repo")
+# Cargo compares the times of files, so each checkout needs its own build.
+options+=("--volume=zkensemble-build-$(printf %s "$repo" | cksum | cut -d ' ' -f 1):/build" --volume=zkensemble-crates:/usr/local/cargo/registry)
+case ${1:-} in
+check) exit 0 ;;
+quickstart)
+  options+=(--publish=127.0.0.1:2181-2183:2181-2183 --publish=127.0.0.1:2280-2283:2280-2283)
+  command=(packaging/forward.sh make quickstart)
+  echo "The members run in a container. Put \`${engine##*/} exec -it $name\` before the command for zk-cli." >&2
+  ;;
+demo) command=(make demo) ;;
+archives)
+  options+=("--env=REGISTRY=$2" "--env=ARCHITECTURES=${*:3}")
+  # shellcheck disable=SC2016 # the shell in the container expands it
+  command=(sh -c 'tests/harness/setup.sh image $ARCHITECTURES >&2 && exec packaging/release.py archives')
+  ;;
+*) die "usage: container.sh check | quickstart | demo | archives REGISTRY ARCHITECTURE..." ;;
+esac
+
+"$engine" build --target=tools --tag=zkensemble-tools ${BASE_IMAGE:+"--build-arg=BASE=$BASE_IMAGE"} "$repo" >&2
+# Ctrl-C reaches only the client of the engine.
+trap '"$engine" stop "$name" >/dev/null 2>&1 || true' EXIT
+trap 'exit 130' INT TERM
+"$engine" run "${options[@]}" zkensemble-tools "${command[@]}" &
+wait $!

@@ -1,0 +1,40 @@
+"""The first commands in the container of the Dockerfile, with Podman."""
+
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+from making import WITH_A_BUILD, call, make
+from project import REPO
+from zkharness.clients import client
+from zkharness.servers import listens, wait_until
+
+pytestmark = WITH_A_BUILD
+
+
+def test_quickstart_serves_this_machine_and_leaves_no_container(in_container: dict[str, str], tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    with open(log, "w") as output:
+        running = subprocess.Popen([str(shutil.which("make")), "quickstart"], cwd=REPO, env=os.environ | in_container, stdout=output, stderr=output, process_group=0)
+    try:
+        wait_until(lambda: running.poll() is not None or "ready: " in log.read_text(), 1800, "the members serve", pause_s=1)
+        assert running.poll() is None, log.read_text()
+        with client("127.0.0.1:2181") as zk:
+            zk.create("/a", b"through the host")
+        name = call(in_container["CONTAINER_ENGINE"], "ps", "--format={{.Names}}").strip()
+        assert f"exec -it {name}`" in log.read_text()
+        shown = next(line for line in log.read_text().splitlines() if "zk-cli -server" in line)
+        assert "[a, zookeeper]" in call(in_container["CONTAINER_ENGINE"], "exec", name, *shlex.split(shown), "ls", "/")
+    finally:
+        if running.poll() is None:
+            os.killpg(running.pid, signal.SIGINT)
+        running.wait(60)
+    wait_until(lambda: not call(in_container["CONTAINER_ENGINE"], "ps", "--all", "--quiet"), 60, "the container is gone", pause_s=1)
+    assert not listens(2181)
+
+
+def test_the_demonstration_loses_no_write(in_container: dict[str, str]) -> None:
+    assert "and 0 are lost" in make("demo", **in_container)
