@@ -1,4 +1,4 @@
-# An ensemble for production. docs/production.md has the checklist. Before you apply it, you need:
+# An ensemble for production. docs/production.md has the commands and the checklist. Before you apply it, you need:
 #
 # - nodes in three zones, and a storage class `fast` whose volumes can grow
 # - the Secret `production-tls` with tls.crt, tls.key and ca.crt, for *.production-headless.NAMESPACE.svc.cluster.local,

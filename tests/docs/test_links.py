@@ -53,7 +53,18 @@ def test_the_check_finds_broken_links_and_no_others(tmp_path, text, wrong):
     assert broken(tmp_path, "docs/a.md") == wrong
 
 
-@pytest.mark.parametrize(("page", "example"), [("README.md", "minimal.yaml"), ("docs/backup.md", "backup.yaml")])
+@pytest.mark.parametrize(
+    ("page", "example"),
+    [
+        ("README.md", "minimal.yaml"),
+        ("docs/backup.md", "backup.yaml"),
+        ("docs/backup.md", "restore.yaml"),
+        ("docs/chroots.md", "applications/clickhouse.yaml"),
+        ("docs/kubernetes.md", "with-observers.yaml"),
+        ("docs/migration.md", "migration.yaml"),
+        ("docs/sizing.md", "sized.yaml"),
+    ],
+)
 def test_a_page_shows_the_example_that_other_tests_run(page, example):
     _comment, _, manifest = (REPO / "examples" / example).read_text().partition("\n")
     assert f"```yaml\n{manifest}```" in (REPO / page).read_text()

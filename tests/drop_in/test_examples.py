@@ -135,7 +135,7 @@ def test_an_ensemble_begins_by_the_command_that_its_members_name(members):
 def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, members):
     page = (REPO / "docs/hosts.md").read_text()
     assert f"```properties\n{example.read_text()}```" in page
-    commands = re.findall(r"^(?:sudo -u zookeeper )?zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#\n]*)", page, re.MULTILINE)
+    commands = re.findall(r"^zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#\n]*)", page, re.MULTILINE)
     assert [command for command, _ in commands[:2]] == ["initialize --config", "status --config"]
     for member in members:
         member.launch()

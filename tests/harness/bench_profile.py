@@ -15,7 +15,7 @@ from bench_servers import CARGO, LOAD, TARGET, Builds, scratch
 from zkharness.certificates import Authority
 from zkharness.load import Target, faultless
 from zkharness.proxy import Proxy
-from zkharness.servers import OURS, Member, end_all
+from zkharness.servers import OURS, Member
 
 PROFILE = CARGO.with_name("zk-server.profdata")
 # Each load with its seconds. Clients that wait get most time, because they cause few calls a second.
@@ -85,7 +85,6 @@ def main() -> None:
         # Build scripts have written to `counts`. The pattern gives each program a file of its own, and its processes add to that.
         os.environ["LLVM_PROFILE_FILE"] = str(root / "counts" / "%m.profraw")
         train(Bench(argparse.Namespace(secs=1), root, Builds(None, output / "release"), None))
-        end_all()
         subprocess.run([profdata, "merge", "--sparse", f"--output={PROFILE}", root / "counts"], check=True)
     print(f"Wrote {PROFILE}")
 

@@ -1,66 +1,17 @@
 """The procedures of docs/backup.md, by the commands on that page."""
 
-import os
 import re
-import subprocess
-import time
 from base64 import b64decode
-from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
-import yaml
 from kazoo.security import CREATOR_ALL_ACL
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl
 from zkharness.operators import Operator
-from zkharness.resources import SPEC, ZkEnsemble, merged
-from zkharness.s3 import KEYS, S3
-from zkharness.servers import REPO, server_binary, wait_until
-
-PAGE = (REPO / "docs/backup.md").read_text()
-TIME = "2027-01-31T12:00:00Z"
-
-
-class Reader:
-    """Types the commands of the page, with its own keys, time and names in place of the examples'."""
-
-    def __init__(self, folder, s3, namespace):
-        self.folder, self.s3, self.values = folder, s3, {"eu-west-1": "us-east-1"}
-        self.values |= {"KEY_ID=...": f"KEY_ID={KEYS['accessKeyId']}", "ACCESS_KEY=...": f"ACCESS_KEY={KEYS['secretAccessKey']}"}
-        config = folder / "kubeconfig"
-        config.write_text(Path(os.environ["E2E_KUBECONFIG"]).read_text())
-        path = f"{Path(server_binary()).parent}:{os.environ['PATH']}"
-        self.environment = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(config), "AWS_ENDPOINT_URL": s3.url}
-        self.environment |= {"AWS_ACCESS_KEY_ID": KEYS["accessKeyId"], "AWS_SECRET_ACCESS_KEY": KEYS["secretAccessKey"]}
-        self.run(f"kubectl config set-context --current --namespace {namespace.name}")
-
-    def fill(self, text):
-        for example, own in self.values.items():
-            text = text.replace(example, own)
-        return text
-
-    def run(self, script):
-        """The examples get the address of the test's store, and small volumes."""
-        for name in re.findall(r"examples/\S+yaml", script):
-            resource = yaml.safe_load(re.sub(r"( +)destinationPath: .*", rf"\g<0>\n\1endpointURL: {self.s3.url}", self.fill((REPO / name).read_text())))
-            if resource["kind"] == "ZkEnsemble":
-                resource["spec"] = merged(merged(SPEC, {"config": {"enforceQuota": "true"}}), resource["spec"])
-            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.folder / name).write_text(yaml.safe_dump(resource))
-        done = subprocess.run(["bash", "-ec", self.fill(script)], cwd=self.folder, env=self.environment, capture_output=True, text=True, timeout=600)
-        print(done.stdout + done.stderr)
-        assert done.returncode == 0
-        return done.stdout
-
-    def follow(self, heading):
-        section = re.split(r"\n#+ ", PAGE.partition(f"# {heading}\n")[2])[0]
-        return self.run("".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)))
-
-    def note_time(self):
-        """A whole second after the last write becomes the time to restore."""
-        time.sleep(1)
-        self.values[TIME] = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+from zkharness.reader import TIME, Reader
+from zkharness.resources import ZkEnsemble
+from zkharness.s3 import S3
+from zkharness.servers import wait_until
 
 
 def application(namespace):
@@ -107,8 +58,8 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path):
             reader.note_time()
             zk.delete("/precious")
         wait_until(lambda: zoo.status()["backup"]["lastRecoverabilityPoint"] >= reader.values[TIME], 120, "the time is copied", pause_s=1)
-        reader.run("kubectl apply -f examples/restore.yaml")
-        restored = ZkEnsemble(namespace, "restored").wait()
+        assert "restored: " in reader.follow("Restore")
+        restored = ZkEnsemble(namespace, "restored")
         assert restored.served_by("restored-0", "/precious") == b"here"
         restored.delete()
         assert "restored: " in reader.follow("Under the old name")

@@ -1,4 +1,4 @@
-"""Our server and Java's on the same bad days. `docs/failures.md` has the table, which `pytest -s` prints."""
+"""Our server and Java's on the same bad days. `pytest -s` prints the counts."""
 
 import contextlib
 import signal

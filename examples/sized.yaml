@@ -1,0 +1,12 @@
+# Room for a million small znodes. See docs/sizing.md.
+apiVersion: zkensemble.dev/v1alpha1
+kind: ZkEnsemble
+metadata:
+  name: sized
+spec:
+  resources:
+    requests: { cpu: 250m, memory: 768Mi }
+    limits: { memory: 768Mi }
+  storage:
+    size: 3Gi
+    autoExpand: { max: 12Gi }
