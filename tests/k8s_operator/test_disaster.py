@@ -58,9 +58,11 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path):
             reader.note_time()
             zk.delete("/precious")
         wait_until(lambda: zoo.status()["backup"]["lastRecoverabilityPoint"] >= reader.values[TIME], 120, "the time is copied", pause_s=1)
+        # A restore ends all sessions, so no member has to restart for their passwords.
+        reader.values["  bootstrap:"] = "  secretSessionPasswords: true\n  bootstrap:"
         assert "restored: " in reader.follow("Restore")
         restored = ZkEnsemble(namespace, "restored")
-        assert restored.served_by("restored-0", "/precious") == b"here"
+        assert (restored.served_by("restored-0", "/precious"), restored.restarted()) == (b"here", [])
         restored.delete()
         assert "restored: " in reader.follow("Under the old name")
         assert {zoo.served_by(pod, "/precious") for pod in zoo.pods()} == {b"here"}

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use zk_crd::ConditionType;
 use zk_plan::{Level, Stage, Timestamp};
 
+use crate::beginnings::ask_for_restore;
 use crate::fake::{Fake, ensemble, quorum_tls};
 
 /// The default of `maxSessionTimeout`.
@@ -46,6 +47,16 @@ fn no_session_is_lost_on_the_way_there_or_back() {
 fn a_new_ensemble_begins_with_the_secret() {
     let mut fake = Fake::new(ensemble(3, 0));
     fake.spec().secret_session_passwords = true;
+    fake.run(60);
+    assert!(fake.done() && fake.restarted().is_empty(), "{}", fake.picture());
+}
+
+/// Fault: a restore ends all sessions, and yet each member restarted three times while the applications came back.
+#[test]
+fn a_restored_ensemble_begins_with_the_secret() {
+    let mut fake = Fake::new(ensemble(3, 0));
+    fake.spec().secret_session_passwords = true;
+    ask_for_restore(&mut fake, vec![77]);
     fake.run(60);
     assert!(fake.done() && fake.restarted().is_empty(), "{}", fake.picture());
 }

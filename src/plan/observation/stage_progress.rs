@@ -11,9 +11,11 @@ use crate::template::stage::{Level, Stage, remembered, secret};
 /// running members, and with members that may be started from the last template that worked.
 pub(crate) fn next(ensemble: &ZkEnsemble, observed: &Observed) -> Stage {
     let wanted = Stage::wanted(ensemble);
-    // Before the bootstrap, members do not connect to each other. Sessions that come with the data have upstream's passwords.
+    // Before the bootstrap, members do not connect to each other. The sessions of a migration have upstream's passwords.
     if observed.membership.is_none() {
-        return if ensemble.spec.bootstrap.is_some() { Stage::tls(wanted.tls) } else { wanted };
+        let old = ensemble.spec.bootstrap.as_ref();
+        let has_sessions = old.is_some_and(|old| old.ensemble.is_some() || old.volumes.is_some());
+        return if has_sessions { Stage::tls(wanted.tls) } else { wanted };
     }
     let used = in_use(ensemble, observed);
     let sessions: Vec<Level> = used.iter().map(|stage| stage.sessions).collect();
