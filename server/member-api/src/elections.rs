@@ -103,7 +103,9 @@ pub fn elections<'a>(members: &[(i64, &'a [Absence])], name: &dyn Fn(i64) -> Str
         let leader = result.map_or(is_open.then_some(None), |result| result.leader.map(Some))?;
         let saw_it = |absence: &Absence| absence.cause != Cause::Started;
         // Another member may have lost its leader long before the election, or may have joined long after it.
-        let own = accounts.iter().find(|(id, _)| Some(*id) == leader);
+        // The leader too may have restarted since, and joined a later epoch.
+        let won = |absence: &Absence| absence.end.map(|end| end.epoch) == result.map(|end| end.epoch);
+        let own = accounts.iter().find(|(id, absence)| Some(*id) == leader && won(absence));
         let shortest = accounts
             .iter()
             .filter(|(_, absence)| saw_it(absence))
@@ -221,6 +223,13 @@ mod tests {
         let back = absence(Cause::LeaderSilent, 900, Some((7, 3, 100)));
         assert_eq!(told(&[back.clone(), absence(Cause::LeaderSilent, 500, None)]), []);
         assert_eq!(told(&[back, absence(Cause::Started, 500, Some((9, 1, 400)))]), [], "it joined late");
+    }
+
+    /// Fault: a member with a damaged log knows no epoch, so two starts at different times looked like one election.
+    #[test]
+    fn members_that_start_and_join_different_leaders_are_no_election() {
+        let start = |ms_ago, end| Absence { epoch: 0, ..absence(Cause::Started, ms_ago, Some(end)) };
+        assert_eq!(told(&[start(9000, (9, 2, 8000)), start(900, (10, 3, 800))]), []);
     }
 
     #[test]
