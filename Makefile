@@ -23,7 +23,7 @@ IMAGES_IN_CONTAINER := $(filter 1,$(or $(CONTAINER),$(if $(IS_DEBIAN),0,1)))
 .PHONY: help quickstart demo programs check test test-full test-release e2e acceptance deploy release publish image site package bench profile fmt deny advisories setup build clean
 
 help: ## list the targets
-	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | expand -t 20
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ifdef PROGRAMS_IN_CONTAINER
 quickstart demo:

@@ -27,7 +27,7 @@ check) exit 0 ;;
 quickstart)
   options+=(--publish=127.0.0.1:2181-2183:2181-2183 --publish=127.0.0.1:2280-2283:2280-2283)
   command=(packaging/forward.sh make quickstart)
-  echo "The members run in a container. Put \`${engine##*/} exec -it $name\` before the command for zk-cli." >&2
+  echo "The members run in a container. For a client, run: ${engine##*/} exec -it $name /build/target/debug/zk-cli" >&2
   ;;
 demo) command=(make demo) ;;
 archives)

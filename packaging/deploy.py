@@ -73,7 +73,7 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
     cluster, architectures = checked_cluster(registry)
     if registry:
         registry.check()
-    say(f"deploying to the context {cluster.context}. The first build takes about 15 minutes on two cores")
+    say(f"deploying to the context {cluster.context}. The first build takes up to half an hour on two cores")
     named = registry or Registry.parse(REGISTRY)
     with tempfile.TemporaryDirectory() as scratch:
         tag, images = (in_container if has_container else on_this_machine)(architectures, named, Path(scratch))

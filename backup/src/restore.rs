@@ -162,7 +162,9 @@ async fn nearest<S: Store, C: Clock>(
         }
         (None, None, Some(after)) => format!("the backups begin at {after}: choose a later {field}"),
         (None, Some(before), None) => {
-            format!("the backups end at {before}: choose an earlier {field}{OR_RESTORE_ALL}")
+            format!(
+                "the backups end at {before}: wait for the next copy, or choose an earlier {field}{OR_RESTORE_ALL}"
+            )
         }
         (None, Some(before), Some(after)) => {
             format!("the backups have nothing between {before} and {after}: choose another {field}")

@@ -32,7 +32,7 @@ def test_the_first_commands_of_each_page_work(reader, namespace):
     for heading, page, printed in [
         ("Ensembles on Kubernetes", "kubernetes.md", "3 of 3 voters synced"),
         ("One chroot for each application", "chroots.md", "/apps/clickhouse"),
-        ("Rollouts", "rollouts.md", "zoo"),
+        ("Rollouts", "rollouts.md", "done"),
         ("Troubleshooting", "troubleshooting.md", "cause: "),
         ("Divergence and damaged disks", "divergence.md", "server.3"),
         ("Security", "security.md", "patched"),

@@ -1,14 +1,13 @@
 """The first commands in the container of the Dockerfile, with Podman."""
 
 import os
-import shlex
 import shutil
 import signal
 import subprocess
 from pathlib import Path
 
 from making import WITH_A_BUILD, call, make
-from project import REPO
+from project import REPO, TARGET
 from zkharness.clients import client
 from zkharness.servers import listens, wait_until
 
@@ -25,9 +24,8 @@ def test_quickstart_serves_this_machine_and_leaves_no_container(in_container: di
         with client("127.0.0.1:2181") as zk:
             zk.create("/a", b"through the host")
         name = call(in_container["CONTAINER_ENGINE"], "ps", "--format={{.Names}}").strip()
-        assert f"exec -it {name}`" in log.read_text()
-        shown = next(line for line in log.read_text().splitlines() if "zk-cli -server" in line)
-        assert "[a, zookeeper]" in call(in_container["CONTAINER_ENGINE"], "exec", name, *shlex.split(shown), "ls", "/")
+        assert f"exec -it {name} /build/target/debug/zk-cli" in log.read_text()
+        assert "[a, zookeeper]" in call(in_container["CONTAINER_ENGINE"], "exec", name, TARGET / "debug/zk-cli", "ls", "/")
     finally:
         if running.poll() is None:
             os.killpg(running.pid, signal.SIGINT)

@@ -74,7 +74,8 @@ impl Found {
         let lines = [
             (
                 self.differences.is_empty() && self.later == 0,
-                "No znode differs. This command does not compare sessions.".to_owned(),
+                "No znode differs. This command does not compare sessions. A member that does not serve answers from its \
+                 files, so a fault in its memory does not show.".to_owned(),
             ),
             (
                 self.differences.is_empty() && self.later > 0,

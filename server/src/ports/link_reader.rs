@@ -124,14 +124,13 @@ impl LinkReader {
         if self.received.capacity() - self.received.len() < READ_CHUNK / 2 {
             self.received.reserve(READ_CHUNK);
         }
-        match poll_fn(|context| self.link.poll_read(context, &mut self.received)).await? {
-            0 => {
-                return Err(io::Error::new(
-                    io::ErrorKind::UnexpectedEof,
-                    "the other side closed the connection",
-                ));
-            }
-            bytes => self.read_in_turn += bytes,
+        let closed = || io::Error::new(io::ErrorKind::UnexpectedEof, "the other side closed the connection");
+        match poll_fn(|context| self.link.poll_read(context, &mut self.received)).await {
+            Ok(0) => return Err(closed()),
+            Ok(bytes) => self.read_in_turn += bytes,
+            // TLS reports the end of a killed process in this way.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(closed()),
+            Err(error) => return Err(error),
         }
         Ok(())
     }
