@@ -72,7 +72,7 @@ ifdef IMAGES_IN_CONTAINER
 else
 	@! command -v python3 >/dev/null || packaging/release.py check-cluster
 	@$(SETUP) deploy
-	@packaging/release.py deploy
+	@CONTAINER=0 packaging/release.py deploy
 endif
 
 release: ## images, chart, install.yaml, packages, the plugin, checksums and SBOMs, in target/dist

@@ -13,9 +13,8 @@ jobs:
     strategy:
       matrix:
         include:
-          - {platform: darwin-arm64, runner: macos-15, program: kubectl-zk}
-          - {platform: darwin-amd64, runner: macos-15-intel, program: kubectl-zk}
-          - {platform: windows-amd64, runner: windows-2025, program: kubectl-zk.exe}
+          - {platform: darwin-arm64, runner: macos-15}
+          - {platform: darwin-amd64, runner: macos-15-intel}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     env:
@@ -29,7 +28,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: plugin-${{ matrix.platform }}
-          path: target/release/${{ matrix.program }}
+          path: target/release/kubectl-zk
           if-no-files-found: error
   publish:
     needs: [test, test-release, plugin]
