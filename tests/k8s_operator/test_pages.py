@@ -34,7 +34,7 @@ def test_the_first_commands_of_each_page_work(reader, namespace):
         ("One chroot for each application", "chroots.md", "/apps/clickhouse"),
         ("Rollouts", "rollouts.md", "done"),
         ("Troubleshooting", "troubleshooting.md", "cause: "),
-        ("Divergence and damaged disks", "divergence.md", "server.3"),
+        ("Divergence and damaged disks", "divergence.md", "No znode differs"),
         ("Security", "security.md", "patched"),
     ]:
         assert printed in reader.follow(heading, page), page
