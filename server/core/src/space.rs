@@ -133,8 +133,12 @@ impl Space {
     /// True if a purge that began at `before` has freed enough: half of each volume that was short. The other old files
     /// stay for backups and for users who turned the periodic purge off.
     pub fn relieves(&self, before: &Self) -> bool {
-        let mut both = self.purge_marks().into_iter().zip(before.purge_marks());
-        both.all(|((now, mark), (then, _))| then.free >= mark || now.free >= mark.max(now.total / 2))
+        // The compiler gives a loop over both volumes other bytes in each folder, and a release must be reproducible.
+        let is_relieved = |(now, mark): (Volume, u64), then: Volume| {
+            then.free >= mark || now.free >= mark.max(now.total / 2)
+        };
+        let [logs, snapshots] = self.purge_marks();
+        is_relieved(logs, before.logs) && is_relieved(snapshots, before.snapshots)
     }
 
     /// True if writes may soon have to wait for a snapshot.
