@@ -8,7 +8,7 @@
 //! snapshots are unchanged.
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
@@ -75,14 +75,13 @@ impl<D: Disk> PurgeCheck<D> {
     /// [`StoreError::Io`] if one cannot be read.
     pub fn verify(self) -> Result<PurgePlan, StoreError> {
         let mut kept = Vec::new();
-        for (named, known) in self.candidates {
+        for (named, known) in &self.candidates {
             if kept.len() == self.retain {
                 break;
             }
-            let is_trusted = known && kept.len() >= self.reads;
-            let read = || load_within(&self.disk, &named.path, self.max_record, &mut NullSink).map(drop);
-            match if is_trusted { Ok(()) } else { read() }.and_then(|()| length(&self.disk, &named.path)) {
-                Ok(len) => kept.push((named, len)),
+            let is_trusted = *known && kept.len() >= self.reads;
+            match self.length_if_good(&named.path, is_trusted) {
+                Ok(len) => kept.push((named.clone(), len)),
                 Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => {}
                 // The storage thread has cut or replaced the history meanwhile.
                 Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
@@ -93,6 +92,13 @@ impl<D: Disk> PurgeCheck<D> {
             kept.clear();
         }
         Ok(PurgePlan { generation: self.generation, kept })
+    }
+
+    fn length_if_good(&self, snapshot: &Path, is_trusted: bool) -> Result<u64, StoreError> {
+        if !is_trusted {
+            load_within(&self.disk, snapshot, self.max_record, &mut NullSink)?;
+        }
+        length(&self.disk, snapshot)
     }
 }
 
@@ -148,7 +154,7 @@ pub fn purge_directories<D: Disk>(
     Ok(removed)
 }
 
-fn length<D: Disk>(disk: &D, path: &std::path::Path) -> Result<u64, StoreError> {
+fn length<D: Disk>(disk: &D, path: &Path) -> Result<u64, StoreError> {
     disk.open(path, false).and_then(|mut file| file.size()).map_err(StoreError::io(path, "measure"))
 }
 
