@@ -20,7 +20,10 @@ RUN for name in cargo rustc; do ln -s rustup /usr/local/cargo/bin/$name; done &&
 
 
 def write_engine(folder: Path) -> Path:
-    """Returns the program. Its containers use the builds and the tools of this machine, which saves half an hour."""
+    """Returns the program. Its containers use the builds and the tools of this machine, which saves half an hour.
+
+    Those of `container run` use only their image.
+    """
     places = {"CARGO_TARGET_DIR": TARGET, "ZKE_CACHE": CACHE}
     places |= {name: Path(os.environ.get(name, Path.home() / default)) for name, default in (("CARGO_HOME", ".cargo"), ("RUSTUP_HOME", ".rustup"))}
     shared = shlex.join(option for name, place in places.items() for option in (f"--volume={place}:{place}", f"--env={name}={place}"))
@@ -28,7 +31,13 @@ def write_engine(folder: Path) -> Path:
     limits = "--ulimit=nofile=4096 --ulimit=nproc=4096"
     podman = shlex.join(["podman", f"--root={folder}/store", f"--runroot={folder}/run", "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none"])
     program = folder / "podman"
-    program.write_text(f'#!/bin/sh\nif [ "$1" = run ]; then shift && set -- run {limits} {shared} "$@"; fi\nexec {podman} "$@"\n')
+    program.write_text(f"""#!/bin/sh
+case "$1 $2" in
+"run "*) shift && set -- run {limits} {shared} "$@" ;;
+"container run") shift 2 && set -- run {limits} "$@" ;;
+esac
+exec {podman} "$@"
+""")
     program.chmod(0o755)
     return program
 

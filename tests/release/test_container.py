@@ -36,3 +36,17 @@ def test_quickstart_serves_this_machine_and_leaves_no_container(in_container: di
 
 def test_the_demonstration_loses_no_write(in_container: dict[str, str]) -> None:
     assert "and 0 are lost" in make("demo", **in_container)
+
+
+def test_the_image_of_the_dockerfile_runs_three_members(in_container: dict[str, str]) -> None:
+    engine = in_container["CONTAINER_ENGINE"]
+    call(engine, "build", f"--build-arg=BASE={in_container['BASE_IMAGE']}", "--tag=zkensemble", REPO)
+    name = call(engine, "container", "run", "--detach", "--publish=127.0.0.1:2181-2183:2181-2183", "zkensemble").strip()
+    try:
+        wait_until(lambda: "ready: " in call(engine, "logs", name), 120, "the members serve", pause_s=1)
+        with client("127.0.0.1:2181") as first, client("127.0.0.1:2183") as last:
+            first.create("/a", b"through the host")
+            last.sync("/a")
+            assert last.get("/a")[0] == b"through the host"
+    finally:
+        call(engine, "rm", "--force", name)
