@@ -19,14 +19,18 @@ class Platform(NamedTuple):
     system: str
     architecture: Architecture
 
+    @property
+    def program(self) -> str:
+        return f"{NAME}.exe" if self.system == "windows" else NAME
 
-# Only macOS has the libraries to link these.
-ELSEWHERE = (Platform("darwin", Architecture.AMD64), Platform("darwin", Architecture.ARM64))
+
+# Only these systems have the libraries to link their programs.
+ELSEWHERE = (Platform("darwin", Architecture.AMD64), Platform("darwin", Architecture.ARM64), Platform("windows", Architecture.AMD64))
 
 
 def archive(program: bytes, platform: Platform, version: str, output: Path) -> Path:
     tree = Tree()
-    tree.add(NAME, program, 0o755)
+    tree.add(platform.program, program, 0o755)
     tree.copy(REPO / "LICENSE", "LICENSE")
     return write(output / f"{NAME}-{version}-{platform.system}-{platform.architecture}.tar.gz", compressed(tree.tar(commit_time())))
 
@@ -36,7 +40,7 @@ def built_elsewhere() -> dict[Platform, bytes]:
     if not (folder := os.environ.get("PLUGINS")):
         return {}
     try:
-        return {platform: Path(folder, f"plugin-{platform.system}-{platform.architecture}", NAME).read_bytes() for platform in ELSEWHERE}
+        return {platform: Path(folder, f"plugin-{platform.system}-{platform.architecture}", platform.program).read_bytes() for platform in ELSEWHERE}
     except OSError as error:
         raise Failure(f"PLUGINS={folder}: {error}") from None
 
@@ -49,7 +53,7 @@ def krew(archives: Mapping[Platform, Path], version: str, output: Path) -> Path:
             "selector": {"matchLabels": {"os": platform.system, "arch": platform.architecture}},
             "uri": f"{home}/releases/download/v{version}/{path.name}",
             "sha256": hashlib.sha256(path.read_bytes()).hexdigest(),
-            "bin": NAME,
+            "bin": platform.program,
         }
         for platform, path in archives.items()
     ]

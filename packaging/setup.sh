@@ -57,6 +57,7 @@ setup_release_tests() {
   setup_release
   setup_tool actionlint "$ACTIONLINT_VERSION" build_go "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
   setup_rust_target aarch64-apple-darwin
+  setup_rust_target x86_64-pc-windows-msvc
   setup_debian
   # crun refuses a machine with both versions of cgroups.
   have podman && have runc || apt_install podman runc catatonit netavark iptables

@@ -13,8 +13,9 @@ jobs:
     strategy:
       matrix:
         include:
-          - {platform: darwin-arm64, runner: macos-15}
-          - {platform: darwin-amd64, runner: macos-15-intel}
+          - {platform: darwin-arm64, runner: macos-15, program: kubectl-zk}
+          - {platform: darwin-amd64, runner: macos-15-intel, program: kubectl-zk}
+          - {platform: windows-amd64, runner: windows-2025, program: kubectl-zk.exe}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     env:
@@ -28,7 +29,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: plugin-${{ matrix.platform }}
-          path: target/release/kubectl-zk
+          path: target/release/${{ matrix.program }}
           if-no-files-found: error
   publish:
     needs: [test, test-release, plugin]

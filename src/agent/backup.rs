@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{info, warn};
-use zk_backup::{Archive, FORMAT, Pace, Retention, Schedule, Settings, Summary, Writer};
-use zk_crd::{BackupSpec, BackupStatus, TreeStatus};
+use zk_backup::{Archive, FORMAT, Pace, Retention, Schedule, Settings, Writer};
+use zk_crd::{BackupSpec, BackupStatus};
 use zk_plan::agent::{Report, Task};
 
 use super::bucket::Bucket;
 use super::clock::SystemClock;
 use super::members::Voters;
 use super::messages::shortened;
+use super::status::{describe, in_status};
 use super::store::Access;
 
 /// Kubernetes kills the agent 30 s after it has asked it to stop.
@@ -24,21 +24,6 @@ pub(super) struct Backups {
     pub(super) writer: Writer<Bucket, Voters, SystemClock>,
     /// The copy goes on while the schedule is wrong.
     wrong_schedule: Option<String>,
-}
-
-/// k8s-openapi has an earlier version of jiff, with the same range of times.
-fn in_status(time: zk_backup::Time) -> Time {
-    Time(zk_plan::Timestamp::from_millisecond(time.timestamp().as_millisecond()).unwrap_or_default())
-}
-
-pub(super) fn describe(time: zk_backup::Time, tree: Summary) -> TreeStatus {
-    TreeStatus {
-        time: in_status(time),
-        zxid: tree.zxid.to_string(),
-        digest: format!("{:#x}", tree.digest),
-        nodes: i64::try_from(tree.nodes).unwrap_or(i64::MAX),
-        last_write_time: tree.written.map(|written| written.to_string()),
-    }
 }
 
 impl Backups {

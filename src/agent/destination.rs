@@ -10,9 +10,9 @@ use zk_backup::{Archive, Listing, Row, Target, Time, drill, ensembles, list, res
 use zk_plain::Plain;
 use zk_plain::table::aligned;
 
-use super::backup::describe;
 use super::bucket::Bucket;
 use super::clock::SystemClock;
+use super::status::describe;
 use super::store::{Access, Origin};
 use crate::args::{BackupsArgs, DrillArgs};
 

@@ -3,91 +3,34 @@
 //! The crate `zk-backup` makes the decisions. This folder connects it to a store, the members and the clocks. An agent keeps
 //! no state, and does not connect to the API server: the operator reads its `/report`.
 
+// On Windows, the plugin for kubectl only reads destinations.
+#![cfg_attr(windows, allow(dead_code))]
+
 // The unit tests reuse the generic code that the library has compiled.
 #[cfg(test)]
 extern crate zk_agent as _;
 
 pub mod args;
-mod backup;
 mod bucket;
 mod cause;
 mod clock;
 pub mod destination;
-mod insight;
-mod members;
 mod messages;
-mod restore;
+mod status;
 mod store;
+
+#[cfg(unix)]
+mod backup;
+#[cfg(unix)]
+mod insight;
+#[cfg(unix)]
+mod members;
+#[cfg(unix)]
+mod process;
+#[cfg(unix)]
+mod restore;
+#[cfg(unix)]
 mod volume;
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use anyhow::Context as _;
-use axum::routing::get;
-use axum::{Json, Router};
-use parking_lot::Mutex;
-use tokio::runtime::Handle;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::task::{JoinHandle, spawn_blocking};
-use tokio_util::sync::CancellationToken;
-use zk_http::{Limits, listen};
-use zk_plan::agent::{Job, Report, SECRETS, Task};
-use zk_plan::template::objects::TOKEN_KEY;
-
-use self::backup::Backups;
-use crate::args::AgentArgs;
-
-const LIMITS: Limits =
-    Limits { idle: Duration::from_secs(10), lifetime: Duration::from_secs(20), protect_handlers: false };
-
-/// Works on the task until a signal stops the agent.
-///
-/// # Errors
-/// The task cannot be read, or the port cannot be used.
-pub async fn run(args: AgentArgs) -> anyhow::Result<()> {
-    let task: Task = serde_json::from_str(&args.task)
-        .context("the task cannot be read: --agent-image must be the operator's image")?;
-    let listener = listen(&args.address).await.with_context(|| format!("{} cannot be used", args.address))?;
-    let serve = |router| {
-        zk_http::serve("agent port", listener, router, LIMITS, |socket, _, _| async { Ok((socket, ())) })
-    };
-    let mut stop = signal(SignalKind::terminate())?;
-    if let Job::Backup { spec, request, drill } = &task.job {
-        let backups = Arc::new(Backups::new(&task, spec, request.clone(), drill.clone()));
-        let [reported, listed, copies, upkeep, last] = std::array::from_fn(|_| backups.clone());
-        let router = Router::new()
-            .route("/report", get(async move || Json(reported.report())))
-            .route("/backups", get(async move || Json(listed.writer.listing())))
-            .merge(insight::router(backups.clone(), task.root.join(SECRETS).join(TOKEN_KEY)));
-        tokio::spawn(serve(router));
-        let duties = CancellationToken::new();
-        let (first, second) = (duties.clone(), duties.clone());
-        tokio::select! {
-            ended = on_thread(async move || _ = first.run_until_cancelled(copies.writer.run_copies()).await) => ended?,
-            ended = on_thread(async move || _ = second.run_until_cancelled(upkeep.writer.run_upkeep()).await) => ended?,
-            _ = stop.recv() => {}
-        }
-        // A request that hangs must not hold up the last copy.
-        duties.cancel();
-        last.finish().await;
-        return Ok(());
-    }
-    let report = Arc::<Mutex<Report>>::default();
-    let shown = report.clone();
-    tokio::spawn(serve(Router::new().route("/report", get(async move || Json(shown.lock().clone())))));
-    let work = on_thread(async move || {
-        restore::run(&task, &report).await;
-        // The operator reads the result, and then deletes the pod.
-        std::future::pending().await
-    });
-    tokio::select! {
-        ended = work => Ok(ended?),
-        _ = stop.recv() => Ok(()),
-    }
-}
-
-/// Gives a duty a thread of its own, so that its replays delay nothing else.
-fn on_thread(duty: impl AsyncFnOnce() + Send + 'static) -> JoinHandle<()> {
-    spawn_blocking(|| Handle::current().block_on(duty()))
-}
+#[cfg(unix)]
+pub use process::run;

@@ -20,12 +20,12 @@ use zk_probe::backoff::Backoff;
 use zk_probe::{AdminPort, Seed};
 use zk_store::stream_snapshot;
 
-use super::backup::describe;
 use super::bucket::Bucket;
 use super::clock::SystemClock;
 use super::destination::{find, target};
 use super::members::Voters;
 use super::messages::shortened;
+use super::status::describe;
 use super::store::Access;
 use super::volume;
 

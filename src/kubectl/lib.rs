@@ -48,7 +48,7 @@ const COMPLETER: &str = "kubectl_complete-zk";
 /// # Errors
 /// The reason why the command failed, for the user at the terminal.
 pub fn run(words: Vec<OsString>) -> anyhow::Result<ExitCode> {
-    let program = words.first().map(Path::new).and_then(Path::file_name);
+    let program = words.first().map(Path::new).and_then(Path::file_stem);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     if program.is_some_and(|name| name == COMPLETER) {
         let words: Vec<String> =

@@ -50,7 +50,7 @@ def test_the_plugins_of_the_workflow_reach_the_manifest_of_krew(tmp_path: Path, 
     for entry in built:
         with pytest.raises(Failure, match="PLUGINS="):
             plugin.built_elsewhere()
-        write(tmp_path / f"plugin-{entry['platform']}" / plugin.NAME, entry["platform"].encode())
+        write(tmp_path / f"plugin-{entry['platform']}" / entry["program"], entry["platform"].encode())
     archives = {platform: plugin.archive(program, platform, "1.0.0", tmp_path) for platform, program in plugin.built_elsewhere().items()}
     listed = yaml.safe_load(plugin.krew(archives, "1.0.0", tmp_path).read_text())["spec"]["platforms"]
     assert len(listed) == len(built)
@@ -61,12 +61,13 @@ def test_the_plugins_of_the_workflow_reach_the_manifest_of_krew(tmp_path: Path, 
 
 @pytest.mark.release
 @pytest.mark.timeout(1800)
-def test_the_plugin_compiles_for_macos(tmp_path: Path) -> None:
+@pytest.mark.parametrize("target", ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"])
+def test_the_plugin_compiles_for_other_systems(target: str, tmp_path: Path) -> None:
     """The C files of its dependencies need the headers of that system, so an empty library stands in for them."""
     archiver = tmp_path / "ar"
-    archiver.write_text('#!/bin/sh\nfor word; do case $word in *.a) touch "$word" ;; esac; done\n')
+    archiver.write_text('#!/bin/sh\nfor word; do case $word in *.a) touch "${word#-out:}" ;; esac; done\n')
     archiver.chmod(0o755)
-    call("cargo", "check", "--locked", "--no-default-features", "--bin=kubectl-zk", "--target=aarch64-apple-darwin", folder=REPO, TARGET_CC="true", TARGET_AR=str(archiver))
+    call("cargo", "check", "--locked", "--no-default-features", "--bin=kubectl-zk", f"--target={target}", folder=REPO, TARGET_CC="true", TARGET_AR=str(archiver))
 
 
 def test_the_workflows_call_targets_that_exist() -> None:

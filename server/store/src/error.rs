@@ -105,6 +105,7 @@ impl StoreError {
         let file = file.to_owned();
         move |source| match Errno::from_io_error(&source) {
             // The directory could not be opened, so no fsync has failed.
+            #[cfg(unix)]
             Some(Errno::MFILE | Errno::NFILE) => Self::Io { file, action: "open", source },
             _ => Self::SyncFailed { file, source },
         }

@@ -16,6 +16,8 @@ mod earlier_digest;
 mod epochs;
 mod error;
 mod fallback;
+// On Windows, the plugin for kubectl reads snapshots only from streams.
+#[cfg(unix)]
 pub mod file_disk;
 mod files;
 mod footprint;
@@ -69,6 +71,7 @@ pub use disk::{Disk, DiskFile, DiskUsage, is_no_space};
 pub use earlier_digest::{EarlierDigest, digest_before};
 pub use error::StoreError;
 pub use fallback::Fallback;
+#[cfg(unix)]
 pub use file_disk::FileDisk;
 pub use footprint::{Footprint, first_log_and_last_snapshot, footprint};
 pub use history::read_history;

@@ -1,9 +1,8 @@
 //! The file of a report.
 
 use std::fmt::Display;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use flate2::Compression;
@@ -14,7 +13,11 @@ use zk_plan::Timestamp;
 const MODE: u32 = 0o600;
 
 /// Creates the file, or empties one that exists.
+#[cfg(unix)]
 pub(super) fn create(path: &Path) -> std::io::Result<File> {
+    use std::fs::Permissions;
+    use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+
     let file = File::options().write(true).create(true).truncate(true).mode(MODE).open(path)?;
     // An existing file keeps its mode. A device or a pipe has other users, who need theirs.
     if file.metadata()?.is_file()
@@ -23,6 +26,12 @@ pub(super) fn create(path: &Path) -> std::io::Result<File> {
         eprintln!("warning: other users may be able to read {}: {error}", path.display());
     }
     Ok(file)
+}
+
+/// On Windows, a file gets the permissions of its folder.
+#[cfg(windows)]
+pub(super) fn create(path: &Path) -> std::io::Result<File> {
+    File::create(path)
 }
 
 /// The report while it is written.
