@@ -21,7 +21,8 @@ JAAS = f'QuorumServer {{ {MODULE} user_peer="pw"; }};\nQuorumLearner {{ {MODULE}
 
 def wait_writes(writers):
     before = [writer.history.acknowledged() for writer in writers]
-    wait_until(lambda: all(w.history.acknowledged() > count + 30 for w, count in zip(writers, before, strict=True)), 90, "further writes")
+    wait_until(lambda: all(w.failure or w.history.acknowledged() > count + 30 for w, count in zip(writers, before, strict=True)), 90, "further writes")
+    assert [writer.failure for writer in writers if writer.failure] == []
 
 
 def test_the_example_follows_the_old_ensemble(operator, namespace):
@@ -130,6 +131,8 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
     # All old voters are down at once.
     with writing(zoo.address(), 1, outage=True) as writers:
+        # A writer survives an outage only after it has created its paths.
+        wait_writes(writers)
         namespace.kubectl("delete", "pod", *SELECTOR)
         old.wait_modes()
         wait_writes(writers)
