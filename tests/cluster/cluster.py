@@ -20,6 +20,8 @@ from machine import BIN, CACHE, CLUSTERS_MAX, HERE, Place
 NODES = 3
 # The oldest Kubernetes and the tests of a release begin 10 and 20 numbers later.
 SIDE_BY_SIDE = 10
+# Marks a cluster that its run of tests must end. If no run uses the cluster, that run could not end it.
+BORROWED = "borrowed"
 IMAGES = HERE.parent / "harness/image.py"
 
 
@@ -35,17 +37,38 @@ def named(place, name):
 
 
 @contextlib.contextmanager
+def locked(place):
+    """Whether no run of tests uses this cluster. If so, no run takes it until the block ends."""
+    with open(CACHE / f"cluster-{place.index}.lock", "w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            is_free = True
+        except BlockingIOError:
+            is_free = False
+        yield is_free
+
+
+@contextlib.contextmanager
 def reserved(places):
-    """The first of these clusters that no run of tests uses. No run takes it until the block ends."""
+    """The first of these clusters that no run of tests uses."""
     for place in places:
-        with open(CACHE / f"cluster-{place.index}.lock", "w") as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                continue
-            yield place
-            return
+        with locked(place) as is_free:
+            if is_free:
+                yield place
+                return
     sys.exit(f"another run uses cluster {places[0].index}: choose another E2E_INDEX")
+
+
+def places_of_tests():
+    first = place_of(os.environ.get("E2E_INDEX", "0")).index
+    return [Place((first + step) % CLUSTERS_MAX) for step in range(SIDE_BY_SIDE)]
+
+
+def down_left():
+    for place in (place for place in places_of_tests() if (place.dir / BORROWED).exists()):
+        with locked(place) as is_free:
+            if is_free:
+                down(place)
 
 
 @contextlib.contextmanager
@@ -53,10 +76,8 @@ def for_tests():
     """The variables that name a cluster with the images of the present build: the first free one from E2E_INDEX on.
 
     It ends with the block, unless it was up before or E2E_KEEP=1 asks to keep it."""
-    first = place_of(os.environ.get("E2E_INDEX", "0")).index
-    with reserved([Place((first + step) % CLUSTERS_MAX) for step in range(SIDE_BY_SIDE)]) as place:
-        # Left by a run that could not end its own.
-        leftover = place.dir / "borrowed"
+    with reserved(places_of_tests()) as place:
+        leftover = place.dir / BORROWED
         keep = os.environ.get("E2E_KEEP") == "1" or (is_up(place) and not leftover.exists())
         try:
             up(place, NODES)
@@ -85,6 +106,7 @@ def options():
     run = commands.add_parser("run", help="run a command with E2E_KUBECONFIG set to a cluster that is up for it (E2E_KEEP=1: and stays up)")
     run.add_argument("arguments", nargs=argparse.REMAINDER)
     commands.add_parser("down", help="end it and leave nothing behind")
+    commands.add_parser("down-left", help="end the clusters that a stopped run of tests has left")
     commands.add_parser("kubeconfig", help="print the path of the administrator's kubeconfig")
     commands.add_parser("kubectl", help="kubectl as administrator").add_argument("arguments", nargs=argparse.REMAINDER)
     commands.add_parser("load-image", help="put image archives on every node").add_argument("archives", nargs="+", type=Path)
@@ -104,6 +126,8 @@ def main():
         case "down":
             with reserved([place]):
                 down(place)
+        case "down-left":
+            down_left()
         case "kubeconfig":
             print(daemons.kubeconfig(place))
         case "kubectl":

@@ -52,6 +52,7 @@ def keep_what_holds(level: Level, selected: list[Stage], resume: bool) -> None:
         file = results.file_of(level, stage.name)
         kept = [result for result in results.read(file) if resume and sources.still_holds(result)]
         results.replace(file, kept)
+        results.evidence_of(level, stage.name).unlink(missing_ok=True)
         if kept:
             print(f"{stage.name}: {len(kept)} tests have passed in an earlier run of the same sources")
 

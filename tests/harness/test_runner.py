@@ -71,6 +71,15 @@ def test_a_stage_waits_for_others_and_does_not_run_without_what_it_needs(tmp_pat
     assert faults == {"late": "", "broken": "exit code 5", "needy": "not run: broken failed"}
 
 
+def test_a_stage_that_is_stopped_ends_what_its_processes_have_left(tmp_path):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    chosen = [Stage(name, command, after_stop=["touch", str(tmp_path / name)]) for name, command in (("long", ["sleep", "60"]), ("short", ["true"]))]
+    pytest.raises(KeyboardInterrupt, run_all, chosen, tmp_path, interrupt)
+    assert (tmp_path / "long").exists() and not (tmp_path / "short").exists()
+
+
 def test_a_result_that_a_stop_has_cut_is_left_out(tmp_path):
     file = tmp_path / "results"
     results.replace(file, [PASSED, SKIPPED])
@@ -78,19 +87,35 @@ def test_a_result_that_a_stop_has_cut_is_left_out(tmp_path):
     assert results.read(file) == [PASSED]
 
 
-FILES = ["server/core/src/client/tests/reads.rs", "tests/harness/zkharness/servers.py", "docs/runbook.md", "server/tests/server/common/ports.rs"]
-TESTS = ["tests/backup/test_agent.py", "tests/k8s_operator/test_runbook.py", "server/tests/server/acts.rs", "tests/tidy/main.rs"]
+FILES = {
+    "server/core/src/client/tests/reads.rs": "",
+    "tests/harness/zkharness/runbook.py": '"docs/runbook.md"',
+    "docs/runbook.md": "",
+    "server/tests/server/common/ports.rs": "",
+    "docs/benchmarks.md": "",
+    "tests/harness/bench_results.json": "",
+    "tests/k8s_operator/conftest.py": "",
+}
+TESTS = {
+    "tests/backup/test_agent.py": 'glob("*.md")',
+    "tests/k8s_operator/test_runbook.py": "from zkharness.runbook import PAGE\n",
+    "server/tests/server/acts.rs": "",
+    "tests/tidy/main.rs": "",
+    "tests/k8s_operator/test_drain.py": "from test_pods import evict\n",
+    "tests/k8s_operator/test_pods.py": "",
+}
+REPEATED = ["012345", "012345", "013", "012345", "03", "3", "1345", "03", "13", "23", "3", "34", "1345"]
 
 
-@pytest.mark.parametrize(("changed", "repeated"), [(0, "0123"), (1, "0123"), (2, "13"), (3, "0123"), (4, "03"), (5, "13"), (6, "23")])
+@pytest.mark.parametrize(("changed", "repeated"), list(zip(FILES | TESTS, REPEATED, strict=True)))
 def test_a_change_repeats_the_tests_that_use_the_file_and_no_others(tmp_path, changed, repeated):
     subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
-    for name in FILES + TESTS:
+    for name, text in (FILES | TESTS).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text('"docs/runbook.md"' if "test_runbook" in name else "")
+        (tmp_path / name).write_text(text)
     before = Sources(tmp_path)
     passed = [Result(f"{name}::test", "passed", sources=before.of(name)) for name in TESTS]
-    with open(tmp_path / (FILES + TESTS)[changed], "a") as file:
+    with open(tmp_path / changed, "a") as file:
         file.write("changed")
     after = Sources(tmp_path)
     assert "".join(str(number) for number, result in enumerate(passed) if not after.still_holds(result)) == repeated

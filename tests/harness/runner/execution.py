@@ -76,4 +76,6 @@ def run_all(stages: list[Stage], logs: Path, ended: Callable[[Stage, Ending], No
                     finish(stage, Ending(time.monotonic() - began, "" if well else f"exit code {code}"))
     finally:
         end_groups([child for _, child, _ in running.values()])
+        for stage in (stage for stage, _, _ in running.values() if stage.after_stop):
+            subprocess.run(stage.after_stop, cwd=REPO, env=environment(stage), start_new_session=True)
     return endings

@@ -13,7 +13,7 @@ import pytest
 from zkharness.places import REPO
 
 from . import cargo, results
-from .progress import suite_of
+from .progress import unit_of
 from .rust_tests import RustProgram, RustTest
 from .suites import Level, may_hold, stages_of
 
@@ -70,7 +70,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if stage in places[item.nodeid] and item.nodeid not in earlier]
     hashes = json.loads((level.logs / "sources.json").read_text())
     for item in items:
-        item.stash[SOURCES] = hashes.get(suite_of(item.nodeid.partition("::")[0]), "")
+        item.stash[SOURCES] = hashes.get(unit_of(item.nodeid), "")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -96,6 +96,15 @@ def command_of(item: pytest.Item) -> str:
     return " ".join([*chosen, item.command() if isinstance(item, RustTest) else shlex.join([sys.executable, "-m", "pytest", item.nodeid])])
 
 
+def keep_evidence(item: pytest.Item, file: Path) -> None:
+    """pytest prints it only when the stage ends, which can be an hour later."""
+    reports = item.stash[REPORTS]
+    sections = dict(section for report in reports for section in report.sections)
+    parts = [f"==== {item.nodeid}", *(report.longreprtext for report in reports if report.failed), *(f"---- {name}\n{text}" for name, text in sections.items())]
+    with open(file, "ab", buffering=0) as out:
+        out.write("\n".join([*parts, ""]).encode(errors="replace"))
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     began, cpu_before = time.monotonic(), sum(os.times()[:4])
@@ -105,4 +114,6 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
         times = round(time.monotonic() - began, 2), round(sum(os.times()[:4]) - cpu_before, 2)
         result = results.Result(item.nodeid, *verdict_of(item.stash[REPORTS]), *times, command_of(item), item.stash[SOURCES])
         results.append(results.file_of(level, stage), [result])
+        if result.verdict == "failed":
+            keep_evidence(item, results.evidence_of(level, stage))
     return done

@@ -4,26 +4,40 @@ import hashlib
 import os
 import re
 import subprocess
-from functools import cached_property
-from pathlib import Path
+from functools import cache, cached_property
+from pathlib import Path, PurePosixPath
 
 from .results import Result
 
 SUITE = re.compile(r"(?:.*/)?tests/[^/]+(?=/)")
 # Tests of other folders use these files too.
-SHARED = re.compile(r"tests/(cluster|load|client_java/dev)/|tests/(harness|consistency)/(?!test_)|.*/(common|golden)/")
+SHARED = re.compile(r"tests/(cluster|load|client_java/dev)/|tests/(harness|consistency)/(?!test_|bench)|.*/(common|golden)/")
 # These read all files.
 OF_EVERYTHING = ("tests/docs", "tests/lints", "tests/tidy")
 # These variables change what a test proves.
 SETTINGS = re.compile(r"(ZK|ZKE_JVM|SIM|PLANNER|BACKUP)_.*|E2E_KUBE.*|SCENARIO|UPDATE_GOLDEN|CHART_SNAPSHOTS")
 # Runs write into it.
 COUNTS = "docs/compatibility.md"
+# A pattern or a variable in place of a name.
+ANY_PAGE = re.compile(rb'[*}"]\.md"')
 
 
+@cache
 def suite_of(file: str) -> str:
     """The folder of tests that has this file, or an empty text for a file of the product."""
     found = SUITE.match(file)
     return found[0] if found and (file.startswith("tests/") or "/src/" not in found[0]) else ""
+
+
+@cache
+def unit_of(test: str) -> str:
+    """What has a hash of its own: a file of Python tests, or a folder of other tests."""
+    file = test.partition("::")[0]
+    return file if PurePosixPath(file).match("test_*.py") and suite_of(file) not in ("", *OF_EVERYTHING) else suite_of(file)
+
+
+def is_document(file: str) -> bool:
+    return file.endswith(".md") or file.startswith("docs/")
 
 
 class Sources:
@@ -37,24 +51,47 @@ class Sources:
         listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=self.root, capture_output=True, text=True)
         return {name: (self.root / name).read_bytes() for name in sorted(set(listed.stdout.split("\0"))) if (self.root / name).is_file()}
 
-    def used_by(self, suite: str) -> list[str]:
-        if suite in OF_EVERYTHING:
+    @cached_property
+    def digests(self) -> dict[str, bytes]:
+        return {name: hashlib.sha256(text).digest() for name, text in self.files.items()}
+
+    @cached_property
+    def imported(self) -> set[str]:
+        """The modules of tests that other tests import."""
+        return {name.decode() for text in self.files.values() for name in re.findall(rb"^(?:from|import) (test_\w+)", text, re.M)}
+
+    @cached_property
+    def common(self) -> set[str]:
+        """The product and the harness."""
+        return {name for name in self.files if suite_of(name) == "" or SHARED.match(name)}
+
+    def used_by(self, unit: str) -> list[str]:
+        if unit in OF_EVERYTHING:
             return list(self.files)
-        code = [name for name in self.files if not name.endswith(".md") and (suite_of(name) in ("", suite) or SHARED.match(name))]
-        reads_documents = any(b'.md"' in self.files[name] for name in code if suite_of(name) == suite)
-        return code + [name for name in self.files if reads_documents and name.endswith(".md") and name != COUNTS]
+        suite = suite_of(unit) or unit
+        own = {name for name in self.files if suite_of(name) == suite and (unit_of(name) in (suite, unit) or PurePosixPath(name).stem in self.imported)}
+        code = [name for name in self.files if not is_document(name) and (name in own or name in self.common)]
+        return code + self.documents_of(own)
+
+    def documents_of(self, files: set[str]) -> list[str]:
+        """The documents that these files name, or that a module of the harness names which they import."""
+        texts = [self.files[name] for name in files if not is_document(name)]
+        modules = {name.decode() for text in texts for name in re.findall(rb"zkharness\.(\w+)", text)}
+        text = b"\n".join([*texts, *(self.files.get(f"tests/harness/zkharness/{module}.py", b"") for module in modules)])
+        documents = [name for name in self.files if is_document(name) and name != COUNTS]
+        return documents if ANY_PAGE.search(text) else [name for name in documents if f'{PurePosixPath(name).name}"'.encode() in text]
 
     def of(self, test: str) -> str:
-        suite = suite_of(test.partition("::")[0])
-        if suite not in self.hashes:
+        unit = unit_of(test)
+        if unit not in self.hashes:
             found = hashlib.sha256(repr(sorted(pair for pair in os.environ.items() if SETTINGS.fullmatch(pair[0]))).encode())
-            for name in self.used_by(suite):
-                found.update(name.encode() + b"\0" + hashlib.sha256(self.files[name]).digest())
-            self.hashes[suite] = found.hexdigest()[:16] if self.files else ""
-        return self.hashes[suite]
+            for name in self.used_by(unit):
+                found.update(name.encode() + b"\0" + self.digests[name])
+            self.hashes[unit] = found.hexdigest()[:16] if self.files else ""
+        return self.hashes[unit]
 
     def of_all(self) -> dict[str, str]:
-        """The hash of each folder of tests. The runner takes them before the build, so a later edit cannot pass for tested."""
+        """The hash of each unit. The runner takes them before the build, so a later edit cannot pass for tested."""
         for name in self.files:
             self.of(name)
         return self.hashes

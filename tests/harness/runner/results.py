@@ -30,6 +30,10 @@ def file_of(level: Level, stage: str) -> Path:
     return level.logs / f"{stage}.jsonl"
 
 
+def evidence_of(level: Level, stage: str) -> Path:
+    return level.logs / f"{stage}.failures.log"
+
+
 def append(file: Path, results: Iterable[Result]) -> None:
     with open(file, "ab", buffering=0) as out:
         out.write("".join(f"{json.dumps(asdict(result))}\n" for result in results).encode())

@@ -13,6 +13,7 @@ from .suites import Level
 
 PROGRAMS = [f"--bin={name}" for name in ("zk-server", "zk-operator", "kubectl-zk", "zk-cli", "zk-load")]
 SANDBOX = str(REPO / "tests/harness/sandbox.sh")
+CLUSTER = str(REPO / "tests/cluster/cluster.py")
 # Where the kernel shares the cores between sessions, `nice` alone has no effect on another session.
 IN_BACKGROUND = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
 
@@ -28,6 +29,8 @@ class Stage:
     # False for a build.
     has_tests: bool = True
     environment: dict[str, str] = field(default_factory=dict)
+    # If the run is stopped, this command ends what the stage has started outside of its process group.
+    after_stop: list[str] = field(default_factory=list)
 
 
 def pytest(level: Level, stage: str, workers: int, limit_s: int) -> list[str]:
@@ -39,6 +42,11 @@ def pytest(level: Level, stage: str, workers: int, limit_s: int) -> list[str]:
 def sweeps(level: Level) -> dict[str, str]:
     """Below the full level, each model plays its own default number of seeds."""
     return {"SIM_SEEDS": "20000", "PLANNER_WALK_SEEDS": "1000", "BACKUP_SEEDS": "20000", "ZK_TEST_LEVEL": level} if level == Level.FULL else {"SIM_SEEDS": "300"}
+
+
+def on_kubernetes(level: Level, name: str, clusters: int, variables: dict[str, str], after: tuple[str, ...] = ()) -> Stage:
+    """Each worker starts a cluster of its own."""
+    return Stage(name, pytest(level, name, clusters, 300), needs=("programs",), after=after, environment=variables, after_stop=[CLUSTER, "down-left"])
 
 
 def stages(level: Level) -> list[Stage]:
@@ -57,18 +65,17 @@ def stages(level: Level) -> list[Stage]:
     ]
     if level == Level.CHECK:
         return table
-    # Each worker starts a cluster of its own.
-    clusters = 2 if full and not os.environ.get("E2E_KUBECONFIG") else 1
-    table += [
-        Stage("processes", [SANDBOX, *pytest(level, "processes", min(2 * cores, 12), 300)], needs=("programs",), environment={"ZK_TEST_LEVEL": level}),
-        Stage("k8s", pytest(level, "k8s", clusters, 300), needs=("programs",), environment={"E2E_KUBERNETES": "newest"} if full else {}),
-    ]
+    table.append(Stage("processes", [SANDBOX, *pytest(level, "processes", min(2 * cores, 12), 300)], needs=("programs",), environment={"ZK_TEST_LEVEL": level}))
     if full:
         oldest = {"E2E_KUBERNETES": "oldest", "E2E_INDEX": str((int(os.environ.get("E2E_INDEX", "0")) + 10) % 50)}
         table += [
+            on_kubernetes(level, "k8s_oldest", 1, oldest),
             Stage("acceptance", pytest(level, "acceptance", 1, 7200), needs=("programs",), after=("processes",)),
-            Stage("k8s_oldest", pytest(level, "k8s_oldest", 1, 300), needs=("programs",), after=("acceptance",), environment=oldest),
+            # Two clusters need two cores. Beside the JVMs of the suites, members miss their elections.
+            on_kubernetes(level, "k8s", 1 if os.environ.get("E2E_KUBECONFIG") else 2, {"E2E_KUBERNETES": "newest"}, ("k8s_oldest", "acceptance")),
         ]
+    else:
+        table.append(on_kubernetes(level, "k8s", 1, {}))
     return [*table, Stage("alone", [SANDBOX, *pytest(level, "alone", 1, 300)], needs=("programs",), after=tuple(stage.name for stage in table))]
 
 
