@@ -144,8 +144,7 @@ def test_the_check_of_histories_finds_each_fault_and_nothing_else(record, nodes,
 @pytest.mark.full
 def test_writers_notice_a_pause_beyond_their_session_timeout(standalone):
     """The control of `writing`, which holds all tests with writers to that promise."""
-    with pytest.raises(AssertionError, match="has expired|beyond its session timeout"), writing(standalone.address, 1) as (writer,):
-        servers.wait_until(writer.history.acknowledged, 30, "a first write")
+    with pytest.raises(AssertionError, match="has expired|beyond its session timeout"), writing(standalone.address, 1):
         standalone.signal(signal.SIGSTOP)
         time.sleep(SESSION_TIMEOUT_S + 1)
         standalone.signal(signal.SIGCONT)

@@ -11,7 +11,7 @@ from zkharness.divergence import a_write, make_divergent
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 
 def an_end_of_a_session(address):
@@ -145,11 +145,14 @@ def test_epoch_files_that_cannot_be_written_keep_their_member_out_until_they_can
     """Risk: a member that takes part in an epoch which it will have forgotten after a restart."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
-    with writing(zoo.address(), 1) as writers:
+    # One member is no quorum, so writes wait until Kubernetes has replaced the leader's pod.
+    with writing(zoo.address(), 1, outage=True) as writers:
         volume.shell("chattr +i acceptedEpoch currentEpoch")
         before = zoo.status()["epoch"]
         namespace.kubectl("delete", "pod", zoo.leader())
         wait_until(lambda: (zoo.status().get("epoch") or 0) > before and zoo.status()["synced"] == 2, 60, "an epoch without it", pause_s=0.5)
+        wait_writes(writers)
+        assert zoo.status()["synced"] == 2 and not writers[0].expired
         volume.shell("chattr -i acceptedEpoch currentEpoch")
         zoo.wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])

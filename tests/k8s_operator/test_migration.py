@@ -9,7 +9,7 @@ from zkharness.clients import client
 from zkharness.kubernetes import secret
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import REPO, wait_until
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 PATIENT = {"timeout": 60, "connection_retry": {"max_tries": -1, "delay": 0.1, "max_delay": 0.5}}
 # The session timeout of writers while Java servers stop. It is shorter than the hook of a voter that lingers.
@@ -17,12 +17,6 @@ PROMOTION_S = 20
 CONFIG = {"maxSessionTimeout": "60000", "syncLimit": "20", "initLimit": "40"}
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule required"
 JAAS = f'QuorumServer {{ {MODULE} user_peer="pw"; }};\nQuorumLearner {{ {MODULE} username="peer" password="pw"; }};\n'
-
-
-def wait_writes(writers):
-    before = [writer.history.acknowledged() for writer in writers]
-    wait_until(lambda: all(w.failure or w.history.acknowledged() > count + 30 for w, count in zip(writers, before, strict=True)), 90, "further writes")
-    assert [writer.failure for writer in writers if writer.failure] == []
 
 
 def test_the_example_follows_the_old_ensemble(operator, namespace):
@@ -131,8 +125,6 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
     # All old voters are down at once.
     with writing(zoo.address(), 1, outage=True) as writers:
-        # A writer survives an outage only after it has created its paths.
-        wait_writes(writers)
         namespace.kubectl("delete", "pod", *SELECTOR)
         old.wait_modes()
         wait_writes(writers)

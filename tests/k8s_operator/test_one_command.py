@@ -14,7 +14,7 @@ from zkharness.resources import LONG_MEMORY, ZkEnsemble
 from zkharness.servers import server_binary, wait_until
 from zkharness.velero import OWNED, as_restored, restore_objects, saved_objects
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 
 def obey(zoo, expected):
@@ -119,7 +119,7 @@ def test_two_damaged_volumes(operator, namespace, has_record):
     leader = zoo.leader()
     damaged = [Volume(namespace, pod) for pod in sorted(zoo.pods()) if pod != leader]
     with writing(zoo.address(), 1, outage=True) as writers:
-        wait_until(lambda: writers[0].history.acknowledged() > 30, 60, "writes")
+        wait_writes(writers)
         with contextlib.ExitStack() as stack:
             for volume in damaged:
                 stack.enter_context(volume.offline())
@@ -145,7 +145,7 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
     lost = [namespace.get("pvc", f"data-{name}")["spec"]["volumeName"] for name in pods if name != leader]
     try:
         with writing(f"{pods[leader]['status']['podIP']}:2181", 1, outage=True) as writers:
-            wait_until(lambda: writers[0].history.acknowledged() > 30, 60, "writes")
+            wait_writes(writers)
             for node in nodes:
                 machine("power-off", node)
             printed = obey(zoo, f"recover zoo {leader}")
@@ -168,7 +168,7 @@ def test_members_that_all_differ_take_one_command_which_shows_the_evidence(opera
         zxids = [zk.create(path, include_data=True)[1].czxid for path in ("/first", "/second", "/third")]
     zoo.hand_over()
     with writing(zoo.address(), 1, outage=True) as writers:
-        wait_until(lambda: writers[0].history.acknowledged() > 30, 60, "writes")
+        wait_writes(writers)
         with contextlib.ExitStack() as stack:
             volumes = [stack.enter_context(Volume(namespace, pod).offline()) for pod in sorted(zoo.pods())]
             assert all(volume.drop(zxid) > 0 for volume, zxid in zip(volumes, zxids, strict=True))

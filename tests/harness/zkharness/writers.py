@@ -139,16 +139,28 @@ def found(zk, names):
     return nodes, sequenced, counters
 
 
+def wait_writes(writers, count=30):
+    """Waits until each writer has got `count` more acknowledgements."""
+    goals = [writer.history.acknowledged() + count for writer in writers]
+    wait_until(lambda: all(w.failure or w.history.acknowledged() >= goal for w, goal in zip(writers, goals, strict=True)), 90, f"{count} further writes")
+    for writer in writers:
+        if writer.failure:
+            raise writer.failure
+
+
 @contextlib.contextmanager
 def writing(hosts, count, name="writer", outage=False, **options):
-    """Writers that write while the caller disturbs their servers. They have stopped, and none has failed, when the block is over.
+    """Writers that write while the caller disturbs their servers.
 
+    Each has written when the block begins. When it is over, all have stopped, and none has failed.
     No session has expired, and no writer has paused for as long as its session timeout, unless the caller causes an `outage`.
     `options` are those of their kazoo clients."""
     writers = [Writer(f"{name}-{n}", hosts, **options) for n in range(count)]
     for writer in writers:
         writer.start()
     try:
+        # A writer survives an outage only after it has created its paths.
+        wait_writes(writers, 1)
         yield writers
         # A writer that is stuck shows nothing. How long it takes to show something depends on the machine.
         wait_until(lambda: all(w.failure or w.history.acknowledged() > ENOUGH for w in writers), 60, f"{ENOUGH} writes of each writer")
