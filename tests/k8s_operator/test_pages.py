@@ -1,11 +1,17 @@
 """The commands with which the task pages of the manual begin."""
 
+import re
+
 import pytest
+import yaml
+from zkharness.clients import client
 from zkharness.kubernetes import host_address
+from zkharness.places import REPO
 from zkharness.production import zones_and_fast_disks
 from zkharness.reader import Reader
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import S3
+from zkharness.servers import four_letter
 
 
 @pytest.fixture
@@ -34,8 +40,25 @@ def test_the_first_commands_of_each_page_work(reader, namespace):
         ("One chroot for each application", "chroots.md", "/apps/clickhouse"),
         ("Rollouts", "rollouts.md", "done"),
         ("Troubleshooting", "troubleshooting.md", "cause: "),
-        ("Divergence and damaged disks", "divergence.md", "No znode differs"),
+        ("Divergence and damaged disks", "divergence.md", r"(?s)zoo-2.*No znode differs"),
         ("Security", "security.md", "patched"),
     ]:
-        assert printed in reader.follow(heading, page), page
+        assert re.search(printed, reader.follow(heading, page)), page
     assert len(zoo.restarted()) == 3
+
+
+def test_each_address_of_the_recipes_leads_to_a_member(operator, namespace):
+    page = (REPO / "docs/recipes.md").read_text()
+    solr = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", page, re.S)[0])["spec"]["zookeeperRef"]["connectionInfo"]
+    kafka, _, chroot = re.findall(r"zookeeper.connect=(.*)", page)[0].partition("/")
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        for hosts, root in ((solr["internalConnectionString"], solr["chroot"]), (kafka, f"/{chroot}")):
+            zk.create(root)
+            for host in hosts.split(","):
+                namespace.kubectl("exec", "zoo-0", "--", "zk-cli", "-server", host + root, "create", f"/{host.partition('.')[0]}")
+            zk.sync(root)
+            assert sorted(zk.get_children(root)) == sorted(zoo.pods())
+    member = zoo.pods()["zoo-0"]["status"]["podIP"]
+    for word, answer in (("ruok", "imok"), ("mntr", "zk_server_state"), ("conf", "clientPort=2181")):
+        assert answer in four_letter(2181, word, 10, member)
