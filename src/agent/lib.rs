@@ -16,21 +16,10 @@ mod cause;
 mod clock;
 pub mod destination;
 mod messages;
-mod status;
-mod store;
-
-#[cfg(unix)]
-mod backup;
-#[cfg(unix)]
-mod insight;
-#[cfg(unix)]
-mod members;
 #[cfg(unix)]
 mod process;
-#[cfg(unix)]
-mod restore;
-#[cfg(unix)]
-mod volume;
+mod status;
+mod store;
 
 #[cfg(unix)]
 pub use process::run;

@@ -1,5 +1,11 @@
 //! The process of an agent: its port, its threads and its end.
 
+mod backup;
+mod insight;
+mod members;
+mod restore;
+mod volume;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,9 +21,8 @@ use zk_http::{Limits, listen};
 use zk_plan::agent::{Job, Report, SECRETS, Task};
 use zk_plan::template::objects::TOKEN_KEY;
 
+use self::backup::Backups;
 use crate::args::AgentArgs;
-use crate::backup::Backups;
-use crate::{insight, restore};
 
 const LIMITS: Limits =
     Limits { idle: Duration::from_secs(10), lifetime: Duration::from_secs(20), protect_handlers: false };

@@ -20,14 +20,14 @@ use zk_probe::backoff::Backoff;
 use zk_probe::{AdminPort, Seed};
 use zk_store::stream_snapshot;
 
-use super::bucket::Bucket;
-use super::clock::SystemClock;
-use super::destination::{find, target};
 use super::members::Voters;
-use super::messages::shortened;
-use super::status::describe;
-use super::store::Access;
 use super::volume;
+use crate::bucket::Bucket;
+use crate::clock::SystemClock;
+use crate::destination::{find, target};
+use crate::messages::shortened;
+use crate::status::describe;
+use crate::store::Access;
 
 const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(40) };
 const FIELD: &str = "spec.bootstrap.backup";

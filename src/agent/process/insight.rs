@@ -23,7 +23,7 @@ use zk_insight::{ChangeList, Desk, Found, Progress, Recalled, Subtree};
 use zk_member_api::insight::{At, ChangesAsked, Job, PATH, PastAsked, Question, Reply, Unanswered};
 
 use super::backup::Backups;
-use super::messages::shortened;
+use crate::messages::shortened;
 
 /// A question has at most one path.
 const QUESTION_MAX: usize = 2 << 20;

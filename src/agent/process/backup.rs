@@ -8,12 +8,12 @@ use zk_backup::{Archive, FORMAT, Pace, Retention, Schedule, Settings, Writer};
 use zk_crd::{BackupSpec, BackupStatus};
 use zk_plan::agent::{Report, Task};
 
-use super::bucket::Bucket;
-use super::clock::SystemClock;
 use super::members::Voters;
-use super::messages::shortened;
-use super::status::{describe, in_status};
-use super::store::Access;
+use crate::bucket::Bucket;
+use crate::clock::SystemClock;
+use crate::messages::shortened;
+use crate::status::{describe, in_status};
+use crate::store::Access;
 
 /// Kubernetes kills the agent 30 s after it has asked it to stop.
 const LAST_COPY_LIMIT: Duration = Duration::from_secs(25);
