@@ -9,6 +9,8 @@ from making import call
 from project import CACHE, TARGET
 
 BASE = "localhost/rust"
+# By default Podman raises the limits, which a container that runs these tests may not do.
+LIMITS = ["--ulimit=nofile=4096", "--ulimit=nproc=4096"]
 # What the Dockerfile needs of the image `rust`.
 RECIPE = """FROM localhost/debian
 COPY ca-certificates /usr/local/share/ca-certificates
@@ -19,24 +21,19 @@ RUN for name in cargo rustc; do ln -s rustup /usr/local/cargo/bin/$name; done &&
 """
 
 
-def write_engine(folder: Path) -> Path:
-    """Returns the program. Its containers use the builds and the tools of this machine, which saves half an hour.
+def podman(folder: Path) -> list[str]:
+    return ["podman", f"--root={folder}/store", f"--runroot={folder}/run", "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none"]
 
-    Those of `container run` use only their image.
-    """
+
+def write_engine(folder: Path) -> Path:
+    """Returns the program. Its containers use the builds and the tools of this machine, which saves half an hour."""
     places = {"CARGO_TARGET_DIR": TARGET, "ZKE_CACHE": CACHE}
     places |= {name: Path(os.environ.get(name, Path.home() / default)) for name, default in (("CARGO_HOME", ".cargo"), ("RUSTUP_HOME", ".rustup"))}
     shared = shlex.join(option for name, place in places.items() for option in (f"--volume={place}:{place}", f"--env={name}={place}"))
-    # By default Podman raises the limits, which a container that runs these tests may not do.
-    limits = "--ulimit=nofile=4096 --ulimit=nproc=4096"
-    podman = shlex.join(["podman", f"--root={folder}/store", f"--runroot={folder}/run", "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none"])
     program = folder / "podman"
     program.write_text(f"""#!/bin/sh
-case "$1 $2" in
-"run "*) shift && set -- run {limits} {shared} "$@" ;;
-"container run") shift 2 && set -- run {limits} "$@" ;;
-esac
-exec {podman} "$@"
+if [ "$1" = run ]; then shift && set -- run {shlex.join(LIMITS)} {shared} "$@"; fi
+exec {shlex.join(podman(folder))} "$@"
 """)
     program.chmod(0o755)
     return program

@@ -6,6 +6,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from engine import LIMITS, podman
 from making import WITH_A_BUILD, call, make
 from project import REPO, TARGET
 from zkharness.clients import client
@@ -41,7 +42,8 @@ def test_the_demonstration_loses_no_write(in_container: dict[str, str]) -> None:
 def test_the_image_of_the_dockerfile_runs_three_members(in_container: dict[str, str]) -> None:
     engine = in_container["CONTAINER_ENGINE"]
     call(engine, "build", f"--build-arg=BASE={in_container['BASE_IMAGE']}", "--tag=zkensemble", REPO)
-    name = call(engine, "container", "run", "--detach", "--publish=127.0.0.1:2181-2183:2181-2183", "zkensemble").strip()
+    # This container gets no folder of this machine.
+    name = call(*podman(Path(engine).parent), "run", *LIMITS, "--detach", "--publish=127.0.0.1:2181-2183:2181-2183", "zkensemble").strip()
     try:
         wait_until(lambda: "ready: " in call(engine, "logs", name), 120, "the members serve", pause_s=1)
         with client("127.0.0.1:2181") as first, client("127.0.0.1:2183") as last:
