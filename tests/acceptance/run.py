@@ -23,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
 from suites import document  # noqa: E402
 from suites.job import Job  # noqa: E402
 from suites.outcomes import FAILED, PASSED, SKIPPED, Outcome, counted  # noqa: E402
-from suites.table import EXPLAINED, SUITES  # noqa: E402
+from suites.table import SUITES, explanation  # noqa: E402
 from zkharness.servers import JAVA, OURS, REPO  # noqa: E402
 
 LOGS = REPO / "target/acceptance"
@@ -67,7 +67,7 @@ def whole(outcomes, expected):
 
 
 def explained(suite, server, test, outcome):
-    why = next((why for name, why in EXPLAINED.items() if f"{suite.name}::{test}".startswith(name)), None)
+    why = explanation(f"{suite.name}::{test}", outcome.why)
     return outcome._replace(why=why, explained=True) if why and server == OURS and outcome.result == FAILED else outcome
 
 
