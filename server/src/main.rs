@@ -202,7 +202,12 @@ fn act(ask: AskArgs, act: &Act) -> anyhow::Result<Exit> {
         Ok(config) => config,
         Err(exit) => return Ok(exit),
     };
-    let answer = client::ask(&config.storage.data_dir, act, Duration::from_secs(ask.timeout))?;
+    let (dir, limit) = (&config.storage.data_dir, Duration::from_secs(ask.timeout));
+    // This command follows the first start, and systemctl returns before the server listens.
+    if matches!(act, Act::Initialize { .. }) {
+        client::wait_for_start(dir, limit);
+    }
+    let answer = client::ask(dir, act, limit)?;
     if let Some(refusal) = answer["error"].as_str() {
         anyhow::bail!("refused: {refusal}");
     }

@@ -136,13 +136,14 @@ def test_an_ensemble_begins_by_the_command_that_its_members_name(members):
 def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, members):
     page = (REPO / "docs/hosts.md").read_text()
     assert f"```properties\n{example.read_text()}```" in page
-    commands = re.findall(r"^zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#\n]*)", page, re.MULTILINE)
+    commands = re.findall(r"^(?:until )?zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#;\n]*)", page, re.MULTILINE)
     assert [command for command, _ in commands[:2]] == ["initialize --config", "status --config"]
+    # Fault: right after `systemctl enable --now`, the command found no server and failed.
+    early = [subprocess.Popen([server_binary(), "initialize", "--config", member.config, "-o", "json"]) for member in members]
+    time.sleep(0.5)
     for member in members:
         member.launch()
-    wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
-    for member in members:
-        run(server_binary(), "initialize", "--config", member.config, "-o", "json")
+    assert [command.wait() for command in early] == [0] * len(members)
     assert_serve(members)
     modes = {json.loads(run(server_binary(), "status", "--config", member.config, "-o", "json"))["mode"]: member for member in members}
     assert set(modes) == {"leader", "follower"}

@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use rustix::fs::FlockOperation;
 use serde_json::Value;
@@ -13,10 +14,12 @@ use super::Act;
 use super::socket::{WITHOUT_SOCKET, with_socket_path};
 use crate::flock::flock_within;
 
+const START_MAX: Duration = Duration::from_secs(10);
+
 /// Why there is no answer to an act.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    #[error("no answer from a server in {}: {error}", dir.display())]
+    #[error("no answer from a server in {}: {error}. Check that it runs", dir.display())]
     NoServer { dir: PathBuf, error: io::Error },
     #[error(
         "the server in {} has no control socket ({error}). If it is starting, try again. If its log says that it cannot create the socket, {WITHOUT_SOCKET}",
@@ -65,6 +68,18 @@ pub fn ask(data_dir: &Path, act: &Act, limit: Duration) -> Result<Value, AskErro
         return Err(AskError::Ended { dir: dir() });
     }
     serde_json::from_str(&line).map_err(|error| AskError::NoServer { dir: dir(), error: error.into() })
+}
+
+/// Waits until the server of `data_dir` listens, for at most `limit`, and at most 10 s.
+pub fn wait_for_start(data_dir: &Path, limit: Duration) {
+    let end = Instant::now() + limit.min(START_MAX);
+    let is_absent =
+        |error: io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused);
+    while with_socket_path(data_dir, |path| UnixStream::connect(path)).is_err_and(is_absent)
+        && Instant::now() < end
+    {
+        sleep(Duration::from_millis(50));
+    }
 }
 
 /// Waits up to `limit` for the end of the process that serves `data_dir`. Its end releases the lock of the directory.
