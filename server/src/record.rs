@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use zk_core::client::CloseReason;
 use zk_core::effect::{EndCause, Observation};
-use zk_member_api::elections::{Absence, Cause, Return};
+use zk_member_api::elections::{Absence, Cause, FailedHandshake, Return};
 use zk_member_api::insight::{
     Connection, ConnectionEnd, EndKind, Expiry, Session, Sessions, Trouble, TroubleKind,
 };
@@ -20,6 +20,8 @@ const SESSIONS_MAX: usize = 4096;
 const TROUBLES_MAX: usize = 256;
 /// Bytes of a reason.
 const REASON_MAX: usize = 256;
+/// Bytes of the error of a handshake. It has a host name twice, and the cause at its end.
+const HANDSHAKE_MAX: usize = 1024;
 /// A trouble that ends so near to the begin of an absence belongs to it.
 const NEAR_MS: u64 = 2000;
 
@@ -66,6 +68,7 @@ impl Lists {
                 stood_still_ms: 0,
                 busy_with: None,
                 unresolved: None,
+                handshake: None,
                 fsync_ms: 0,
                 end: None,
             };
@@ -170,6 +173,20 @@ impl Record {
     /// If the member has no leader, and `host` has no address, that may be the cause.
     pub(crate) fn unresolved(&self, host: &str) {
         self.lists.lock().open().into_iter().for_each(|open| open.unresolved = Some(cut(host)));
+    }
+
+    /// An attempt to connect to `peer` has ended, with the `error` of its handshake or otherwise. The first peer stays
+    /// until its handshake no longer fails, so that the status of the operator does not change with each attempt.
+    pub(crate) fn dialled(&self, peer: i64, error: Option<&str>) {
+        let mut lists = self.lists.lock();
+        if let Some(open) =
+            lists.open().filter(|open| open.handshake.as_ref().is_none_or(|known| known.peer == peer))
+        {
+            open.handshake = error.map(|error| FailedHandshake {
+                peer,
+                error: error[..error.floor_char_boundary(HANDSHAKE_MAX)].to_owned(),
+            });
+        }
     }
 
     /// A connection that had or wanted `session` has ended.

@@ -92,6 +92,8 @@ pub enum Reason {
     ForeignLeader,
     /// The next restart or change of members waits until it is safe. The message says for what.
     GateClosed,
+    /// A member has no leader, and its handshake of TLS or SASL with another member fails.
+    HandshakeFailed,
     /// `spec.hibernate` is true, and all members have stopped.
     Hibernated,
     /// `spec.hibernate` is true, and the operator is stopping the members.

@@ -7,6 +7,7 @@ import pytest
 from zkharness import certificates
 from zkharness.certificates import Authority
 from zkharness.clients import client
+from zkharness.kubernetes import secret
 from zkharness.resources import ZkEnsemble
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -78,3 +79,19 @@ def test_a_running_ensemble_comes_to_tls_while_clients_write(operator, namespace
     pods = zoo.pods().values()
     assert all(speaks_tls(pod["status"]["podIP"], 2181, authority, identity) for pod in pods)
     assert not any(answers_plain(pod) for pod in pods)
+
+
+def test_a_certificate_for_another_ensemble_is_named_and_its_replacement_is_enough(operator, namespace, tmp_path):
+    """Fault: a new ensemble with the Secret of an old one did not start, and only the logs of its members had the cause."""
+    authority = Authority(tmp_path)
+
+    def issue(name):
+        identity = authority.issue(name, hosts=[f"DNS:*.{name}-headless.{namespace.name}.svc.cluster.local"])
+        namespace.apply(secret(SECRET, authority.secret(identity)))
+
+    issue("old")
+    zoo = ZkEnsemble(namespace, tls={"quorum": {"secretName": SECRET}}).apply()
+    assert "is not for zoo-" in zoo.wait_reason("Degraded", "HandshakeFailed")
+    assert "is not for zoo-" in namespace.zk("status", "zoo")
+    issue("zoo")
+    assert zoo.wait_rolled_out().condition("Degraded")["status"] == "False"

@@ -36,6 +36,9 @@ fn account(absence: &Absence) -> String {
     if let Some(host) = &absence.unresolved {
         text += &format!("; DNS gave no address for {host}");
     }
+    if let Some(failed) = &absence.handshake {
+        text += &format!("; its handshake with server.{} failed: {}", failed.peer, failed.error);
+    }
     let lasted = show::span(absence.lasted_ms());
     text + &if absence.end.is_some() {
         format!("; served again after {lasted}")

@@ -49,10 +49,20 @@ pub struct Absence {
     /// A host name for which DNS gave no address in this time, and none was known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unresolved: Option<String>,
+    /// A member with which the handshake of TLS or SASL fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handshake: Option<FailedHandshake>,
     /// The longest of the slow fsyncs at that time.
     pub fsync_ms: u64,
     /// None while it lasts.
     pub end: Option<Return>,
+}
+
+/// The last attempt to connect to the election port of `peer` has failed with `error`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedHandshake {
+    pub peer: i64,
+    pub error: String,
 }
 
 /// A member serves again.
@@ -173,6 +183,9 @@ fn cause(leader: Option<i64>, accounts: &[(i64, &Absence)], name: &dyn Fn(i64) -
                 own.stood_still_ms
             )
         }
+        Cause::NoQuorum if any(&|absence| absence.cause == Cause::WrongData) => {
+            format!("followers of {leader} found other data than it had, and left to compare")
+        }
         Cause::NoQuorum if any(&|absence| absence.stood_still_ms > 0) => {
             format!("followers of {leader} did not run: their processes were frozen or got no CPU")
         }
@@ -207,6 +220,7 @@ mod tests {
             stood_still_ms: 0,
             busy_with: None,
             unresolved: None,
+            handshake: None,
             fsync_ms: 0,
             end: end.map(|(epoch, leader, ms_ago)| Return { epoch, leader: Some(leader), ms_ago }),
         }
@@ -243,6 +257,14 @@ mod tests {
         assert!(killed.starts_with("m3 closed its connections without a hand-over"), "{killed}");
         let stopped = told(&[cut_off, Absence { handed_over: true, ..successor }, restarted]);
         assert_eq!(stopped, [("m3 handed over, and has stopped or restarted since".to_owned(), 200)]);
+    }
+
+    /// Fault: the cause pointed to the network.
+    #[test]
+    fn followers_that_leave_a_leader_with_wrong_data_were_not_cut_off() {
+        let follower = absence(Cause::WrongData, 900, Some((8, 1, 700)));
+        let told = told(&[follower.clone(), follower, absence(Cause::NoQuorum, 600, Some((8, 1, 500)))]);
+        assert_eq!(told[0].0, "followers of m3 found other data than it had, and left to compare");
     }
 
     #[test]

@@ -33,6 +33,8 @@ use crate::handle::Handle;
 use crate::members::Members;
 use crate::net::stream::{ReadHalf, Stream, WriteHalf, is_tls, refused};
 use crate::net::{MemberTransport, dial};
+use crate::record::Record;
+use crate::tls::is_abandoned;
 
 /// Members with a queue here: 255 ids, and as many observers without an id.
 const MAX_PEERS: usize = 512;
@@ -54,6 +56,7 @@ pub struct ElectionPort {
     connect_timeout: Duration,
     transport: MemberTransport,
     driver: Handle,
+    record: Arc<Record>,
     peers: Mutex<HashMap<ServerId, Arc<Peer>>>,
     anonymous: AtomicI64,
     runtime: tokio::runtime::Handle,
@@ -100,6 +103,7 @@ impl ElectionPort {
         net: &NetConfig,
         transport: MemberTransport,
         driver: Handle,
+        record: Arc<Record>,
         runtime: tokio::runtime::Handle,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -109,6 +113,7 @@ impl ElectionPort {
             connect_timeout: net.election_connect_timeout,
             transport,
             driver,
+            record,
             peers: Mutex::default(),
             anonymous: AtomicI64::new(-1),
             runtime,
@@ -185,6 +190,11 @@ impl ElectionPort {
                 _ = connections.changed() => return,
             };
             let failure = opened.as_ref().err().map(ToString::to_string);
+            // The library for TLS reports a certificate that it does not trust as invalid data.
+            let is_handshake = opened.as_ref().is_err_and(|error| {
+                matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData)
+            });
+            port.record.dialled(to.0, failure.as_deref().filter(|_| is_handshake));
             let known = {
                 let mut state = peer.state.lock();
                 state.dialling = None;
@@ -220,6 +230,10 @@ impl ElectionPort {
         }
         let mut stream = match self.transport.acceptor.accept(socket, || self.members.hosts()).await {
             Ok(stream) => stream,
+            // If two members dial each other at once, one of them gives up its call.
+            Err(error) if is_abandoned(&error) => {
+                return debug!(remote = %from, %error, "election port: handshake failed");
+            }
             Err(error) => return refused("election port", from, &error),
         };
         let mut received = BytesMut::with_capacity(256);

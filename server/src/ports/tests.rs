@@ -21,6 +21,7 @@ use zk_jute::{ServerId, Writer, Zxid};
 use super::election_port::ElectionPort;
 use super::link_writer::{self, Progress};
 use super::quorum_port::QuorumPort;
+use crate::clock::Clock;
 use crate::config::{self, Config, HostPort, Membership, NetConfig, Sources};
 use crate::handle::{Handle, Message};
 use crate::login::{ClientLogin, Login, MemberLogin};
@@ -29,6 +30,7 @@ use crate::net::MemberTransport;
 use crate::net::dial::{MemberDialer, other_machine};
 use crate::net::link::Link;
 use crate::net::stream::{Acceptor, Stream};
+use crate::record::Record;
 
 fn packet(kind: PacketType, zxid: i64, data: &Bytes) -> QuorumPacket {
     QuorumPacket { kind, zxid: Zxid(zxid), data: Some(data.clone()), auth_info: None }
@@ -181,8 +183,15 @@ async fn second_with(transport: MemberTransport) -> Second {
     let known = Configurations::only(ensemble(&[&other, &mine, &third]));
     let members = Arc::new(Members::bare(ServerId(2)));
     members.set(known);
-    let port =
-        ElectionPort::new(members, &net_config(), transport, driver, tokio::runtime::Handle::current());
+    let record = Arc::new(Record::new(Clock::start()));
+    let port = ElectionPort::new(
+        members,
+        &net_config(),
+        transport,
+        driver,
+        record,
+        tokio::runtime::Handle::current(),
+    );
     let address = mine.local_addr().expect("address");
     tokio::spawn(port.clone().serve(mine));
     Second { port, address, other, third, inputs }

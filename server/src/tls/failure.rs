@@ -4,16 +4,43 @@ use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, OtherError};
 
-/// The cause of `error`. `prefix` is that of the settings, such as `ssl.`. A cause has the same text at each attempt,
-/// because the limit of the log compares texts.
-pub(super) fn cause(error: &io::Error, prefix: &str) -> String {
+/// A handshake that has failed.
+#[derive(Debug, thiserror::Error)]
+#[error("the TLS handshake failed: {cause}")]
+struct Failed {
+    cause: String,
+    is_abandoned: bool,
+}
+
+/// Turns the error of a handshake into a refusal. `prefix` is that of the settings, such as `ssl.`.
+pub(super) fn refusal(error: &io::Error, prefix: &str) -> io::Error {
+    let failed = Failed { cause: cause(error, prefix), is_abandoned: is_closed(error) };
+    io::Error::new(io::ErrorKind::PermissionDenied, failed)
+}
+
+/// True if the reason for this refusal is that the other side closed the connection during the handshake.
+#[must_use]
+pub fn is_abandoned(refusal: &io::Error) -> bool {
+    refusal
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<Failed>())
+        .is_some_and(|failed| failed.is_abandoned)
+}
+
+fn is_closed(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+    )
+}
+
+/// A cause has the same text at each attempt, because the limit of the log compares texts.
+fn cause(error: &io::Error, prefix: &str) -> String {
+    if is_closed(error) {
+        return "it closed the connection. If this repeats, check that it trusts the certificate of this server".to_owned();
+    }
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
-        return match error.kind() {
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-                "it closed the connection. A member does that if it stops or has a newer connection. If this repeats, check that it trusts the certificate of this server".to_owned()
-            }
-            _ => error.to_string(),
-        };
+        return error.to_string();
     };
     match error {
         Error::InvalidCertificate(fault) => of_certificate(fault, prefix),

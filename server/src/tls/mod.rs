@@ -45,6 +45,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tracing::{error, info, warn};
 
 pub use self::client::TlsClient;
+pub use self::failure::is_abandoned;
 use self::provider::provider;
 use self::revocation::{HANDSHAKE_PATIENCE, Revocation};
 use self::stores::{Identity, read_identity, read_trusted};
@@ -116,8 +117,7 @@ impl Tls {
 
     /// Turns an error of [`Self::accept`] into a refusal that names the cause.
     pub fn handshake_failed(&self, error: io::Error) -> io::Error {
-        let cause = failure::cause(&error, self.config.side.prefix());
-        io::Error::new(io::ErrorKind::PermissionDenied, format!("the TLS handshake failed: {cause}"))
+        failure::refusal(&error, self.config.side.prefix())
     }
 
     /// Checks certificates that a client showed on another port as if it had shown them here, except for their names.

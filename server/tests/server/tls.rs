@@ -1,7 +1,7 @@
 //! TLS of real processes: which certificates the ports for clients, members and operators accept.
 
 use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 
 use crate::common::certificates::Authority;
@@ -267,6 +267,43 @@ fn members_speak_tls_and_one_without_a_believed_certificate_takes_no_part() {
     let mut client = third.client();
     client.sync("/").expect("sync");
     assert_eq!(client.get("/a").expect("get"), b"1");
+}
+
+/// Fault: only the log had the cause, so the operator could not name it.
+#[test]
+fn a_member_without_a_leader_reports_a_handshake_that_fails() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (ours, theirs) = (Authority::new(dir.path(), "ours"), Authority::new(dir.path(), "theirs"));
+    let mut ensemble = ensemble(dir.path(), &ours, &theirs, "");
+    [0, 2].into_iter().for_each(|index| ensemble.members[index].spawn(&[]));
+    let failed = |member: &Member| Some(member.facts()?["absences"][0]["handshake"].clone());
+    eventually("it names the member", || {
+        failed(&ensemble.members[0]).is_some_and(|failed| failed["peer"] == 3)
+    });
+    let error = failed(&ensemble.members[0]).expect("facts")["error"].to_string();
+    assert!(error.contains("certificate"), "{error}");
+    ensemble.members[2].kill();
+    eventually("a member that is down is no such case", || {
+        failed(&ensemble.members[0]).is_some_and(|failed| failed.is_null())
+    });
+}
+
+/// Fault: healthy members warned at each start, because a member gives up its call if the other member calls too.
+#[test]
+fn a_call_that_a_member_gives_up_is_no_refusal() {
+    let dir = tempfile::tempdir().expect("directory");
+    let ours = Authority::new(dir.path(), "ours");
+    let member = &mut ensemble(dir.path(), &ours, &ours, "").members[0];
+    let port = member.election_port();
+    member.spawn(&[]);
+    eventually("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
+    let mut call = TcpStream::connect(("127.0.0.1", port)).expect("connect");
+    call.write_all(&[0x16, 3, 1]).expect("write");
+    call.shutdown(Shutdown::Write).expect("shutdown");
+    call.read_to_end(&mut Vec::new()).expect("the member closes the connection");
+    let _ = raw_exchange(port, b"plain");
+    warned(member, &["election port", "it does not use TLS"]);
+    assert!(!member.log().contains("it closed the connection"), "{}", member.log());
 }
 
 /// The answer of a port to `GET path` over TLS. A client with a certificate also asks to be authenticated by it.

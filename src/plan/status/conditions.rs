@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
+use super::wording::shortened;
 use super::{last_copy, lost_writes, memory, problems, settings, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
@@ -14,7 +15,10 @@ use crate::concerns::{bootstrap, reload, resync, scaling, storage, storage_class
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
 use crate::observation::history::Trouble;
-use crate::observation::view::{Seat, Standing, View};
+use crate::observation::view::{Leadership, Seat, Standing, View};
+
+/// Characters of the error that a member reports.
+const HANDSHAKE_MAX: usize = 600;
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
@@ -123,12 +127,29 @@ fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) 
 
 /// Why members take no part. A lost node comes first, because the user has to act on it.
 fn away(scene: &Scene<'_>, down: &[u64]) -> Option<(Reason, String)> {
+    let handshake = failed_handshake(scene.view, down).map(|text| (Reason::HandshakeFailed, text));
     let down = || (!down.is_empty()).then(|| (Reason::MemberDown, format!("members {down:?} take no part")));
     let lost = scene.view.lost(scene.ensemble).map(|text| (Reason::NodeLost, text));
     let absent = scene.view.seats.iter().any(|seat| seat.standing == Standing::Missing);
     lost.or_else(|| refused(scene).filter(|_| absent))
         .or_else(|| unreachable(scene.view).map(|text| (Reason::MembersUnreachable, text)))
+        .or(handshake)
         .or_else(down)
+}
+
+/// A member that restarts beside a leader counts only when it is overdue.
+fn failed_handshake(view: &View<'_>, down: &[u64]) -> Option<String> {
+    let is_out = |id: u64| matches!(view.leadership, Leadership::None) || down.contains(&id);
+    view.seats.iter().filter(|seat| is_out(seat.id.0)).find_map(|seat| {
+        let open = seat.facts()?.absences.as_ref()?.last().filter(|last| last.end.is_none())?;
+        let failed = open.handshake.as_ref()?;
+        Some(format!(
+            "member {} cannot connect to member {}, so check the Secrets of spec.tls.quorum and spec.auth: {}",
+            seat.id,
+            failed.peer,
+            shortened(&failed.error, HANDSHAKE_MAX, "...")
+        ))
+    })
 }
 
 /// The refusal of the present template, or else that of an earlier one.

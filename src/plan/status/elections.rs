@@ -86,6 +86,7 @@ mod tests {
             stood_still_ms: 0,
             busy_with: None,
             unresolved: None,
+            handshake: None,
             fsync_ms: 0,
             end: Some(Return { epoch: epoch + 1, leader: Some(1), ms_ago: 2000 }),
         }

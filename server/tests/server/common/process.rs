@@ -120,6 +120,16 @@ impl Member {
         self.log.lock().expect("log").clear();
     }
 
+    pub fn election_port(&self) -> u16 {
+        let id = fs::read_to_string(self.data().join("myid")).expect("myid");
+        let config = fs::read_to_string(&self.config).expect("configuration");
+        let line = config
+            .lines()
+            .find(|line| line.starts_with(&format!("server.{}=", id.trim())))
+            .expect("its line");
+        line.rsplit(':').next().and_then(|port| port.parse().ok()).expect("its election port")
+    }
+
     pub fn pid(&self) -> i32 {
         i32::try_from(self.child.as_ref().expect("running").id()).expect("pid")
     }
