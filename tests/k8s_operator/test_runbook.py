@@ -185,6 +185,7 @@ def no_majority_agrees(site):
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
         page.expect("HistoryKept", "zk status", "kept-")
+        page.expect("HistoryKept", "zk diff", "/dropped", f"{wrong}/kept-", code=1)
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")

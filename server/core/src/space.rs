@@ -133,7 +133,7 @@ impl Space {
     /// True if a purge that began at `before` has freed enough: half of each volume that was short. The other old files
     /// stay for backups and for users who turned the periodic purge off.
     pub fn relieves(&self, before: &Self) -> bool {
-        // The compiler gives a loop over both volumes other bytes in each folder, and a release must be reproducible.
+        // With a loop over both volumes, builds in two folders differed here. A release must be reproducible.
         let is_relieved = |(now, mark): (Volume, u64), then: Volume| {
             then.free >= mark || now.free >= mark.max(now.total / 2)
         };

@@ -69,17 +69,15 @@ impl Found {
 
     /// The last lines of the report.
     fn summary(&self, limit: usize) -> Vec<String> {
+        const UNSEEN: &str = "This command does not compare sessions. A member that does not serve answers from its files, so a \
+                              fault in its memory does not show.";
         let znodes = |count: usize| show::counted(count as u64, "znode");
         let (certain, least) = (self.certain(), if self.has_more { "at least " } else { "" });
         let lines = [
-            (
-                self.differences.is_empty() && self.later == 0,
-                "No znode differs. This command does not compare sessions. A member that does not serve answers from its \
-                 files, so a fault in its memory does not show.".to_owned(),
-            ),
+            (self.differences.is_empty() && self.later == 0, format!("No znode differs. {UNSEEN}")),
             (
                 self.differences.is_empty() && self.later > 0,
-                "None of the compared znodes differs.".to_owned(),
+                format!("None of the compared znodes differs. {UNSEEN}"),
             ),
             (certain > 0, format!("Different: {least}{}.", znodes(certain))),
             (self.uncertain > 0, format!("Missing, or deleted later: {least}{}.", znodes(self.uncertain))),

@@ -59,7 +59,7 @@ const GROUP_BYTES: usize = 4 << 20;
 /// Without this warning, the members of a new ensemble look for a leader and name no cause.
 const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
-    members that have data";
+    members that have data. On Kubernetes, the operator does both";
 
 /// Takes the place of [`StoreError::remedy`], which is for a server without other voters.
 const HEALS: &str = "the other voters can repair this member in a resync or a refill, so change no file while one of them may \
