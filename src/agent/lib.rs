@@ -1,4 +1,4 @@
-//! `zk-operator agent`: writes, verifies and restores the backups of one ensemble, as a [`Task`] says.
+//! `zk-operator agent`: writes, verifies and restores the backups of one ensemble, as a `Task` says.
 //!
 //! The crate `zk-backup` makes the decisions. This folder connects it to a store, the members and the clocks. An agent keeps
 //! no state, and does not connect to the API server: the operator reads its `/report`.
