@@ -331,14 +331,8 @@ impl Server {
             QuorumPort::new(config.clone(), transport(), members.clone(), driver.clone(), runtimes)
         });
         let election = distributed.then(|| {
-            ElectionPort::new(
-                members.clone(),
-                &config.net,
-                transport(),
-                driver.clone(),
-                record.clone(),
-                runtime.clone(),
-            )
+            let (driver, record) = (driver.clone(), record.clone());
+            ElectionPort::new(members.clone(), &config.net, transport(), driver, record, runtime.clone())
         });
         let disk = (storage_handle.clone(), storage_status.clone());
         let acts = Acts::new(driver.clone(), disk, shared.clone(), &config, lifecycle.clone());
