@@ -9,7 +9,7 @@ from zkharness.prometheus import Prometheus
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}}
 
@@ -41,8 +41,7 @@ def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operato
         assert prometheus.query('zk_ensemble_rollout_phase{phase="Hibernating"} == 1')
         assert prometheus.query('ALERTS{ensemble="zoo"}') == []
         zoo.apply(hibernate=None).wait_rolled_out().wait("BackupHealthy")
-        before = writers[0].history.acknowledged()
-        wait_until(lambda: writers[0].history.acknowledged() > before + 30, 60, "writes go on")
+        wait_writes(writers)
     assert (zoo.address(), zoo.restarted(), zoo.condition("Degraded")["status"]) == (address, [], "False")
     assert_nothing_lost(address, [writer.history for writer in writers])
 

@@ -50,7 +50,7 @@ def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, n
         assert [member["role"] for member in zoo.status()["members"]] == ["observer"] * 3
         old.scale(0)
         zoo.wait_rolled_out()
-        wait_writes(there)
+        wait_writes(there, timeout_s=90)
         assert holder.retry(holder.exists, "/lock").ephemeralOwner == holder.client_id[0]
     assert zoo.status()["configuration"]["voters"] == [81, 82, 83]
     assert_old_voters_stay_apart(old, zoo)
@@ -66,11 +66,11 @@ def test_the_members_take_over_while_the_last_old_voter_lingers(operator, namesp
     zoo = ZkEnsemble(namespace, config=CONFIG, bootstrap={"ensemble": {"servers": old.servers()}, "promote": True})
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
     with writing(zoo.address(), 2, timeout=PROMOTION_S) as writers:
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
         old.scale(0)
         wait_until(lambda: zoo.status().get("leader"), 90, "a leader", pause_s=0.5)
         assert f"{NAME}-0" in namespace.list("pods")
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
     assert_nothing_lost(zoo.wait_rolled_out().address(), [writer.history for writer in writers])
 
     zoo.delete()
@@ -97,7 +97,7 @@ def go_back(namespace, old, zoo):
     ours = namespace.get("configmap", "zoo-members")["data"]["zoo.cfg.dynamic"].splitlines()
     old.apply([line.split(";")[0] for line in ours] + old.servers(":observer")).wait_modes(["observer"] * 3)
     with writing(old.address(), 2, "back", timeout=PATIENT["timeout"]) as writers:
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
         namespace.zk("pause", "zoo")
         for pod in sorted(set(zoo.pods()) - {zoo.leader()}):
             namespace.kubectl("exec", pod, "--", "zk-server", "fence", "/etc/zookeeper/zoo.cfg")
@@ -106,7 +106,7 @@ def go_back(namespace, old, zoo):
         namespace.kubectl("scale", "statefulset", "zoo", "--replicas=0")
         old.scale(0).wait_gone()
         old.apply(old.servers()).wait_modes()
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
     return writers
 
 
@@ -127,7 +127,7 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     with writing(zoo.address(), 1, outage=True) as writers:
         namespace.kubectl("delete", "pod", *SELECTOR)
         old.wait_modes()
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
         zoo.wait_message("Progressing", "stop the old voters")
         old.scale(0)
         zoo.wait_rolled_out()
@@ -146,9 +146,9 @@ def test_the_newest_volume_of_a_stopped_ensemble_is_taken_over(operator, namespa
     zoo.wait_message("Progressing", f"has 0 claims called datadir-{NAME}-N: correct name, preset")
     with writing(old.wait_modes().address(), 1, timeout=PROMOTION_S) as writers:
         zoo.apply(bootstrap={"volumes": {"preset": "Bitnami"}}).wait_message("Progressing", "scale the old ensemble to 0")
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
         old.scale(2).wait_modes(["follower", "leader"])
-        wait_writes(writers)
+        wait_writes(writers, timeout_s=90)
     old.scale(0)
     assert zoo.wait_rolled_out().status()["restore"]["claim"] != f"data-{NAME}-2"
     assert zoo.condition("Restored")["status"] == "absent"

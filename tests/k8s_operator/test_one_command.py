@@ -77,7 +77,7 @@ def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, n
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     zoo.apply(config={"maxCnxns": "321"}).wait_rolled_out()
     with writing(zoo.address(), 1) as before:
-        wait_until(lambda: before[0].history.acknowledged() > 30, 60, "writes")
+        wait_writes(before)
     revision, resource = zoo.status()["rollout"]["revision"], as_restored(zoo.get())
     saved = saved_objects(namespace)
     zoo.delete()

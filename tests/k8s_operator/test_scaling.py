@@ -6,7 +6,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 
 def scale(zoo, replicas):
@@ -39,8 +39,7 @@ def test_all_pods_deleted_at_once_come_back_with_everything(operator, namespace)
         namespace.kubectl("delete", "pod", *zoo.pods(), "--wait=false")
         wait_until(lambda: zoo.condition("Available")["status"] != "True", 60, "no member serves", pause_s=0.1)
         zoo.wait_rolled_out()
-        before = [writer.history.acknowledged() for writer in writers]
-        wait_until(lambda: all(w.history.acknowledged() > n + 100 for w, n in zip(writers, before, strict=True)), 60, "writes go on", pause_s=0.1)
+        wait_writes(writers, 100)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 

@@ -5,7 +5,7 @@ from zkharness.kubernetes import machine
 from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 
 def capacities(namespace):
@@ -77,8 +77,7 @@ def test_a_node_whose_disk_is_nearly_full_evicts_its_member_which_comes_back_whe
             state = wait_until(lambda: away(zoo, pod), 120, f"{pod} is evicted", pause_s=0.5)
             assert "Evicted" in namespace.reasons(pod), state
             assert zoo.condition("Available")["status"] == "True"
-            before = writers[0].history.acknowledged()
-            wait_until(lambda: writers[0].history.acknowledged() > before + 100, 60, "writes go on", pause_s=0.1)
+            wait_writes(writers, 100)
         finally:
             machine("exec", node, "rm", "-f", "/var/lib/filler")
         zoo.wait_rolled_out()
@@ -115,8 +114,7 @@ def test_a_leader_whose_disk_is_full_and_cannot_grow_hands_over_and_comes_back_w
         volume.fill(free_kib=512)
         assert f"member {member_id(leader)} " in zoo.wait_reason("StorageHealthy", "DiskPressure")
         wait_until(lambda: zoo.leader() not in (None, leader), 90, "another one leads", pause_s=0.5)
-        before = writers[0].history.acknowledged()
-        wait_until(lambda: writers[0].history.acknowledged() > before + 100, 60, "writes go on", pause_s=0.1)
+        wait_writes(writers, 100)
         assert {"DiskPressure", "MemberPurged"} <= set(namespace.reasons("zoo"))
         volume.empty()
         wait_until(lambda: zoo.condition("StorageHealthy")["status"] == "True", 90, "room again", pause_s=0.5)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from zkharness.kubernetes import machine
 from zkharness.servers import mode, wait_until
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 MEMBERS = Path(__file__).with_name("members.yaml")
 
@@ -51,8 +51,7 @@ def test_a_member_whose_node_loses_power_comes_back_with_its_volume(namespace, m
         with writing(",".join(f"{pod['status']['podIP']}:2181" for pod in members.values()), 1, name="direct") as direct:
             machine("power-off", node)
             wait_until(lambda: any(mode_of(pod) == "leader" for pod in members.values()), 60, "another leader")
-            before = direct[0].history.acknowledged()
-            wait_until(lambda: direct[0].history.acknowledged() > before + 3, 60, "writes under the new leader")
+            wait_writes(direct, 3)
         machine("power-on", node)
         # Until then the API has what the node said last.
         wait_until(lambda: namespace.get("pod", name)["status"]["containerStatuses"][0]["restartCount"], 60, "the container starts again")

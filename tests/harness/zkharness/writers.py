@@ -139,10 +139,10 @@ def found(zk, names):
     return nodes, sequenced, counters
 
 
-def wait_writes(writers, count=30):
-    """Waits until each writer has got `count` more acknowledgements."""
+def wait_writes(writers, count=30, timeout_s=60):
+    """Waits until each writer has got more than `count` further acknowledgements."""
     goals = [writer.history.acknowledged() + count for writer in writers]
-    wait_until(lambda: all(w.failure or w.history.acknowledged() >= goal for w, goal in zip(writers, goals, strict=True)), 90, f"{count} further writes")
+    wait_until(lambda: all(w.failure or w.history.acknowledged() > goal for w, goal in zip(writers, goals, strict=True)), timeout_s, "writes go on")
     for writer in writers:
         if writer.failure:
             raise writer.failure
@@ -160,7 +160,7 @@ def writing(hosts, count, name="writer", outage=False, **options):
         writer.start()
     try:
         # A writer survives an outage only after it has created its paths.
-        wait_writes(writers, 1)
+        wait_writes(writers, 0, timeout_s=90)
         yield writers
         # A writer that is stuck shows nothing. How long it takes to show something depends on the machine.
         wait_until(lambda: all(w.failure or w.history.acknowledged() > ENOUGH for w in writers), 60, f"{ENOUGH} writes of each writer")
