@@ -9,6 +9,7 @@ mod burst;
 #[path = "../server/common/mod.rs"]
 mod common;
 mod flood;
+mod loop_permits;
 mod mutator;
 mod ports;
 mod targets;

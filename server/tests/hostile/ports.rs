@@ -61,16 +61,6 @@ fn in_keeper_dialect(xids: Xids) -> Vec<u8> {
     [hello, rest].into_iter().chain(keeper_requests().into_iter().map(framed)).flatten().collect()
 }
 
-/// The quorum and election ports of a member, from its configuration.
-fn own_ports(member: &Member) -> [u16; 2] {
-    let text = std::fs::read_to_string(&member.config).expect("configuration");
-    let id = std::fs::read_to_string(member.data().join("myid")).expect("myid");
-    let prefix = format!("server.{}=127.0.0.1:", id.trim());
-    let line = text.lines().find_map(|line| line.strip_prefix(&prefix)).expect("its line");
-    let (quorum, election) = line.split_once(':').expect("two ports");
-    [quorum, election].map(|port| port.parse().expect("port"))
-}
-
 /// Checks an answer of the admin port, which may be empty if the request is not HTTP.
 fn is_http(answer: &[u8]) -> bool {
     let status = answer.strip_prefix(b"HTTP/1.1 ").or_else(|| answer.strip_prefix(b"HTTP/1.0 "));
@@ -87,7 +77,7 @@ fn damaged_conversations_with_every_port_end_and_harm_no_member() {
     let member = &ensemble.members[leader];
     let mut client = member.client();
     client.create("/kept", b"before").expect("create");
-    let [quorum, election] = own_ports(member);
+    let [quorum, election] = member.own_ports();
     let records = || upstream_records().into_iter().map(|(_, bytes)| bytes).collect::<Vec<_>>();
     batter("words", member.client_port, Vec::new(), |_| true);
     batter("sessions", member.client_port, vec![conversation()], |_| true);

@@ -43,7 +43,7 @@ fn another_protocol_on_the_client_port_is_named() {
 fn tls_on_a_plain_election_port_is_named() {
     let dir = tempfile::tempdir().expect("directory");
     let member = &mut Ensemble::below(dir.path(), 3).members[0];
-    let port = member.election_port();
+    let [_, port] = member.own_ports();
     member.spawn(&[]);
     eventually("it listens", || raw_exchange(port, TLS_HELLO).is_ok());
     eventually("it names the setting", || member.log().contains("set sslQuorum=true"));

@@ -294,7 +294,7 @@ fn a_call_that_a_member_gives_up_is_no_refusal() {
     let dir = tempfile::tempdir().expect("directory");
     let ours = Authority::new(dir.path(), "ours");
     let member = &mut ensemble(dir.path(), &ours, &ours, "").members[0];
-    let port = member.election_port();
+    let [_, port] = member.own_ports();
     member.spawn(&[]);
     eventually("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let mut call = TcpStream::connect(("127.0.0.1", port)).expect("connect");

@@ -120,14 +120,15 @@ impl Member {
         self.log.lock().expect("log").clear();
     }
 
-    pub fn election_port(&self) -> u16 {
+    /// The quorum port and the election port.
+    pub fn own_ports(&self) -> [u16; 2] {
         let id = fs::read_to_string(self.data().join("myid")).expect("myid");
         let config = fs::read_to_string(&self.config).expect("configuration");
         let line = config
             .lines()
             .find(|line| line.starts_with(&format!("server.{}=", id.trim())))
             .expect("its line");
-        line.rsplit(':').next().and_then(|port| port.parse().ok()).expect("its election port")
+        [1, 0].map(|back| line.rsplit(':').nth(back).and_then(|port| port.parse().ok()).expect("its port"))
     }
 
     pub fn pid(&self) -> i32 {
