@@ -1,6 +1,6 @@
 //! Tests where voters run, and the requests that move a member or the lead.
 
-use zk_crd::{ConditionType, LEAD, MOVE, Reason, RequestState};
+use zk_crd::{ConditionType, LEAD, MOVE, RESYNC, Reason, RequestState};
 use zk_plan::{MemberId, Plan, Room, Volume};
 
 use crate::fake::{Fake, ensemble};
@@ -42,6 +42,22 @@ fn a_node_or_a_zone_whose_loss_ends_the_quorum_is_named() {
         assert!(status.has_reason(ConditionType::VotersSpread, reason), "{nodes:?} {:?}", status.conditions);
         assert!(status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded));
     }
+}
+
+/// Fault: while the resync had taken a vote away, the status advised a move.
+#[test]
+fn a_resync_is_no_reason_to_move_a_member() {
+    let mut fake = cluster(5, 0);
+    (1..).zip([1, 1, 2, 2, 3]).for_each(|(id, node)| fake.member(id).store.node = Some(node));
+    ask(&mut fake, RESYNC, 5);
+    for _ in 0..60 {
+        let status = fake.run(1).status;
+        assert!(status.is_true(ConditionType::VotersSpread), "{:?}", status.conditions);
+    }
+    assert_eq!(
+        fake.acts(),
+        ["make member 5 an observer", "fence member 5", "resync member 5", "make member 5 a voter"]
+    );
 }
 
 #[test]

@@ -15,8 +15,9 @@ pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
     let zk = scene.ensemble.plugin();
     let voters = view.seats.iter().filter(|seat| seat.voter);
     let placed: Vec<(u64, &Node)> = voters.filter_map(|seat| Some((seat.id.0, seat.node()?))).collect();
-    let spared = view.membership.voters.len().saturating_sub(view.membership.quorum());
-    if placed.is_empty() || spared == 0 {
+    // With an even number, a resync or a change of size is under way. The advice must hold for the odd number above it.
+    let spared = view.membership.voters.len() / 2;
+    if placed.is_empty() || view.membership.voters.len() <= view.membership.quorum() {
         return None;
     }
     // The first place with more voters than the quorum can spare, and those voters.
