@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.places import REPO
 from zkharness.ports import base_port, free_port
@@ -158,22 +157,21 @@ def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, mem
 
 @each(ENSEMBLES)
 def test_the_lines_for_tls_of_the_page_for_hosts_work(members, tmp_path):
-    lines = re.findall(r"```properties\n(.*?)```", (REPO / "docs/hosts.md").read_text(), re.DOTALL)[1]
-    authority = Authority(tmp_path)
-    identity = authority.issue("host", hosts=("IP:127.0.0.1",))
-    files = {"token": "a-random-text-for-the-test", **authority.secret(identity)}
-    for name, text in files.items():
-        (tmp_path / name).write_text(text)
+    page, folder = (REPO / "docs/hosts.md").read_text(), tmp_path / "localhost"
+    lines = re.findall(r"```properties\n(.*?)```", page, re.DOTALL)[1]
+    (commands,) = (block for block in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) if "openssl" in block)
+    subprocess.run(["sh", "-ec", commands.replace("zk-1.example.net", folder.name)], cwd=tmp_path, check=True)
     ports = [free_port() for _ in members]
     for member, port in zip(members, ports, strict=True):
-        member.config.write_text(member.config.read_text() + lines.replace("/etc/zookeeper/conf", str(tmp_path)).replace("=2281", f"={port}"))
+        by_name = member.config.read_text().replace("=127.0.0.1:", f"={folder.name}:")
+        member.config.write_text(by_name + lines.replace("/etc/zookeeper/conf", str(folder)).replace("=2281", f"={port}"))
         member.launch()
     wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
     for member in members:
         run(server_binary(), "initialize", "--config", member.config)
     assert_serve(members)
     assert "Mode: " in run(server_binary(), "status", "--config", members[0].config)
-    with client(f"127.0.0.1:{ports[0]}", use_ssl=True, ca=authority.trust["pem"]) as zk:
+    with client(f"127.0.0.1:{ports[0]}", use_ssl=True, ca=str(folder / "ca.crt")) as zk:
         assert zk.exists("/example")
 
 
