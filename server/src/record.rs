@@ -45,8 +45,8 @@ fn push<T>(list: &mut VecDeque<T>, most: usize, entry: T) {
     list.push_back(entry);
 }
 
-fn cut(text: &str) -> String {
-    text[..text.floor_char_boundary(REASON_MAX)].to_owned()
+fn cut(text: &str, most: usize) -> String {
+    text[..text.floor_char_boundary(most)].to_owned()
 }
 
 impl Lists {
@@ -57,7 +57,7 @@ impl Lists {
     /// Attempts to find a leader that fail belong to the absence that is open.
     fn leave(&mut self, (epoch, leader): (i64, Option<i64>), cause: Cause, reason: &str, ms_ago: u64) {
         if self.open().is_none() {
-            let (reason, handed_over) = (cut(reason), self.handed_over == Some(epoch));
+            let (reason, handed_over) = (cut(reason, REASON_MAX), self.handed_over == Some(epoch));
             let absence = Absence {
                 epoch,
                 leader,
@@ -172,7 +172,7 @@ impl Record {
 
     /// If the member has no leader, and `host` has no address, that may be the cause.
     pub(crate) fn unresolved(&self, host: &str) {
-        self.lists.lock().open().into_iter().for_each(|open| open.unresolved = Some(cut(host)));
+        self.lists.lock().open().into_iter().for_each(|open| open.unresolved = Some(cut(host, REASON_MAX)));
     }
 
     /// An attempt to connect to `peer` has ended, with the `error` of its handshake or otherwise. The first peer stays
@@ -182,10 +182,7 @@ impl Record {
         if let Some(open) =
             lists.open().filter(|open| open.handshake.as_ref().is_none_or(|known| known.peer == peer))
         {
-            open.handshake = error.map(|error| FailedHandshake {
-                peer,
-                error: error[..error.floor_char_boundary(HANDSHAKE_MAX)].to_owned(),
-            });
+            open.handshake = error.map(|error| FailedHandshake { peer, error: cut(error, HANDSHAKE_MAX) });
         }
     }
 
@@ -194,7 +191,7 @@ impl Record {
         let end = ConnectionEnd {
             ms_ago: self.clock.uptime_ms(),
             kind: kind_of(reason),
-            reason: cut(&reason.to_string()),
+            reason: cut(&reason.to_string(), REASON_MAX),
         };
         if let Some(connection) = connection(view, session, Some(end)) {
             push(&mut self.lists.lock().connections, SESSIONS_MAX, connection);
