@@ -228,6 +228,9 @@ pub const ALL: &[(&str, &str)] = &[
     ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
     ("evicted_outlive_their_role", "a member leads with transactions that it has evicted from memory"),
     ("joins_before_it_reads_back", "a learner serves before it has applied the history that it has evicted"),
+    ("former_voter_covers", "a member that writes a newer configuration resyncs for a voter of the old one"),
+    ("leaving_voter_covers", "a member resyncs at once for a candidate that a logged proposal removes"),
+    ("leaving_voter_never_covers", "a member never resyncs for a candidate that a logged proposal removes"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

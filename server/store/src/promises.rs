@@ -45,7 +45,7 @@ pub(crate) struct Promises {
     pub(crate) cut: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
-    /// With [`Stage::Owing`]: the highest epoch that a voter has claimed, if that is before `current`.
+    /// With [`Stage::Owing`]: set if the member owes the claim of another voter. It is that claim's epoch, up to `current`.
     pub(crate) owed_epoch: Option<Epoch>,
     /// The log was durable up to here. After a power cut it may have been durable further.
     pub(crate) durable: Zxid,

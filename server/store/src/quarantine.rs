@@ -86,9 +86,10 @@ impl<D: Disk> Store<D> {
             if let Some((damage, Some(promises))) = self.damage.clone()
                 && let Some((epoch, zxid)) = owed.or(damage.claim.exact())
             {
+                let is_learned = epoch < promises.current || zxid > promises.durable;
                 // Until the data is aside, a recovery needs the rest of the record to find the damage again.
                 self.begin_promises(Promises {
-                    owed_epoch: (epoch < promises.current).then_some(epoch),
+                    owed_epoch: is_learned.then_some(epoch.min(promises.current)).or(promises.owed_epoch),
                     durable: promises.durable.max(zxid),
                     ..promises
                 })?;

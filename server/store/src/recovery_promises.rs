@@ -146,13 +146,13 @@ impl Binding {
             }
             // With these files, the member would vote with an epoch whose history it may lack.
             _ if self.promises.stage == Stage::Owing && self.promises.owed_epoch.is_some() => {
-                "another voter has more than these copied files, so the member has begun a resync".to_owned()
+                "another voter has more than these files, so the member has begun a resync".to_owned()
             }
             _ => return Ok(()),
         };
         let [first, second] = promise_files::paths(layout);
         let what = format!(
-            "{found}. To start with these files as they are, remove {} and {}. \
+            "{found}. Only a standalone server may start with these files as they are: remove {} and {}. \
              {NOT_ON_A_MEMBER}",
             first.display(),
             second.display()

@@ -51,6 +51,12 @@ impl<D: Disk> Store<D> {
         let Some(owed) = owed.filter(|_| !is_installing) else {
             return Err(StoreError::refused(&dir, "it is not known where the history ends"));
         };
+        if owed.owed_epoch.is_some() {
+            return Err(StoreError::refused(
+                &dir,
+                "another voter has more, so the member has begun a resync",
+            ));
+        }
         let mut snapshots = files::list_snapshots(&self.disk, &self.layout)?;
         snapshots.retain(|named| !self.rejected.contains(&named.path));
         let intact = snapshots

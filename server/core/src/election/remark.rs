@@ -11,6 +11,8 @@ pub(crate) enum Remark {
     Unreliable,
     /// The sender has an empty history. It may have lost its disk, so its vote does not show what was committed.
     Empty,
+    /// The sender has logged a proposal that takes its vote away. If that is committed, the sender cannot lead.
+    Leaving,
 }
 
 impl Remark {
@@ -18,6 +20,7 @@ impl Remark {
         match self {
             Self::Unreliable => b"#unreliable\n",
             Self::Empty => b"#empty\n",
+            Self::Leaving => b"#leaving\n",
         }
     }
 
@@ -33,7 +36,7 @@ impl Remark {
         let lines = notification.config.iter().flat_map(|text| text.split_inclusive(|byte| *byte == b'\n'));
         let is_said = lines.take_while(|line| line.starts_with(b"#")).any(|line| line == self.line());
         match self {
-            Self::Unreliable => is_said,
+            Self::Unreliable | Self::Leaving => is_said,
             // A Java member shows it only while it knows no better candidate.
             Self::Empty => {
                 (is_said || (notification.peer_epoch, notification.zxid) == (0, Zxid::ZERO))

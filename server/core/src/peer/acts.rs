@@ -11,6 +11,7 @@ use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::input::DiskError;
+use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
 use crate::zab::leader::Phase;
@@ -18,6 +19,7 @@ use crate::zab::resync_state::Resync;
 
 /// How long the other voters have for an answer, ticks. They may have to open a connection for it.
 const INQUIRY_TICKS: u64 = 2;
+const MEMBERS_CHANGE: &str = "the members are changing: ask again when that is over";
 
 impl Peer {
     /// Accepts or refuses a request.
@@ -158,7 +160,7 @@ impl Peer {
             return None;
         }
         if self.base.members().seen.is_some() {
-            return Some("the members are changing: ask again when that is over");
+            return Some(MEMBERS_CHANGE);
         }
         let under_way = self.base.resync.as_ref().is_some_and(Resync::lacks_data);
         under_way.then_some("a resync is under way")
@@ -171,9 +173,7 @@ impl Peer {
         let mut ctx = parts.ctx(&mut self.base);
         let flow = match &mut self.role {
             // New voters may still need this leader's data. Without it no leader could be elected.
-            RoleState::Leading(_) if changing => {
-                Err("the members are changing: ask again when that is over".to_owned())
-            }
+            RoleState::Leading(_) if changing => Err(MEMBERS_CHANGE.to_owned()),
             RoleState::Leading(leader) if leader.phase == Phase::Broadcast => {
                 leader.successor(&ctx, wanted).map(|successor| leader.resign(&mut ctx, Some(successor)))
             }
@@ -386,7 +386,7 @@ impl Peer {
     }
 
     /// Allows or refuses the request if enough is known.
-    fn act_on_answers(&mut self, parts: &mut CtxParts<'_>) {
+    pub(super) fn act_on_answers(&mut self, parts: &mut CtxParts<'_>) {
         let Some(PendingAct { act, step: Step::Asking(inquiry), .. }) = &self.acting else { return };
         let (quorum, now) = (self.base.quorum(), parts.now);
         let (finding, mark) = match act {
@@ -396,7 +396,23 @@ impl Peer {
                 let is_covered = owed.zip(self.unusable()).is_some_and(|(owed, unusable)| {
                     inquiry.finds_history(owed, quorum) || inquiry.finds_commits(unusable.committed, quorum)
                 });
-                (if is_covered { Some(Finding::Allowed) } else { inquiry.may_resync(quorum, now.mono) }, mark)
+                // The answers are those of the old voters.
+                let is_outdated =
+                    self.base.io.members_on_their_way().is_some() && !mutant!("former_voter_covers");
+                let refills_first = is_covered
+                    && inquiry.finds_leaving_candidate()
+                    && self
+                        .role
+                        .refilling()
+                        .is_some_and(|refilling| refilling.goes_first(&self.base, now.mono));
+                let finding = if is_outdated || refills_first {
+                    Some(Finding::Finished(refused(MEMBERS_CHANGE)))
+                } else if is_covered {
+                    Some(Finding::Allowed)
+                } else {
+                    inquiry.may_resync(quorum, now.mono)
+                };
+                (finding, mark)
             }
             Act::Initialize { beside: Some(beside) } => {
                 let mark = if self.must_give_up() {

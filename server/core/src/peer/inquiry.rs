@@ -57,6 +57,8 @@ struct Answer {
     reliable: bool,
     /// See [`Remark::Empty`].
     is_empty: bool,
+    /// See [`Remark::Leaving`].
+    is_leaving: bool,
     /// Messages so far.
     count: u32,
 }
@@ -80,7 +82,9 @@ impl Inquiry {
         let warns = Remark::Unreliable.is_in(notification);
         let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
         let is_empty = Remark::Empty.is_in(notification);
-        self.answers.insert(from, Answer { state, leader, epoch, zxid, reliable, is_empty, count });
+        let is_leaving = Remark::Leaving.is_in(notification);
+        self.answers
+            .insert(from, Answer { state, leader, epoch, zxid, reliable, is_empty, is_leaving, count });
         count < HEARD_AT
     }
 
@@ -175,6 +179,11 @@ impl Inquiry {
         last.is_some_and(|last| quorum.needs_only_votes(backed().map(|(sid, _)| sid), last))
     }
 
+    /// True if a candidate may have lost its vote already.
+    pub(super) fn finds_leaving_candidate(&self) -> bool {
+        self.votes().any(|(sid, vote)| vote.leader == sid && self.answers[&sid].is_leaving)
+    }
+
     /// The present votes of the voters that look for a leader.
     pub(super) fn votes(&self) -> impl Iterator<Item = (ServerId, Support)> {
         self.answers.iter().filter_map(|(sid, answer)| {
@@ -251,6 +260,7 @@ mod tests {
                 zxid: Zxid(zxid),
                 reliable: false,
                 is_empty: false,
+                is_leaving: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(sid, answer);
@@ -294,6 +304,7 @@ mod tests {
                 zxid: Zxid(7),
                 reliable,
                 is_empty: false,
+                is_leaving: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(SURVIVOR, says(PeerState::Leading, true));

@@ -119,6 +119,7 @@ impl Peer {
             && let Some(told) = self.announced_members.take()
         {
             parts.ctx(&mut self.base).commit_members(Arc::new(told));
+            self.act_on_answers(parts);
         }
     }
 

@@ -13,7 +13,7 @@ use crate::effect::{Effect, Observation, PersistOp, Port};
 use crate::input::{LinkEvent, LinkId};
 use crate::mutants::mutant;
 use crate::time::Instant;
-use crate::zab::base::Ctx;
+use crate::zab::base::{Base, Ctx};
 use crate::zab::refill_packets::{Answer, Question};
 
 /// The longest pause between two rounds of questions, and between two attempts of the store.
@@ -69,6 +69,8 @@ pub(super) struct Refilling {
     round: Pause,
     /// Set after a failure of the store.
     retry: Option<Pause>,
+    /// See [`Self::goes_first`].
+    first_until: Option<Instant>,
 }
 
 impl Refilling {
@@ -76,11 +78,28 @@ impl Refilling {
     pub(super) fn new(ctx: &Ctx<'_>, claim: Claim, short_copy: Option<Epoch>) -> Self {
         let (asked, claims, votes) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let bound = claim.exact().map_or(Bound::Open(claim.known().unwrap_or_default()), Bound::Own);
-        Self { bound, short_copy, gap: None, asked, claims, votes, round: Pause::first(ctx), retry: None }
+        Self {
+            bound,
+            short_copy,
+            gap: None,
+            asked,
+            claims,
+            votes,
+            round: Pause::first(ctx),
+            retry: None,
+            first_until: None,
+        }
     }
 
     pub(super) const fn deadline(&self) -> Instant {
         self.round.until
+    }
+
+    /// True for `syncLimit` from the first call, and again after each progress. Call it instead of a resync for a candidate that may
+    /// have lost its vote. The candidate may also be the only member that can lead, so the resync must follow in the end.
+    pub(super) fn goes_first(&mut self, base: &Base, now: Instant) -> bool {
+        let until = *self.first_until.get_or_insert(now.plus_ms(base.ticks_ms(base.config.sync_limit)));
+        (now < until || mutant!("leaving_voter_never_covers")) && !mutant!("leaving_voter_covers")
     }
 
     /// A member without a leader has shown itself, so a question may get an answer.
@@ -224,6 +243,8 @@ impl Refilling {
         match result {
             Refill::Lacks(gap) if self.gap == Some(gap) => {}
             Refill::Lacks(gap) => {
+                // After a failure, the store finds the same gaps again.
+                self.first_until.take_if(|_| self.retry.is_none());
                 if self.gap.replace(gap).is_none_or(|earlier| earlier.until != gap.until) {
                     let Gap { after, until } = gap;
                     let text =

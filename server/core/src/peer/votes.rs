@@ -178,7 +178,9 @@ impl Peer {
         // A member that set its files aside for this candidate could lose the only right copy.
         let in_doubt = self.base.contradicts_log() && !self.base.is_trusted();
         let warns = in_doubt && vote.leader == self.base.my_id() && !mutant!("candidate_in_doubt_covers");
-        let notification = Remark::Unreliable.add_if(warns, self.notification(vote, state));
+        let leaves = self.base.members().seen.as_ref().is_some_and(|seen| !seen.is_voter(self.base.my_id()));
+        let notification = Remark::Leaving.add_if(leaves, self.notification(vote, state));
+        let notification = Remark::Unreliable.add_if(warns, notification);
         parts.out.emit(Effect::SendVote { to, notification });
     }
 

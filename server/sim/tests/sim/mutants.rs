@@ -130,6 +130,9 @@ const CAUGHT_BY: &[(&str, Option<u64>)] = &[
     ("slow_quorum_is_dropped", Some(14)),
     ("hold_ends_early", None),
     ("old_leader_gets_a_snapshot", None),
+    ("former_voter_covers", None),
+    ("leaving_voter_covers", None),
+    ("leaving_voter_never_covers", None),
     ("new_voters_unknown", None),
     ("inquiry_trusts_answers_to_votes", None),
 ];

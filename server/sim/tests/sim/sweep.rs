@@ -87,6 +87,12 @@ fn the_configuration_of_a_damaged_member_never_goes_back() {
     assert!(run(Options::swarm(15_032_142), false).violation.is_none());
 }
 
+/// Fault: two damaged members set their files aside for a candidate that was no voter any more.
+#[test]
+fn damage_right_after_a_reconfiguration_leaves_a_voter_that_can_lead() {
+    assert!(run(Options::swarm(18_018), false).violation.is_none());
+}
+
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
 /// damaged log, or forgot the ends of its epochs. A start wrote an epoch file from a record whose fsync had failed.
 #[test]
@@ -94,6 +100,12 @@ fn a_resync_that_is_interrupted_keeps_the_promise() {
     for seed in [902, 7_992, 12_092_602, 12_009_189] {
         assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
     }
+}
+
+/// Fault: the mark of a resync failed, and the member then refilled its log up to the claim of another voter.
+#[test]
+fn a_refill_brings_back_only_the_own_history() {
+    assert!(run(Options::swarm(337_518), false).violation.is_none());
 }
 
 /// Faults: after an old log was deleted, a member compared its tree with a digest from before that log. An unreadable sector in an
