@@ -32,7 +32,7 @@ pub enum Exit {
     PortInUse = 5,
     /// An fsync failed, so it is unknown which data is durable.
     DiskFailed = 6,
-    /// A bug: a thread panicked.
+    /// A thread panicked, because of a bug or of damaged memory.
     Panic = 70,
 }
 
@@ -57,7 +57,7 @@ const EXIT_CODES: &str = "Exit codes:
   4   the disk is full
   5   a port is in use
   6   the disk failed: an fsync did not succeed
-  70  a bug: a thread panicked";
+  70  a bug, or damaged memory";
 
 /// A ZooKeeper quorum server.
 #[derive(Debug, Parser)]

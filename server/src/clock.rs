@@ -4,6 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use rustix::time::{ClockId, clock_gettime};
 use zk_core::time::Now;
 
 /// A monotonic clock that starts with the process, and the wall clock.
@@ -38,6 +39,11 @@ impl Clock {
     pub fn uptime_ms(&self) -> u64 {
         millis(self.start.elapsed())
     }
+}
+
+/// The processor time that this thread has used.
+pub(crate) fn processor_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 /// Whole milliseconds.

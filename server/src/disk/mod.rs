@@ -15,7 +15,7 @@ mod kept;
 mod loader;
 mod marks;
 mod monitor;
-mod pace;
+pub(crate) mod pace;
 mod promises;
 mod scrub;
 mod small_files;

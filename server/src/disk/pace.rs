@@ -34,10 +34,10 @@ impl Pace {
     }
 }
 
-pub(super) struct Paced<'a> {
-    pub(super) image: &'a dyn SnapshotSource,
+pub(crate) struct Paced<'a> {
+    pub(crate) image: &'a dyn SnapshotSource,
     /// The transactions so far, or `None` while the snapshot must not pause.
-    pub(super) writes: &'a dyn Fn() -> Option<u64>,
+    pub(crate) writes: &'a dyn Fn() -> Option<u64>,
 }
 
 impl SnapshotSource for Paced<'_> {

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::Handle;
 use zk_core::time::Instant;
+
+use crate::clock::processor_time;
 
 const PERMITS_MOST: usize = 128;
 /// Connections on the loop measure it, so some always stay.
@@ -59,7 +60,7 @@ impl LoopPermit {
     /// True if the loop has too many connections. Call this only on the loop.
     pub(super) fn is_one_too_many(&self, now: Instant) -> bool {
         let mut room = self.0.lock();
-        room.measure(now, || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default());
+        room.measure(now, processor_time);
         room.taken > room.most
     }
 }

@@ -8,6 +8,7 @@ mod directories;
 mod identity;
 mod listeners;
 pub mod memory;
+mod memory_scrub;
 mod observer_master;
 mod pauses;
 mod port_kind;
@@ -391,6 +392,9 @@ impl Server {
             ));
         }
         memory::follow(config.memory, config.peer.memory.limit, self.admin.driver.clone())?;
+        if let Some(interval) = config.storage.self_check_interval {
+            memory_scrub::start(interval, self.admin.shared.clone(), self.admin.metrics.clone())?;
+        }
         let record = self.admin.record.clone();
         self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.unresolved(host)));
         self.admin_thread.spawn(adoption::run(self.admin.clone()));

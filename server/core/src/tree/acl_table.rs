@@ -121,6 +121,11 @@ impl AclTable {
         self.by_id.get(&id).map_or(0, |entry| entry.checksum)
     }
 
+    /// True if each list still has its checksum.
+    pub(super) fn is_intact(&self) -> bool {
+        self.by_id.values().all(|entry| acl_checksum(&entry.acl) == entry.checksum)
+    }
+
     /// Number of lists kept.
     pub(super) fn len(&self) -> usize {
         self.by_id.len()

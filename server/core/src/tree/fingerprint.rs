@@ -79,7 +79,7 @@ impl DataTree {
     }
 
     /// 0 unless `path` is a record. Each member counts the use of a quota by itself.
-    fn record_checksum(&self, path: &str) -> u64 {
+    pub(super) fn record_checksum(&self, path: &str) -> u64 {
         let is_below = |records| path.strip_prefix(records).is_some_and(|rest: &str| rest.starts_with('/'));
         if !RECORDS.into_iter().any(is_below) || path.rsplit('/').next() == Some(STAT_NODE) {
             return 0;
@@ -89,11 +89,9 @@ impl DataTree {
 
     /// The node `path` has given up the ACL `old` for `new`. A node that does not exist counts as open.
     pub(super) fn note_acl(&mut self, path: &str, old: AclId, new: AclId) {
-        // A member adds the node of the configuration by itself if its snapshot lacks one.
-        if old != new && path != CONFIG_NODE {
+        if old != new {
             let change = self.acls.checksum(new).wrapping_sub(self.acls.checksum(old));
-            let weight = u64::from(content_checksum(path, None)) + 1;
-            self.other_sum = self.other_sum.wrapping_add(change.wrapping_mul(weight));
+            self.other_sum = self.other_sum.wrapping_add(change.wrapping_mul(acl_weight(path)));
         }
     }
 
@@ -110,6 +108,12 @@ impl DataTree {
     }
 }
 
-fn session_checksum(session: SessionId) -> u64 {
+/// The factor of the ACL of `path` in [`Fingerprint::rest`].
+pub(super) fn acl_weight(path: &str) -> u64 {
+    // A member adds the node of the configuration by itself if its snapshot lacks one.
+    if path == CONFIG_NODE { 0 } else { u64::from(content_checksum(path, None)) + 1 }
+}
+
+pub(super) fn session_checksum(session: SessionId) -> u64 {
     crc32fast::hash(&session.0.to_be_bytes()).into()
 }

@@ -32,7 +32,7 @@ impl SnapshotSource for DataTree {
     }
 
     fn visit_nodes(&self, visit: &mut dyn FnMut(&SnapshotNode<'_>) -> ControlFlow<()>) -> bool {
-        self.walk(ROOT, |path, node| {
+        self.checked_walk(|path, node| {
             let entry = SnapshotNode {
                 path: if path == ROOT { "" } else { path }.into(),
                 data: node.data().map(Cow::from),

@@ -32,6 +32,7 @@ mod quota_roots;
 mod read;
 mod read_context;
 mod read_memory;
+mod scrub;
 mod set_watches;
 mod walk;
 

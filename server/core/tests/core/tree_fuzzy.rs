@@ -227,6 +227,7 @@ fn whatever_was_applied_while_an_image_was_written_the_log_makes_the_same_tree_o
         late += usize::from(noted > image.zxid);
         for txn in log {
             assert_eq!(apply(&mut tree, txn), None, "seed {seed} at {}", txn.zxid());
+            assert!(tree.visit_nodes(&mut |_| ControlFlow::Continue(())), "the sums fit the nodes");
             suspected += usize::from(txn.zxid() == noted && tree.unproven().is_some());
         }
         assert_eq!(tree.unproven(), None, "seed {seed}");

@@ -195,3 +195,20 @@ fn a_kept_directory_counts_only_the_pages_that_have_changed_since() {
     assert!((5000 * 130..5000 * 160).contains(&held), "{held}");
     assert!((held..held * 11 / 10).contains(&(nodes.outdated() - outdated)));
 }
+
+#[test]
+fn a_checked_walk_notices_each_field_that_changes_without_a_write() {
+    let (mut tree, mut dice) = (DataTree::new(), Dice(0));
+    tree.nodes.insert("/a", (Meta::created(7, 8, 0), AclId::OPEN), Some(b"data"), |_| {}).unwrap();
+    let intact = *tree.node("/a").unwrap().meta();
+    let notices = |meta: Meta, data: &[u8]| {
+        let mut tree = tree.clone();
+        tree.nodes.put_entry("/a", Packed::of(&meta, Some(data)));
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| tree.checked_walk(|_, _| true))).is_err()
+    };
+    assert!(!notices(intact, b"data") && notices(intact, b"date"));
+    assert!(notices(Meta { acl: AclId(1), ..intact }, b"data"));
+    for stat in (0..60).map(|_| dice.edit(intact.stat)) {
+        assert_eq!(notices(Meta { stat, ..intact }, b"data"), stat != intact.stat, "{stat:?}");
+    }
+}

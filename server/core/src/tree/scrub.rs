@@ -1,0 +1,50 @@
+//! Finds flipped bits in the memory of a tree (invariant 27). The running sums do not show them, because they change only
+//! with a write.
+//!
+//! A finding ends the process. Other memory may be wrong too, and the files still have the right data.
+
+use super::digest::content_checksum;
+use super::fingerprint::{acl_weight, session_checksum};
+use super::{DataTree, Node, ROOT};
+
+const DAMAGED: &str = "the memory of this process is damaged";
+const REMEDY: &str =
+    "Start it again: no snapshot has the damage. If this repeats, test the memory of this machine";
+
+impl DataTree {
+    /// [`Self::walk`] from the root, which computes each checksum and both sums again.
+    ///
+    /// # Panics
+    /// If the memory is damaged. Only a walk that returns true has shown that the visited nodes are intact.
+    pub(super) fn checked_walk(&self, mut visit: impl FnMut(&str, Node<'_>) -> bool) -> bool {
+        let mut digest = 0_u64;
+        let mut rest = self.sessions.keys().copied().map(session_checksum).fold(0, u64::wrapping_add);
+        let is_complete = self.walk(ROOT, |path, node| {
+            let meta = node.meta();
+            require(meta.content == content_checksum(path, node.data()), "the name or the data of a znode");
+            digest = digest.wrapping_add(meta.digest(path).into());
+            rest = rest.wrapping_add(self.record_checksum(path));
+            if let acl @ 1.. = self.acls.checksum(meta.acl) {
+                rest = rest.wrapping_add(acl.wrapping_mul(acl_weight(path)));
+            }
+            visit(path, node)
+        });
+        if is_complete {
+            require(digest == self.nodes.sums().digest, "the metadata of a znode");
+            require(rest == self.other_sum && self.acls.is_intact(), "an ACL or a session");
+        }
+        is_complete
+    }
+
+    /// A walk does not use the index by which a read finds the node at `path`.
+    ///
+    /// # Panics
+    /// If that index lacks the node.
+    pub fn require_indexed(&self, path: &str) {
+        require(self.place(path).is_some(), "the index of the znodes");
+    }
+}
+
+fn require(is_intact: bool, what: &str) {
+    assert!(is_intact, "{DAMAGED}: {what} has changed without a write. {REMEDY}");
+}

@@ -1,0 +1,70 @@
+"""A bit flips in the memory of a running member. Fault: the member served the wrong znode, and wrote it into its snapshots."""
+
+import os
+import re
+import signal
+import struct
+import subprocess
+from pathlib import Path
+
+import pytest
+from kazoo.security import OPEN_ACL_UNSAFE, make_acl
+from zkharness.clients import client
+from zkharness.servers import OURS, Ensemble, Member, server_binary, wait_until
+from zkharness.variants import slow
+
+PATH, DATA, USER = "/a-name-to-flip", b"some data to flip", "a-user-to-flip:hash"
+
+
+def flip(member: Member, marker: bytes) -> None:
+    """Flips a bit in each copy of `marker`, because only the server knows which one is in its tree."""
+    member.signal(signal.SIGSTOP)
+    heaps = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 ", Path(f"/proc/{member.pid}/maps").read_text(), re.M)
+    step, flipped = 1 << 20, 0
+    with open(f"/proc/{member.pid}/mem", "r+b", buffering=0) as memory:
+        for start, end in ((int(start, 16), int(end, 16)) for start, end in heaps):
+            for at in range(start, end, step):
+                piece, found = os.pread(memory.fileno(), min(step + len(marker), end - at), at), -1
+                while (found := piece.find(marker, found + 1)) >= 0:
+                    flipped += os.pwrite(memory.fileno(), bytes([marker[0] ^ 2]), at + found)
+    member.signal(signal.SIGCONT)
+    assert flipped
+
+
+def znode(member: Member) -> tuple[object, object]:
+    with client(member.address) as zk:
+        return zk.get(PATH), zk.get_acls(PATH)
+
+
+def assert_ends(member: Member, part: str) -> None:
+    process = member.process
+    wait_until(lambda: process.poll() is not None, 30, "the member notices the damage")
+    assert process.returncode == 70 and re.search(f"the memory of this process is damaged: .*{part}", member.log_tail(200))
+
+
+@pytest.mark.parametrize("part", ["data", slow("name"), slow("metadata"), "ACL"])
+def test_an_idle_leader_ends_and_has_the_right_znode_after_a_start_while_a_member_is_down(make_ensemble, part: str) -> None:
+    ensemble: Ensemble = make_ensemble([OURS] * 3, settings={"selfCheck.intervalMs": 50}).start()
+    leader = ensemble.leader()
+    next(member for member in ensemble.members if member is not leader).kill()
+    with client(leader.address) as zk:
+        _, stat = zk.create(PATH, DATA, [*OPEN_ACL_UNSAFE, make_acl("digest", USER, read=True)], include_data=True)
+    right = znode(leader)
+    flip(leader, {"data": DATA, "name": PATH[1:].encode(), "metadata": struct.pack("<qq", stat.czxid, stat.ctime), "ACL": USER.encode()}[part])
+    assert_ends(leader, part)
+    assert znode(leader.start()) == right
+
+
+def test_no_snapshot_gets_the_damage(tmp_path: Path) -> None:
+    member = Member(tmp_path, OURS, settings={"selfCheck.intervalMs": 0}).start()
+    try:
+        with client(member.address) as zk:
+            zk.create(PATH, DATA)
+        right = znode(member)
+        flip(member, DATA)
+        member.word("csnp")
+        assert_ends(member, "data")
+        subprocess.run([server_binary(), "check", "--config", member.config], check=True)
+        assert znode(member.start()) == right
+    finally:
+        member.stop()
