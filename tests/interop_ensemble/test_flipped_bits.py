@@ -1,10 +1,12 @@
 """A bit flips in the memory of a running member. Fault: the member served the wrong znode, and wrote it into its snapshots."""
 
+import contextlib
 import os
 import re
 import signal
 import struct
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -21,11 +23,15 @@ def flip(member: Member, marker: bytes) -> None:
     member.signal(signal.SIGSTOP)
     heaps = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 ", Path(f"/proc/{member.pid}/maps").read_text(), re.M)
     step, flipped = 1 << 20, 0
+    unused = bytes(step + len(marker))
     with open(f"/proc/{member.pid}/mem", "r+b", buffering=0) as memory:
         for start, end in ((int(start, 16), int(end, 16)) for start, end in heaps):
             for at in range(start, end, step):
-                piece, found = os.pread(memory.fileno(), min(step + len(marker), end - at), at), -1
-                while (found := piece.find(marker, found + 1)) >= 0:
+                piece, found = b"", -1
+                # A guard page cannot be read.
+                with contextlib.suppress(OSError):
+                    piece = os.pread(memory.fileno(), min(len(unused), end - at), at)
+                while piece != unused and (found := piece.find(marker, found + 1)) >= 0:
                     flipped += os.pwrite(memory.fileno(), bytes([marker[0] ^ 2]), at + found)
     member.signal(signal.SIGCONT)
     assert flipped
@@ -55,16 +61,45 @@ def test_an_idle_leader_ends_and_has_the_right_znode_after_a_start_while_a_membe
     assert znode(leader.start()) == right
 
 
-def test_no_snapshot_gets_the_damage(tmp_path: Path) -> None:
+@pytest.fixture
+def between_checks(tmp_path: Path) -> Iterator[Member]:
+    """A standalone server without the periodic check."""
     member = Member(tmp_path, OURS, settings={"selfCheck.intervalMs": 0}).start()
-    try:
-        with client(member.address) as zk:
-            zk.create(PATH, DATA)
-        right = znode(member)
-        flip(member, DATA)
-        member.word("csnp")
-        assert_ends(member, "data")
-        subprocess.run([server_binary(), "check", "--config", member.config], check=True)
-        assert znode(member.start()) == right
-    finally:
-        member.stop()
+    yield member
+    member.kill()
+
+
+def test_no_snapshot_gets_the_damage(between_checks: Member) -> None:
+    member = between_checks
+    with client(member.address) as zk:
+        zk.create(PATH, DATA)
+    right = znode(member)
+    flip(member, DATA)
+    member.word("csnp")
+    assert_ends(member, "data")
+    subprocess.run([server_binary(), "check", "--config", member.config], check=True)
+    assert znode(member.start()) == right
+
+
+def test_a_new_child_does_not_hide_the_damage_of_its_parent(between_checks: Member) -> None:
+    member = between_checks
+    with client(member.address) as zk:
+        _, stat = zk.create(PATH, include_data=True)
+        zk.create(f"{PATH}/first")
+        flip(member, struct.pack("<qq", stat.ctime, stat.mtime))
+        zk.create_async(f"{PATH}/second")
+        assert_ends(member, "metadata")
+    with client(member.start().address) as zk:
+        assert zk.exists(PATH).ctime == stat.ctime
+
+
+def test_the_end_of_a_session_deletes_no_other_znode(between_checks: Member) -> None:
+    """Fault: the flipped path of an ephemeral node named a persistent one, and the server deleted that with its children."""
+    member = between_checks
+    with client(member.address) as zk:
+        zk.create("/a/the-owner", ephemeral=True, makepath=True)
+        zk.create("/c/the-owner/child", makepath=True)
+        flip(member, b"a/the-owner")
+    assert_ends(member, "ephemeral")
+    with client(member.start().address) as zk:
+        assert zk.exists("/c/the-owner/child")

@@ -10,7 +10,7 @@ from zkharness.clients import client
 from zkharness.divergence import a_write, make_divergent
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
 from zkharness.servers import wait_until
-from zkharness.volumes import Volume
+from zkharness.volumes import NO_CHECK_OF_MEMORY, Volume
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 
@@ -53,7 +53,7 @@ def behind_the_service(zoo):
 
 def test_a_member_that_diverges_leaves_the_service_within_two_seconds_while_another_is_down(operator, namespace):
     """Fault: it served wrong reads until all other members were up, and later its probe took up to 4 s."""
-    zoo = ZkEnsemble(namespace, replicas=5, resync={"policy": "Manual"}).apply().wait_rolled_out()
+    zoo = ZkEnsemble(namespace, replicas=5, resync={"policy": "Manual"}, config=NO_CHECK_OF_MEMORY).apply().wait_rolled_out()
     leader = zoo.leader()
     wrong, down = (Volume(namespace, pod) for pod in sorted(set(zoo.pods()) - {leader})[:2])
     with down.offline(), client(f"{zoo.pods()[leader]['status']['podIP']}:2181") as zk:

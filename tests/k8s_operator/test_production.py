@@ -25,7 +25,7 @@ from zkharness.proxy import Proxy
 from zkharness.resources import ZkEnsemble, merged
 from zkharness.s3 import S3
 from zkharness.servers import wait_until
-from zkharness.volumes import Volume
+from zkharness.volumes import NO_CHECK_OF_MEMORY, Volume
 
 SMALL = {"replicas": 3, "resources": {"requests": {"cpu": "100m"}}, "rollout": {"settleSeconds": 2}}
 
@@ -137,7 +137,7 @@ def restore(site: Site) -> None:
 def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: object, namespace: Namespace, tmp_path: Path) -> None:
     site = Site(namespace, tmp_path, Authority(tmp_path))
     with zones_and_fast_disks(namespace), S3(tmp_path, host_address()) as s3:
-        site.zoo.spec = merged(yaml.safe_load((EXAMPLES / "production.yaml").read_text())["spec"], SMALL | {"backup": {"endpointURL": s3.url}})
+        site.zoo.spec = merged(yaml.safe_load((EXAMPLES / "production.yaml").read_text())["spec"], SMALL | {"backup": {"endpointURL": s3.url}, "config": NO_CHECK_OF_MEMORY})
         namespace.apply(*production_secrets(namespace, site.authority), secret("curator-zookeeper", {"username": "curator", "password": "first"}))
         site.zoo.apply().wait_rolled_out()
         for name in ("clickhouse", "curator"):

@@ -9,6 +9,8 @@ from .servers import wait_until
 # Where `tests/cluster/provisioner.py` mounts them, and where a member keeps its data there.
 VOLUMES = "/var/lib/volumes"
 DATA = "data/data/version-2"
+# For `spec.config` beside `corrupt_memory`. A member whose own check finds the damage first restarts, and does not diverge.
+NO_CHECK_OF_MEMORY = {"selfCheck.intervalMs": "3600000"}
 
 
 def rewrite(folder, first, last):

@@ -405,8 +405,12 @@ impl Peer {
                         .role
                         .refilling()
                         .is_some_and(|refilling| refilling.goes_first(&self.base, now.mono));
-                let finding = if is_outdated || refills_first {
+                let finding = if is_outdated {
                     Some(Finding::Finished(refused(MEMBERS_CHANGE)))
+                } else if refills_first {
+                    let seconds = self.base.ticks_ms(self.base.config.sync_limit).div_ceil(1000);
+                    let why = format!("this member first tries to refill its logs: ask again in {seconds} s");
+                    Some(Finding::Finished(refused(why)))
                 } else if is_covered {
                     Some(Finding::Allowed)
                 } else {

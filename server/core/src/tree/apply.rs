@@ -11,6 +11,7 @@ use super::DataTree;
 use super::change::Outcome;
 use super::digest::{AwaitedDigest, DIGEST_VERSION, DigestLog};
 use super::ephemeral::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS};
+use super::intact::require_owner;
 use crate::watch::{Events, Listener, WatchManager};
 use crate::znode::path;
 
@@ -288,7 +289,8 @@ impl DataTree {
         }
         for path in owned.iter() {
             working();
-            if self.node(path).is_some() {
+            if let Some(node) = self.node(path) {
+                require_owner(EphemeralType::of(node.stat().ephemeral_owner), session);
                 let _ = self.delete(path, &mut outcome);
             }
         }

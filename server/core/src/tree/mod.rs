@@ -20,6 +20,7 @@ mod ephemeral;
 mod fingerprint;
 mod footprint;
 mod image;
+mod intact;
 mod keeper_read;
 mod lineage;
 mod listing;
@@ -66,6 +67,7 @@ pub use ephemeral::{
 pub use fingerprint::Fingerprint;
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
+pub(crate) use intact::require_owner;
 pub use keeper_read::process_keeper_read;
 pub use lineage::Outline;
 pub(crate) use meta::client_stat;

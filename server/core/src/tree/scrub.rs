@@ -1,15 +1,10 @@
 //! Finds flipped bits in the memory of a tree (invariant 27). The running sums do not show them, because they change only
 //! with a write.
-//!
-//! A finding ends the process. Other memory may be wrong too, and the files still have the right data.
 
 use super::digest::content_checksum;
 use super::fingerprint::{acl_weight, session_checksum};
+use super::intact::require_intact;
 use super::{DataTree, Node, ROOT};
-
-const DAMAGED: &str = "the memory of this process is damaged";
-const REMEDY: &str =
-    "Start it again: no snapshot has the damage. If this repeats, test the memory of this machine";
 
 impl DataTree {
     /// [`Self::walk`] from the root, which computes each checksum and both sums again.
@@ -21,7 +16,10 @@ impl DataTree {
         let mut rest = self.sessions.keys().copied().map(session_checksum).fold(0, u64::wrapping_add);
         let is_complete = self.walk(ROOT, |path, node| {
             let meta = node.meta();
-            require(meta.content == content_checksum(path, node.data()), "the name or the data of a znode");
+            require_intact(
+                meta.content == content_checksum(path, node.data()),
+                "the name or the data of a znode",
+            );
             digest = digest.wrapping_add(meta.digest(path).into());
             rest = rest.wrapping_add(self.record_checksum(path));
             if let acl @ 1.. = self.acls.checksum(meta.acl) {
@@ -30,8 +28,8 @@ impl DataTree {
             visit(path, node)
         });
         if is_complete {
-            require(digest == self.nodes.sums().digest, "the metadata of a znode");
-            require(rest == self.other_sum && self.acls.is_intact(), "an ACL or a session");
+            require_intact(digest == self.nodes.sums().digest, "the metadata of a znode");
+            require_intact(rest == self.other_sum && self.acls.is_intact(), "an ACL or a session");
         }
         is_complete
     }
@@ -41,10 +39,6 @@ impl DataTree {
     /// # Panics
     /// If that index lacks the node.
     pub fn require_indexed(&self, path: &str) {
-        require(self.place(path).is_some(), "the index of the znodes");
+        require_intact(self.place(path).is_some(), "the index of the znodes");
     }
-}
-
-fn require(is_intact: bool, what: &str) {
-    assert!(is_intact, "{DAMAGED}: {what} has changed without a write. {REMEDY}");
 }

@@ -14,7 +14,7 @@ use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};
 use super::Step;
 use super::next_leaders::NextLeaders;
 use crate::mutants::mutant;
-use crate::tree::SPLIT_CXID;
+use crate::tree::{SPLIT_CXID, require_owner};
 
 /// Bytes of a transaction around its list: header (8 + 4 + 8 + 8 + 4), count, digest.
 pub(super) const FRAME: usize = 32 + 4 + TxnDigest::ENCODED_LEN;
@@ -59,6 +59,7 @@ impl Step<'_> {
     fn remove_all(&mut self, paths: &[Arc<str>]) {
         for path in paths {
             let node = self.overlay.get(self.tree, path).expect("an ephemeral of the session must exist");
+            require_owner(node.ephemeral_type(), self.request.session);
             self.remove(path, &node);
             (self.working)();
         }

@@ -32,6 +32,7 @@ pub(super) use self::sums::Sums;
 use super::acl_table::AclId;
 use super::digest::content_checksum;
 use super::footprint::{COPIED, PACKED_DATA_MAX};
+use super::intact::require_intact;
 use super::meta::Meta;
 use super::node::{FullNode, Node, Place};
 use crate::znode::path::ROOT;
@@ -232,6 +233,8 @@ impl Nodes {
         let result = edit(node, &mut outdated);
         let after @ (meta, data_len, has_children) = shape(node);
         if after != before {
+            // The new sums would hide a flipped bit from the scrub.
+            require_intact(node.sums.digest == u64::from(before.0.digest(path)), "the metadata of a znode");
             let sums = Sums::of(path, &meta, data_len, has_children);
             self.sums.replace(std::mem::replace(&mut node.sums, sums), sums);
         }
