@@ -9,7 +9,7 @@ use zk_jute::keeper::Xids;
 
 use crate::common::client::Client;
 use crate::common::ensemble::{Ensemble, is_synced};
-use crate::common::process::{Member, eventually};
+use crate::common::process::eventually;
 use crate::flood::conversation;
 use crate::mutator::{Random, mutate};
 use crate::targets::{corpus, hex, keeper_requests, number, upstream_records};
