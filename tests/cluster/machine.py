@@ -152,6 +152,8 @@ class Machine:
         cable = f"{self.place.name}{self.name}"
         # The same card at each start: others remember its number.
         card = f"02:00:0a:{200 + self.place.index:02x}:00:{self.number:02x}"
+        # The kernel can keep the network of an earlier machine for minutes.
+        subprocess.run(["ip", "link", "del", cable], capture_output=True, check=False)
         run("ip", "link", "add", cable, "type", "veth", "peer", "name", "eth0", "address", card, "netns", pid)
         run("ip", "link", "set", cable, "master", self.place.bridge, "up")
         self.run("ip", "addr", "add", f"{self.address}/24", "dev", "eth0")

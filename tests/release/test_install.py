@@ -37,7 +37,8 @@ def registry(cluster, start_registry):
     """The name of a registry from which the nodes pull."""
     address = start_registry(host_address()).address
     (cluster / "registries" / address).mkdir(parents=True)
-    (cluster / "registries" / address / "hosts.toml").write_text(f'server = "http://{address}"\n')
+    # Debian's containerd ignores a file without the table `host`.
+    (cluster / "registries" / address / "hosts.toml").write_text(f'server = "http://{address}"\n[host."http://{address}"]\n')
     return f"{address}/team"
 
 
