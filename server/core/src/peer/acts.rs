@@ -393,30 +393,7 @@ impl Peer {
             Act::Resync { reason } => {
                 let owed = self.unusable().and_then(Unusable::promised);
                 let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone(), owed };
-                let is_covered = owed.zip(self.unusable()).is_some_and(|(owed, unusable)| {
-                    inquiry.finds_history(owed, quorum) || inquiry.finds_commits(unusable.committed, quorum)
-                });
-                // The answers are those of the old voters.
-                let is_outdated =
-                    self.base.io.members_on_their_way().is_some() && !mutant!("former_voter_covers");
-                let refills_first = is_covered
-                    && inquiry.finds_leaving_candidate()
-                    && self
-                        .role
-                        .refilling()
-                        .is_some_and(|refilling| refilling.goes_first(&self.base, now.mono));
-                let finding = if is_outdated {
-                    Some(Finding::Finished(refused(MEMBERS_CHANGE)))
-                } else if refills_first {
-                    let seconds = self.base.ticks_ms(self.base.config.sync_limit).div_ceil(1000);
-                    let why = format!("this member first tries to refill its logs: ask again in {seconds} s");
-                    Some(Finding::Finished(refused(why)))
-                } else if is_covered {
-                    Some(Finding::Allowed)
-                } else {
-                    inquiry.may_resync(quorum, now.mono)
-                };
-                (finding, mark)
+                (self.finding_for_resync(now.mono), mark)
             }
             Act::Initialize { beside: Some(beside) } => {
                 let mark = if self.must_give_up() {
@@ -435,6 +412,32 @@ impl Peer {
         }
         // Only the newest notification to a member is sent, so a question may have replaced a vote.
         self.broadcast_proposal(parts);
+    }
+
+    /// Whether the answers so far let this member set its files aside. `None` while it needs more answers.
+    fn finding_for_resync(&mut self, now: Instant) -> Option<Finding> {
+        let Step::Asking(inquiry) = &self.acting.as_ref()?.step else { return None };
+        // The answers are those of the old voters.
+        if self.base.io.members_on_their_way().is_some() && !mutant!("former_voter_covers") {
+            return Some(Finding::Finished(refused(MEMBERS_CHANGE)));
+        }
+        let quorum = self.base.quorum();
+        let is_covered = self.unusable().is_some_and(|unusable| {
+            unusable.promised().is_some_and(|owed| {
+                inquiry.finds_history(owed, quorum) || inquiry.finds_commits(unusable.committed, quorum)
+            })
+        });
+        if !is_covered {
+            return inquiry.may_resync(quorum, now);
+        }
+        if inquiry.finds_leaving_candidate()
+            && self.role.refilling().is_some_and(|refilling| refilling.goes_first(&self.base, now))
+        {
+            let seconds = self.base.ticks_ms(self.base.config.sync_limit).div_ceil(1000);
+            let why = format!("this member first tries to refill its logs: ask again in {seconds} s");
+            return Some(Finding::Finished(refused(why)));
+        }
+        Some(Finding::Allowed)
     }
 }
 
