@@ -147,7 +147,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
             .own("the [memory](server.md#memory) that the process may use, if that is less than the limit of its cgroup or machine"),
         number("preAllocSize", ANY, 1 << 22).or("65536").spec(Within(64, 1_048_576)),
         millis("selfCheck.intervalMs", ANY, INT).or("60000").spec(Within(1000, 86_400_000))
-            .own("how often a member checks its [memory](divergence.md#damaged-memory), and that its files match it, or 0 for never. A [scrub](divergence.md#the-scrub) of the files follows each 30 checks"),
+            .own("how often a member checks its [memory](divergence.md#damaged-memory), and that its files match it. A [scrub](divergence.md#the-scrub) of the files follows each 30 checks. With 0, only snapshots check the memory"),
         flag("serializeLastProcessedZxid.enabled").or("true"),
         at_least("snapCount", 2, INT).or("100000").spec(Within(2, BILLION)),
         one_of("snapshot.compression.method", &["gz", "snappy"]).spec(Plain),
