@@ -90,7 +90,7 @@ fn process(pod: &Pod) -> Process {
 /// Why the scheduler finds no node for the pod. None if the pod needs none.
 pub(super) fn unplaced(pod: &Pod) -> Option<&str> {
     let (status, message) = condition(pod, "PodScheduled")?;
-    (status == "False" && pod.metadata.deletion_timestamp.is_none()).then_some(message)
+    (status == "False" && pod.metadata.deletion_timestamp.is_none()).then(|| message.trim_end_matches('.'))
 }
 
 /// Whether the scheduler names the place of a volume as a cause.
@@ -345,7 +345,7 @@ mod tests {
     #[test]
     fn a_pod_without_a_node_and_an_evicted_one_say_why() {
         let unplaced = json!({ "phase": "Pending", "conditions": [
-            { "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes" }
+            { "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes." }
         ]});
         let seen = |status| observed(&pod(json!({}), status), None, Timestamp::UNIX_EPOCH);
         assert_eq!(detail(&seen(unplaced)), "no node takes it: 0/3 nodes");
