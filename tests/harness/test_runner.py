@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 from runner import cargo, dependencies, report, results
 from runner.execution import Ending, run_all
-from runner.progress import Sources
+from runner.progress import OF_RELEASE, Sources, suite_of
 from runner.results import Result
 from runner.stages import Stage, stages
 from runner.suites import STAGE_OF, Level, may_hold, stages_of
@@ -95,6 +96,8 @@ FILES = {
     "docs/benchmarks.md": "",
     "tests/harness/bench_results.json": "",
     "tests/k8s_operator/conftest.py": "",
+    "packaging/images.py": "",
+    "packaging/profile/zk-server.profdata": "",
 }
 TESTS = {
     "tests/backup/test_agent.py": 'glob("*.md")',
@@ -103,8 +106,9 @@ TESTS = {
     "tests/tidy/main.rs": "",
     "tests/k8s_operator/test_drain.py": "from test_pods import evict\n",
     "tests/k8s_operator/test_pods.py": "",
+    "tests/release/test_files.py": "",
 }
-REPEATED = ["012345", "012345", "013", "012345", "03", "3", "1345", "03", "13", "23", "3", "34", "1345"]
+REPEATED = ["0123456", "0123456", "013", "0123456", "03", "3", "1345", "0123456", "36", "03", "13", "23", "3", "34", "1345", "36"]
 
 
 @pytest.mark.parametrize(("changed", "repeated"), list(zip(FILES | TESTS, REPEATED, strict=True)))
@@ -120,6 +124,13 @@ def test_a_change_repeats_the_tests_that_use_the_file_and_no_others(tmp_path, ch
     after = Sources(tmp_path)
     assert "".join(str(number) for number, result in enumerate(passed) if not after.still_holds(result)) == repeated
     assert not before.still_holds(Result(passed[0].test, "failed", sources=passed[0].sources))
+
+
+def test_only_a_release_imports_the_modules_that_count_as_its_own():
+    modules = {name: text.decode() for name, text in Sources(REPO).files.items() if name.endswith(".py")}
+    own = {Path(name).stem for name in modules if OF_RELEASE.fullmatch(name)}
+    importers = {suite_of(name) for name, text in modules.items() if own & set(re.findall(r"^(?:from|import) (\w+)", text, re.M))}
+    assert importers == {"tests/release"}
 
 
 def test_a_pass_with_the_java_server_does_not_count_for_ours(tmp_path, monkeypatch):

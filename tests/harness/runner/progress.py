@@ -12,6 +12,8 @@ from .results import Result
 SUITE = re.compile(r"(?:.*/)?tests/[^/]+(?=/)")
 # Tests of other folders use these files too.
 SHARED = re.compile(r"tests/(cluster|load|client_java/dev)/|tests/(harness|consistency)/(?!test_|bench)|.*/(common|golden)/")
+# Only a release uses these files, so they count as helpers of its tests.
+OF_RELEASE = re.compile(r"Dockerfile|\.github/.*|packaging/(profile/.*|(container|forward)\.sh|(build|chart|deploy|dist|plugin|publish|registry|release)\.py)")
 # These read all files.
 OF_EVERYTHING = ("tests/docs", "tests/lints", "tests/tidy")
 # These variables change what a test proves.
@@ -25,6 +27,8 @@ ANY_PAGE = re.compile(rb'[*}"]\.md"')
 @cache
 def suite_of(file: str) -> str:
     """The folder of tests that has this file, or an empty text for a file of the product."""
+    if OF_RELEASE.fullmatch(file):
+        return "tests/release"
     found = SUITE.match(file)
     return found[0] if found and (file.startswith("tests/") or "/src/" not in found[0]) else ""
 
