@@ -96,3 +96,13 @@ def test_a_kept_directory_that_cannot_be_read_is_not_called_equal(stage: Callabl
     for snapshot in (scene.ensemble[2].data / "kept-1").glob("snapshot.*"):
         snapshot.write_bytes(b"no snapshot")
     assert "server.2 is left out" in scene.run("diff", "--kept", code=1).stderr
+
+
+def test_an_older_kept_directory_is_not_called_equal(stage: Callable[..., Scene], tmp_path: Path) -> None:
+    """Fault: the command compared only a newer quarantine, and exited with 0. The next step of the runbook deletes the older copy."""
+    scene = stage(Ensemble(tmp_path, [OURS] * 3, {"preAllocSize": 64}))
+    data = scene.ensemble[1].data
+    for name in ("kept-1", "quarantine-2"):
+        shutil.copytree(data / "version-2", data / name)
+    assert "server.1/kept-1 is left out: to compare it, use --kept=kept-1" in scene.run("diff", "--kept", code=1).stderr
+    assert "left out" not in scene.run("diff", "--kept=quarantine-2").stderr

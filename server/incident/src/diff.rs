@@ -171,6 +171,11 @@ impl<'a> Opened<'a> {
         for (mut source, scan) in all.into_iter().zip(scans) {
             match scan {
                 Ok(scan) => {
+                    for older in &scan.older {
+                        self.has_gaps = true;
+                        let name = &source.name;
+                        survey.warn(format!("{name}/{older} is left out: to compare it, use --kept={older}"));
+                    }
                     source.kept = source.kept.and(scan.directory.clone());
                     source.name.extend(source.kept.iter().flat_map(|directory| ["/", directory]));
                     if let Some(fault) = &scan.incomplete {

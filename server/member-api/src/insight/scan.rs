@@ -26,6 +26,9 @@ pub struct Scan {
     pub zxid: Zxid,
     /// The directory that was read. `None` for the tree in memory.
     pub directory: Option<String>,
+    /// The other kept directories, if the question named none.
+    #[serde(default)]
+    pub older: Vec<String>,
     /// Why a part of its log was not read.
     pub incomplete: Option<String>,
     /// Those with nodes.

@@ -58,12 +58,12 @@ fn free_memory(admin: &Admin) -> usize {
 /// The tree of a member that does not serve may lack the end of the log, or be gone. So its files count.
 fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<Found> {
     let storage = &admin.config.storage;
-    let directory = match &asked.kept {
+    let (directory, older) = match &asked.kept {
         Some(name) => kept_directory(&storage.data_dir, name)?,
         None if admin.shared.is_serving() => {
             return walk(admin, report, |tree, progress| Ok(json!(zk_insight::scan(tree, asked, progress)?)));
         }
-        None => "version-2".to_owned(),
+        None => ("version-2".to_owned(), Vec::new()),
     };
     let mut folders = vec![storage.data_dir.join(&directory), storage.data_log_dir.join(&directory)];
     folders.retain(|folder| folder.is_dir());
@@ -80,11 +80,11 @@ fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<Found
         }
         other => other,
     })?;
-    Ok(Found::Answer(json!(Scan { directory: Some(directory), ..scan })))
+    Ok(Found::Answer(json!(Scan { directory: Some(directory), older, ..scan })))
 }
 
-/// The kept history or quarantine with this name, or the newest one if the name is empty.
-fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<String> {
+/// The kept history or quarantine with this name. If the name is empty, the newest one and a list of the others.
+fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<(String, Vec<String>)> {
     let entries = std::fs::read_dir(data_dir).map_err(|error| Unanswered::NotHere(error.to_string()))?;
     let named = |entry: DirEntry| {
         Some((entry.metadata().ok()?.modified().ok()?, entry.file_name().into_string().ok()?))
@@ -93,12 +93,12 @@ fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<String> {
     let mut found: Vec<_> = entries.flatten().filter_map(named).filter(|(_, name)| is_kept(name)).collect();
     found.sort();
     let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
-    names.iter().rfind(|name| wanted.is_empty() || *name == wanted).cloned().ok_or_else(|| {
-        Unanswered::NotKept(match names.join(", ") {
-            none if none.is_empty() => "it has no kept-* or quarantine-* directory".to_owned(),
-            others => format!("it has only {others}"),
-        })
-    })
+    match names.split_last() {
+        None => Err(Unanswered::NotKept("it has no kept-* or quarantine-* directory".to_owned())),
+        Some((newest, older)) if wanted.is_empty() => Ok((newest.clone(), older.to_vec())),
+        Some(_) if names.iter().any(|name| name == wanted) => Ok((wanted.to_owned(), Vec::new())),
+        Some(_) => Err(Unanswered::NotKept(format!("it has only {}", names.join(", ")))),
+    }
 }
 
 fn walk(
