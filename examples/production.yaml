@@ -16,8 +16,10 @@ spec:
     topologySpreadConstraints:
       # At most two voters in a zone. In a cluster without zones, use kubernetes.io/hostname.
       - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        minDomains: 3
+        # The voters that the quorum can spare: 1 of 3, 2 of 5, or 3 of 7.
+        maxSkew: 2
+        # With fewer zones than this, maxSkew is the limit for each zone, also while another zone is down.
+        minDomains: 100
         whenUnsatisfiable: DoNotSchedule
   resources:
     requests:

@@ -3,15 +3,15 @@
 import re
 from contextlib import suppress
 
+import yaml
 from kazoo.exceptions import NoNodeError
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, kubectl
+from zkharness.production import EXAMPLES, ZONE, zones_and_fast_disks
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
-
-ZONE = "topology.kubernetes.io/zone"
 
 
 def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd: None, namespace: Namespace) -> None:
@@ -55,3 +55,23 @@ def test_each_member_gives_clients_the_zone_of_its_node(crd: None, namespace: Na
     finally:
         kubectl("label", "nodes", "--all", f"{ZONE}-")
         release.remove()
+
+
+def test_a_pod_of_the_production_example_comes_back_while_a_zone_is_down(operator: object, namespace: Namespace) -> None:
+    """Fault: beside an empty zone, `maxSkew: 1` let no second voter return to its zone, and the quorum stayed lost."""
+    example = yaml.safe_load((EXAMPLES / "production.yaml").read_text())["spec"]
+    with zones_and_fast_disks(namespace):
+        zoo = ZkEnsemble(namespace, replicas=example["replicas"], podTemplate=example["podTemplate"]).apply().wait_rolled_out()
+        nodes = {name: pod["spec"]["nodeName"] for name, pod in zoo.pods().items()}
+        alone, left, down = sorted(([name for name in nodes if nodes[name] == node] for node in set(nodes.values())), key=len)
+        assert [len(alone), len(left), len(down)] == [1, 2, 2]
+        kubectl("cordon", nodes[down[0]])
+        try:
+            namespace.kubectl("delete", "pod", *down)
+            namespace.kubectl("delete", "pod", left[0])
+            wait_until(lambda: zoo.pods().get(left[0], {}).get("spec", {}).get("nodeName"), 30, "the voter has its node again", pause_s=0.5)
+            namespace.kubectl("wait", "--for=condition=Ready", "--timeout=50s", "pod", *alone, *left)
+            with client(zoo.address()) as zk:
+                zk.create("/in-two-zones")
+        finally:
+            kubectl("uncordon", nodes[down[0]])
