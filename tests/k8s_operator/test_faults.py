@@ -71,6 +71,25 @@ def test_a_member_that_diverges_leaves_the_service_within_two_seconds_while_anot
         zoo.wait_message("MembersConsistent", f"resync zoo {member_id(wrong.pod)}")
 
 
+def test_a_fenced_member_resyncs_before_it_serves_again_while_another_is_down(operator, namespace):
+    """Fault: the resync waited for the end of the fence, and the member then served its wrong znode for half a minute."""
+    zoo = ZkEnsemble(namespace, replicas=5, config=NO_CHECK_OF_MEMORY).apply().wait_rolled_out()
+    leader = zoo.leader()
+    wrong, down = (Volume(namespace, pod) for pod in sorted(set(zoo.pods()) - {leader})[:2])
+    with down.offline(), client(f"{zoo.pods()[leader]['status']['podIP']}:2181") as zk:
+        zk.create("/a", b"a right value")
+        zoo.served_by(wrong.pod, "/a")
+        wrong.corrupt_memory(b"a right value", b"a wrong value")
+        assert zoo.served_by(wrong.pod, "/a") == b"a wrong value"
+        namespace.zk("resync", "zoo", wrong.pod)
+        namespace.zk("fence", "zoo", wrong.pod)
+        wait_until(lambda: [row["state"] for row in zoo.status().get("requests", [])] == ["Done"] * 2, 90, "both requests are done", pause_s=0.5)
+        wait_until(lambda: wrong.pod not in behind_the_service(zoo), 30, "it is fenced again", pause_s=0.5)
+        namespace.zk("unfence", "zoo")
+        wait_until(lambda: wrong.pod in behind_the_service(zoo), 60, "it serves", pause_s=0.5)
+        assert zoo.served_by(wrong.pod, "/a") == b"a right value"
+
+
 def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_down(operator, namespace):
     """Fault: it led and sent its tree to a member that lagged. The operator then resynced the last right member."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()

@@ -1,6 +1,6 @@
 //! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
-use zk_crd::{ConditionType, LEAD, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
+use zk_crd::{ConditionType, FENCE, LEAD, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
 use zk_plan::{MemberId, Plan, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, Store, ensemble};
@@ -142,6 +142,71 @@ fn a_request_is_met_once_whatever_the_operator_forgets() {
         fake.run(100);
         assert_eq!(fake.acts().iter().filter(|act| **act == "resync member 2").count(), 2);
     }
+}
+
+/// Asks for a resync of member 2, which takes no part. The operator misses the time after each of its first passes in turn.
+fn resyncs_once(story: fn() -> Fake, check: fn(&mut Fake)) {
+    for (passes, refusals) in (0..5).flat_map(|passes| [(passes, 0), (passes, 2)]) {
+        let mut fake = story();
+        fake.refusals = refusals;
+        fake.annotate(RESYNC, &format!("2@{}", fake.now));
+        fake.run(passes);
+        (0..15).for_each(|_| fake.tick());
+        let planned = fake.run(30);
+        let requests = planned.status.requests;
+        assert!(requests.iter().all(|row| row.state == RequestState::Done), "{passes}: {requests:?}");
+        check(&mut fake);
+        fake.member(3).state = State::Looking;
+        fake.run(60);
+        let resyncs = fake.acts().iter().filter(|act| **act == "resync member 2").count();
+        assert!(resyncs == 1 && fake.done(), "{passes}: {:?}\n{}", fake.acts(), fake.picture());
+    }
+}
+
+/// Fault: the resync ended between two passes. The operator then ran it again, which deleted the old data.
+#[test]
+fn a_request_is_met_once_without_a_leader() {
+    let story = || {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        fake.spec().resync.policy = ResyncPolicy::Manual;
+        fake.crash(MemberId(3), 10_000);
+        fake.damage_with_record(MemberId(2), 0);
+        fake.run(10);
+        fake
+    };
+    resyncs_once(story, |fake| assert_eq!(fake.synced(), 2));
+}
+
+/// Fault: the resync waited for the end of the fence, so the member served its wrong data again first.
+#[test]
+fn a_member_that_a_user_has_fenced_resyncs_on_request_while_another_is_down() {
+    let story = || {
+        let mut fake = Fake::settled(ensemble(5, 0));
+        fake.crash(MemberId(3), 10_000);
+        fake.member(2).store.data = 1;
+        fake.annotate(FENCE, "[2]");
+        fake.run(30);
+        assert_eq!(fake.acts(), ["fence member 2"], "only a request replaces the data of a fenced member");
+        fake
+    };
+    resyncs_once(story, |fake| {
+        assert!(consistent(fake) && fake.member(2).store.has_data() && fake.member(2).store.fenced.is_some());
+        fake.annotate(FENCE, "[]");
+    });
+}
+
+/// Faults: the status named no command until the node counted as lost, and called its member only "stopping".
+#[test]
+fn the_command_that_ends_an_outage_does_not_wait_for_a_voter_on_a_silent_node() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.damage_with_record(MemberId(2), 0);
+    fake.run(10);
+    fake.lose_node(MemberId(3));
+    let status = fake.run(5).status;
+    assert_eq!(fake.next_command().as_deref(), Some("kubectl zk resync zoo zoo-2"));
+    assert_eq!(status.members[2].state.to_string(), "node node-3 is not ready");
+    assert!(format!("{:?}", status.problems).contains("zoo-3 is on node node-3, which is not ready"));
 }
 
 #[test]

@@ -83,7 +83,12 @@ pub(super) fn node_of(pod: &Pod, nodes: &Store<Node>) -> Option<zk_plan::Node> {
     let name = pod.spec.as_ref()?.node_name.clone()?;
     let node = nodes.get(&ObjectRef::new(&name));
     let zone = node.as_deref().and_then(placement::zone).map(str::to_owned);
-    Some(zk_plan::Node { name, zone, trouble: node.as_deref().and_then(trouble) })
+    Some(zk_plan::Node {
+        name,
+        zone,
+        trouble: node.as_deref().and_then(trouble),
+        is_down: is_down(pod, nodes),
+    })
 }
 
 /// Seconds since the pod's deadline for stopping. Negative before the deadline. None if the pod is not stopping.

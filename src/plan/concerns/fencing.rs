@@ -7,7 +7,7 @@
 use super::handover::{Handover, hand_over};
 use super::scene::Scene;
 use super::turn::Turn;
-use super::{gate, requests};
+use super::{gate, requests, resync};
 use crate::membership::MemberId;
 use crate::observation::view::Seat;
 use crate::step::Step;
@@ -50,6 +50,10 @@ fn fence(scene: &Scene<'_>, id: MemberId) -> Turn {
     };
     if facts.fenced {
         return Turn::Idle;
+    }
+    // A fence would leave it without data.
+    if resync::runs_on_request(scene, id) {
+        return Turn::Await(format!("member {id} must wait {WHAT}: it takes over the leader's data"));
     }
     if seat.voter
         && let Err(closed) = gate::quorum_stands(scene, id, scene.view.membership.quorum())

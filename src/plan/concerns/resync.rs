@@ -1,7 +1,8 @@
 //! A member replaces its data with a copy of the leader's, because its data differs from the majority's or because a
 //! user asked for it.
 //!
-//! Without a leader, damaged voters resync until a quorum can vote again: see [`keeps_its_vote`].
+//! Without a leader, damaged voters resync until a quorum can vote again: see [`keeps_its_vote`]. A member that a user has
+//! fenced resyncs only on request. Neither gets a fence of the operator first.
 //!
 //! Otherwise only one member does so at a time, and only while all others have joined. If that leaves more than a quorum, the
 //! member first loses its vote. Then a fence keeps it from taking part. Then the server moves the data aside, together
@@ -91,20 +92,41 @@ fn needs_majority(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
 /// The member that a user asked to resync, unless that resync has begun or is done.
 pub(crate) fn requested(scene: &Scene<'_>) -> Option<MemberId> {
     let request = requests::resync(scene.ensemble, scene.now)?.ok()?;
-    let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
-    let taken = before.is_some_and(|before| before != RequestState::Waiting);
+    let taken = has_begun(scene, &request) || scene.ended(RequestKind::Resync, &request.value).is_some();
     (!taken).then_some(request.member)
+}
+
+/// Whether the resync that a user has asked for is under way on this member, by the last status.
+pub(crate) fn runs_on_request(scene: &Scene<'_>, id: MemberId) -> bool {
+    let request = requests::resync(scene.ensemble, scene.now).and_then(Result::ok);
+    request.is_some_and(|request| request.member == id && has_begun(scene, &request))
+}
+
+/// A resync removes a fence and data that cannot be used. If the member still has either, it has not taken the step.
+fn has_begun(scene: &Scene<'_>, request: &requests::Timed) -> bool {
+    let is_untouched = |seat: &Seat<'_>| {
+        seat.facts().is_some_and(|facts| {
+            (facts.fenced || seat.unusable()) && !in_resync(facts) && failure(seat, facts).is_none()
+        })
+    };
+    let before = scene.request(RequestKind::Resync, &request.value);
+    before.is_some_and(|before| before.state == RequestState::UnderWay)
+        && !scene.view.seat(request.member).is_some_and(is_untouched)
 }
 
 /// The state of a request. None while the operator has done nothing for it. A request that has begun keeps that state
 /// even if the member does not answer. Otherwise a missing answer would start the resync again.
-pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(RequestState, String)> {
+pub(crate) fn progress(
+    scene: &Scene<'_>,
+    steps: &[Step],
+    request: &requests::Timed,
+) -> Option<(RequestState, String)> {
     if let Some(ended) = scene.ended(RequestKind::Resync, &request.value) {
         return Some(ended);
     }
-    let before = scene.request(RequestKind::Resync, &request.value).map(|before| before.state);
     let seat = scene.view.all().find(|seat| seat.id == request.member);
-    let begun = before == Some(RequestState::UnderWay);
+    let begun = has_begun(scene, request);
+    let begins = |step: &Step| matches!(step, Step::Resync { member, .. } if *member == request.member);
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {
         Some((_, facts)) if in_resync(facts) => Some((
             RequestState::UnderWay,
@@ -114,9 +136,11 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
             Some(error) => (RequestState::UnderWay, error),
             None => (RequestState::Done, String::new()),
         }),
-        _ => before
-            .filter(|_| begun)
-            .map(|before| (before, format!("member {} does not answer", request.member))),
+        // The resync may end before the next pass.
+        Some(_) if steps.iter().any(begins) => {
+            Some((RequestState::UnderWay, format!("member {} is told {WHAT}", request.member)))
+        }
+        _ => begun.then(|| (RequestState::UnderWay, format!("member {} does not answer", request.member))),
     }
 }
 
@@ -211,7 +235,7 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
         return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
     }
     if seat.is_fenced_or_resyncing() {
-        return Turn::Wait(format!("member {id} must wait {WHAT}: {}", Closed::Held(id)));
+        return begin_fenced(scene, seat);
     }
     if keeps_its_vote(scene, seat) {
         return Step::Resync { member: id, reason: "no leader can be elected without its vote".to_owned() }
@@ -244,4 +268,18 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
             .into();
     }
     Step::Fence { member: id, reason: format!("{RESYNC_FENCE}{}", scene.now) }.into()
+}
+
+/// If the user had to end the fence first, the member would serve the data that it was fenced for.
+fn begin_fenced(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
+    let id = seat.id;
+    if requested(scene) != Some(id) || seat.facts().is_some_and(in_resync) || scene.view.stray(seat) {
+        return Turn::closed(id, WHAT, &Closed::Held(id));
+    }
+    match gate::spare_idle(scene, id).and_then(|()| gate::right_leader(scene)) {
+        Ok(()) => {
+            Step::Resync { member: id, reason: "it is fenced, and a user asked for that".to_owned() }.into()
+        }
+        Err(closed) => Turn::closed(id, WHAT, &closed),
+    }
 }

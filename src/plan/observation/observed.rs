@@ -234,6 +234,8 @@ pub struct Node {
     pub zone: Option<String>,
     /// Why members may soon have to leave the node. None if they need not.
     pub trouble: Option<&'static str>,
+    /// Whether Kubernetes finds it not ready, also because it does not answer.
+    pub is_down: bool,
 }
 
 /// The state of a member's process, as the platform reports it.

@@ -198,7 +198,10 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
         (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
         (Standing::Missing, _) if scene.observed.hibernates(scene.ensemble) => "stopped".to_owned(),
         (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
-        (Standing::Terminating, _) => "draining".to_owned(),
+        (Standing::Terminating, _) => match seat.node().filter(|node| node.is_down) {
+            Some(node) => format!("node {} is not ready", node.name),
+            None => "draining".to_owned(),
+        },
         (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),
         (Standing::Silent, _) => "not answering".to_owned(),
         (Standing::Apart | Standing::Joined, _) if guest => "no member".to_owned(),

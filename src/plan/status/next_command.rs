@@ -140,11 +140,11 @@ impl Advisor<'_> {
                 .filter(|_| restores);
         };
         let mut voters = scene.view.seats.iter().filter(|seat| seat.voter);
-        // A voter that is about to answer may decide without a user, or have newer data.
+        // A voter that is about to answer may have newer data. Until then, only a command that loses nothing is safe.
         if voters
             .any(|seat| matches!(seat.standing, Standing::Missing | Standing::Terminating | Standing::Silent))
         {
-            return None;
+            return self.restore_vote();
         }
         if recovery::lost_majority(scene).is_some() {
             let purpose = format!("If their data is gone for good, go on with that of {}", scene.pod(newest));
@@ -156,6 +156,12 @@ impl Advisor<'_> {
             let is_asked = in_doubt.iter().any(|id| self.is_asked(RequestKind::Lead, *id));
             return self.plugin(purpose, "lead", Some(newest)).filter(|_| !is_asked);
         }
+        self.restore_vote()
+    }
+
+    /// The resync with which the policy `Automatic` would end the outage.
+    fn restore_vote(&self) -> Option<NextCommand> {
+        let scene = self.scene;
         let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual;
         let covered = self
             .ids(|seat| is_manual && !seat.is_fenced_or_resyncing() && resync::keeps_its_vote(scene, seat));

@@ -183,7 +183,10 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<(Reason, String)> {
             Some((Reason::NodeLost, format!("is on node {node}, which does not answer")))
         }
         (Some(Process::Failed { .. }), _) => found(Reason::MemberDown, "does not run"),
-        (Some(Process::Terminating), _) => found(Reason::MemberDown, "is stopping"),
+        (Some(Process::Terminating), _) => match seat.node().filter(|node| node.is_down) {
+            Some(node) => Some((Reason::MemberDown, format!("is on node {}, which is not ready", node.name))),
+            None => found(Reason::MemberDown, "is stopping"),
+        },
         (Some(Process::Running), None) => found(Reason::MemberDown, "does not answer"),
         (Some(Process::Running), Some(facts)) => {
             told(scene, seat, facts).and_then(|(reason, text)| found(reason, text))

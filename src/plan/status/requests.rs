@@ -23,7 +23,7 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     let ensemble = scene.ensemble;
     let waits = |concern| (RequestState::Waiting, why_waits(scene, decision, concern));
     let refused = |why: String| (RequestState::Refused, why);
-    let timed = |key, concern, progress: fn(&Scene<'_>, &Timed) -> Option<Progress>| {
+    let timed = |key, concern, progress: &dyn Fn(&Scene<'_>, &Timed) -> Option<Progress>| {
         let request = requests::timed(ensemble, key, scene.now)?;
         Some(
             request
@@ -44,13 +44,14 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     });
     let recover = recover.or_else(|| requests::is_recovered(ensemble).then(recovered));
     let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let of_resync = |scene: &Scene<'_>, request: &Timed| resync::progress(scene, &decision.steps, request);
     let all = [
         (RequestKind::Fence, fence),
-        (RequestKind::Resync, timed(RESYNC, Concern::Divergence, resync::progress)),
-        (RequestKind::Replace, timed(REPLACE, Concern::Replacement, replace::progress)),
+        (RequestKind::Resync, timed(RESYNC, Concern::Divergence, &of_resync)),
+        (RequestKind::Replace, timed(REPLACE, Concern::Replacement, &replace::progress)),
         (RequestKind::Recover, recover),
-        (RequestKind::Move, timed(MOVE, Concern::Move, relocation::progress)),
-        (RequestKind::Lead, timed(LEAD, Concern::Lead, lead::progress)),
+        (RequestKind::Move, timed(MOVE, Concern::Move, &relocation::progress)),
+        (RequestKind::Lead, timed(LEAD, Concern::Lead, &lead::progress)),
         (RequestKind::Backup, of_agent(scene, BACKUP, backup.and_then(|backup| backup.request.as_deref()))),
         (RequestKind::Drill, of_agent(scene, DRILL, backup.and_then(|backup| backup.drill.as_deref()))),
     ];

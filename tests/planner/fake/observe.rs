@@ -85,6 +85,7 @@ impl Fake {
                 name: format!("node-{node}"),
                 zone: Some(format!("zone-{}", if node > 10 { node / 10 } else { node })),
                 trouble: member.node_trouble,
+                is_down: member.node_lost,
             }),
         }
     }
