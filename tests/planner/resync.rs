@@ -210,6 +210,35 @@ fn the_command_that_ends_an_outage_does_not_wait_for_a_voter_on_a_silent_node() 
 }
 
 #[test]
+fn that_command_does_not_wait_for_a_silent_voter_whose_pod_is_still_ready() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.damage_with_record(MemberId(2), 0);
+    fake.run(10);
+    fake.hang(MemberId(3), 100);
+    fake.misreading = Some(|observed| observed.members.values_mut().for_each(|pod| pod.server_ready = true));
+    fake.run(2);
+    assert_eq!(fake.next_command().as_deref(), Some("kubectl zk resync zoo zoo-2"));
+}
+
+/// Faults: the only advice for a fenced member with wrong data was `unfence`. After its resync, its old mismatch raised an alarm.
+#[test]
+fn the_status_leads_a_fenced_member_with_wrong_data_through_its_resync() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(FENCE, "[2]");
+    fake.run(10);
+    fake.outvote(MemberId(2));
+    let status = fake.run(30).status;
+    assert_eq!(fake.next_command().as_deref(), Some("kubectl zk resync zoo zoo-2"));
+    assert!(format!("{:?}", status.problems).contains("waits for you, because it is fenced"));
+    fake.obey("kubectl zk resync zoo zoo-2");
+    fake.run(30);
+    fake.member(2).mismatches = 1;
+    assert_ne!(told(&fake.run(2), ConditionType::MembersConsistent).0, "False");
+    assert_eq!(fake.next_command().as_deref(), Some("kubectl zk unfence zoo"));
+}
+
+#[test]
 fn requests_that_cannot_be_met_say_why() {
     for (request, state, says) in [
         ("soon", RequestState::Refused, "is not ID@TIME"),

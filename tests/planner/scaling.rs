@@ -114,7 +114,7 @@ fn the_last_synced_copy_is_never_what_leaves() {
     assert_eq!(fake.acts(), Vec::<&str>::new());
     let (status, reason, message) = scale(&planned);
     assert_eq!((status, reason), ("False", "GateClosed"));
-    assert!(message.contains("member 1 takes no full part: its process ended"), "{message}");
+    assert!(message.contains("member 1 takes no full part: it does not run"), "{message}");
     fake.member(1).state = State::Looking;
     fake.run(150);
     assert!(fake.done(), "{}", fake.picture());

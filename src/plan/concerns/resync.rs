@@ -235,7 +235,12 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
         return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
     }
     if seat.is_fenced_or_resyncing() {
-        return begin_fenced(scene, seat);
+        let open =
+            if requested(scene) == Some(id) { fenced_gate(scene, seat) } else { Err(Closed::Held(id)) };
+        return match open {
+            Ok(()) => Step::Resync { member: id, reason: "a user asked for it".to_owned() }.into(),
+            Err(closed) => Turn::closed(id, WHAT, &closed),
+        };
     }
     if keeps_its_vote(scene, seat) {
         return Step::Resync { member: id, reason: "no leader can be elected without its vote".to_owned() }
@@ -270,16 +275,12 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     Step::Fence { member: id, reason: format!("{RESYNC_FENCE}{}", scene.now) }.into()
 }
 
-/// If the user had to end the fence first, the member would serve the data that it was fenced for.
-fn begin_fenced(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
-    let id = seat.id;
-    if requested(scene) != Some(id) || seat.facts().is_some_and(in_resync) || scene.view.stray(seat) {
-        return Turn::closed(id, WHAT, &Closed::Held(id));
+/// Whether a member that a user has fenced may resync. If the user had to end the fence first, the member would serve the data
+/// that it was fenced for.
+pub(crate) fn fenced_gate(scene: &Scene<'_>, seat: &Seat<'_>) -> Result<(), Closed> {
+    if !seat.facts().is_some_and(|facts| facts.fenced && !in_resync(facts)) || scene.view.stray(seat) {
+        return Err(Closed::Held(seat.id));
     }
-    match gate::spare_idle(scene, id).and_then(|()| gate::right_leader(scene)) {
-        Ok(()) => {
-            Step::Resync { member: id, reason: "it is fenced, and a user asked for that".to_owned() }.into()
-        }
-        Err(closed) => Turn::closed(id, WHAT, &closed),
-    }
+    gate::spare_idle(scene, seat.id)?;
+    gate::right_leader(scene)
 }

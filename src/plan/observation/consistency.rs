@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_crd::RESYNC;
-use zk_member_api::Zxid;
+use zk_member_api::{ResyncPhase, Zxid};
 
+use super::facts::MemberFacts;
 use super::history::History;
 use super::view::{Seat, View};
 use crate::membership::MemberId;
@@ -45,6 +46,13 @@ fn may_be_copies(view: &View<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
         && facts().any(|facts| facts.digest_mismatches == 0)
 }
 
+/// The count of mismatches outlasts a resync, and a fenced member gets no digest with which it could agree again. A server that
+/// compares would report a new mismatch as a doubt.
+fn is_fenced_copy(facts: &MemberFacts) -> bool {
+    let has_copied = facts.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Done);
+    facts.fenced && has_copied && facts.diverged == Some(false)
+}
+
 impl Consistency {
     /// Compares digests of the same version at the same zxid, and includes the mismatches that members saw. A digest
     /// covers the whole tree, so a mismatch is over when the member has agreed with a majority after it.
@@ -68,7 +76,7 @@ impl Consistency {
                 found.outvoted.insert(seat.id);
             } else if facts.doubt.is_some() {
                 found.in_doubt.insert(seat.id);
-            } else if facts.digest_mismatches > 0 && !facts.no_history {
+            } else if facts.digest_mismatches > 0 && !facts.no_history && !is_fenced_copy(facts) {
                 found.reporters.insert(seat.id);
             }
             // A tree in doubt is no witness, and the members decide about it among themselves.

@@ -54,7 +54,7 @@ impl Standing {
         match self {
             Self::Missing => Some("it does not exist"),
             Self::Lost => Some("its node is lost"),
-            Self::Dead => Some("its process ended"),
+            Self::Dead => Some("it does not run"),
             Self::Terminating => Some("it is stopping"),
             Self::Silent => Some("it does not answer"),
             Self::Apart => Some("it is not synced with the leader"),

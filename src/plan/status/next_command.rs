@@ -25,8 +25,11 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
         return None;
     }
     let first = match scene.view.leadership {
-        Leadership::One(_) => advisor.replace().or_else(|| advisor.resync()),
+        Leadership::One(_) => {
+            advisor.replace().or_else(|| advisor.resync()).or_else(|| advisor.resync_fenced())
+        }
         Leadership::None if !scene.view.may_serve() => advisor.elect(),
+        Leadership::None => advisor.restore_vote(),
         _ => None,
     };
     // A member that gets back its volume on another node may make the other commands needless.
@@ -126,6 +129,16 @@ impl Advisor<'_> {
         self.ask("To give it the leader's data", RequestKind::Resync, &members)
     }
 
+    /// No policy resyncs a member that a user has fenced.
+    fn resync_fenced(&self) -> Option<NextCommand> {
+        let scene = self.scene;
+        let fenced = requests::fence(scene.ensemble).unwrap_or_default();
+        let wrong = &scene.found.wrong() & &fenced;
+        let members = self.ids(|seat| wrong.contains(&seat.id) && resync::fenced_gate(scene, seat).is_ok());
+        let is_free = self.ids(|seat| self.is_asked(RequestKind::Resync, seat.id)).is_empty();
+        self.ask("To give it the leader's data", RequestKind::Resync, &members).filter(|_| is_free)
+    }
+
     /// The way to a leader.
     fn elect(&self) -> Option<NextCommand> {
         let scene = self.scene;
@@ -223,7 +236,9 @@ impl Advisor<'_> {
     fn unfence(&self) -> Option<NextCommand> {
         match requests::fence(self.scene.ensemble) {
             Ok(ids) if ids.is_empty() => None,
-            Ok(_) => self.plugin("To let the fenced members take part again", "unfence", None),
+            Ok(_) => {
+                self.plugin("If their data is right, let the fenced members take part again", "unfence", None)
+            }
             Err(_) => {
                 self.kubectl("To remove the annotation that cannot be read", "annotate", &format!("{FENCE}-"))
             }

@@ -219,9 +219,16 @@ fn told(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<(Reas
 
 /// What the resync of the member waits for.
 fn repair(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
-    let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual
-        && resync::requested(scene) != Some(seat.id);
-    let open = if resync::keeps_its_vote(scene, seat) { Ok(()) } else { gate::spare(scene, seat.id) };
+    let is_asked = resync::requested(scene) == Some(seat.id);
+    let is_manual = scene.ensemble.spec.resync.policy == ResyncPolicy::Manual && !is_asked;
+    let is_fenced = seat.facts().is_some_and(|facts| facts.fenced);
+    let open = if resync::keeps_its_vote(scene, seat) {
+        Ok(())
+    } else if is_fenced {
+        gate::spare_idle(scene, seat.id)
+    } else {
+        gate::spare(scene, seat.id)
+    };
     let is_away =
         |other: &&Seat<'_>| other.id != seat.id && other.voter && other.standing != Standing::Joined;
     let awaited = open.as_ref().err().and_then(|closed| match closed.member() {
@@ -236,6 +243,7 @@ fn repair(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
         }
         (_, Err(Closed::NoLeader), _) => "Its repair waits for a leader.".to_owned(),
         (_, Err(_), Some((pod, state))) => format!("Its repair waits for {pod}, which {state}."),
+        _ if is_fenced && !is_asked => "Its repair waits for you, because it is fenced.".to_owned(),
         _ if is_manual => "Its repair waits for you, because spec.resync.policy is Manual.".to_owned(),
         _ => "The operator repairs it.".to_owned(),
     }
