@@ -24,7 +24,7 @@
 #   setup.sh s3        Go, and the S3 server versitygw built with it once (about 3 minutes)
 #   setup.sh azure     Node, and Azurite, the emulator of Azure Blob Storage
 #   setup.sh prometheus  the programs of Debian's package, prometheus and promtool
-#   setup.sh released  programs and chart of each release, built once (about 10 minutes each)
+#   setup.sh released  programs and chart of each release, built once (some minutes each)
 #   setup.sh kerberos  those of krb5-kdc, for tests with tickets
 set -euo pipefail
 if [ "$(uname -s)" != Linux ]; then
@@ -295,24 +295,27 @@ setup_kerberos() {
   say "Kerberos ready: $KERBEROS_DIR"
 }
 
+# build_released COMMIT TARGET DIR: the releases share the dependencies in TARGET.
+# Cargo finds changes by the times of files. Without --touch, it would take the crates of the previous release for those of this one.
 build_released() {
-  say "building the release $released (once; about 10 minutes)"
-  mkdir "$1/source" && git -C "$REPO_DIR" archive "$released" | tar -x -C "$1/source" &&
-    (cd "$1/source" && CARGO_TARGET_DIR=$1/target cargo build --quiet --locked -p zk-server -p zk-operator --bin zk-server --bin zk-operator) &&
-    strip --strip-debug -o "$1/zk-server" "$1/target/debug/zk-server" &&
-    strip --strip-debug -o "$1/zk-operator" "$1/target/debug/zk-operator" &&
-    mv "$1/source/charts" "$1/charts" && rm -r "$1/source" "$1/target"
+  say "building the release $1 (once; some minutes)"
+  mkdir "$3/source" && git -C "$REPO_DIR" archive "$1" | tar -x --touch -C "$3/source" &&
+    (cd "$3/source" && CARGO_TARGET_DIR=$2 CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false \
+      cargo build --quiet --locked -p zk-server -p zk-operator --bin zk-server --bin zk-operator) &&
+    cp "$2"/debug/zk-{server,operator} "$3" && mv "$3/source/charts" "$3/charts" && rm -r "$3/source"
 }
 
-setup_released() {
-  local released
+setup_released() (
+  mkdir -p "$ZKE_CACHE"
+  target=$(mktemp -d "$ZKE_CACHE/target.XXXXXX")
+  trap 'rm -rf "$target"' EXIT
   for released in $RELEASED_COMMITS; do
     git -C "$REPO_DIR" cat-file -e "$released^{commit}" 2>/dev/null ||
       die "this clone lacks the release $released: git fetch --unshallow"
-    fill "$ZKE_CACHE/released-$released" build_released || die "the release $released could not be built"
+    fill "$ZKE_CACHE/released-$released" build_released "$released" "$target" || die "the release $released could not be built"
   done
   say "releases ready: $RELEASED_COMMITS"
-}
+)
 
 setup_cert_manager() { setup_go && "$REPO_DIR/tests/cluster/cert-manager/build.sh" >/dev/null; }
 
