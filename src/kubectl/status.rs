@@ -2,22 +2,40 @@
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
 
 use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, ListParams};
 use kube::runtime::watcher::{self, Event};
 use serde_json::json;
+use tokio::time::{Instant, timeout, timeout_at};
 use zk_crd::ZkEnsemble;
 use zk_plan::Timestamp;
 use zk_plan::status::text::text;
+use zk_plan::template::objects::{INSTANCE, MANAGED_BY, MANAGER};
 
 use super::cli::Output;
 use super::cluster::{Cluster, explained};
 
 /// Moves the terminal's cursor to the start and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
+/// How often a watch reads the pods. While the operator is down, no ensemble changes.
+const PODS_EVERY: Duration = Duration::from_secs(10);
+/// Longest wait for the list of the pods.
+const PODS_LIMIT: Duration = Duration::from_secs(5);
 
-fn all<'a>(ensembles: impl Iterator<Item = &'a ZkEnsemble>) -> String {
-    let all: Vec<String> = ensembles.map(|ensemble| text(ensemble, Timestamp::now())).collect();
+/// The pods of the ensembles. The list is empty after an error, because a user may have rights only for ensembles.
+async fn read_pods(cluster: &Cluster, name: Option<&str>, everywhere: bool) -> Vec<Pod> {
+    let api: Api<Pod> = if everywhere { Api::all(cluster.client.clone()) } else { cluster.api() };
+    let instance = name.map(|name| format!(",{INSTANCE}={name}")).unwrap_or_default();
+    let ours = ListParams::default().labels(&format!("{MANAGED_BY}={MANAGER}{instance}")).match_any();
+    let listed = timeout(PODS_LIMIT, api.list(&ours)).await;
+    listed.ok().and_then(Result::ok).map(|list| list.items).unwrap_or_default()
+}
+
+fn all<'a>(ensembles: impl Iterator<Item = &'a ZkEnsemble>, pods: &[Pod]) -> String {
+    let all: Vec<String> = ensembles.map(|ensemble| text(ensemble, pods, Timestamp::now())).collect();
     if all.is_empty() { "no ensembles\n".to_owned() } else { all.join("\n") }
 }
 
@@ -37,7 +55,7 @@ pub(super) async fn run(
         None => cluster.list(everywhere).await?,
     };
     match (output, found.as_slice()) {
-        (None, found) => show(&all(found.iter()), watch)?,
+        (None, found) => show(&all(found.iter(), &read_pods(cluster, name, everywhere).await), watch)?,
         (Some(Output::Json), [one]) if name.is_some() => show(&json(one)?, false)?,
         (Some(Output::Json), found) => {
             let list = json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": found });
@@ -73,37 +91,60 @@ async fn follow(
         config = config.fields(&format!("metadata.name={name}"));
     }
     let mut events = std::pin::pin!(watcher::watcher(cluster.ensembles(everywhere), config));
-    let mut known: BTreeMap<(Option<String>, String), ZkEnsemble> = BTreeMap::new();
+    let mut known = Known::default();
+    let (mut pods, mut due) = (Vec::new(), Instant::now());
     let mut shown = String::new();
-    while let Some(event) = events.next().await {
-        let key = |ensemble: &ZkEnsemble| (ensemble.metadata.namespace.clone(), ensemble.name().to_owned());
-        match event {
-            Ok(Event::Init) => {
-                known.clear();
-                continue;
+    loop {
+        match timeout_at(due, events.next()).await {
+            Ok(Some(event)) => known.take(event)?,
+            Ok(None) => return Ok(()),
+            Err(_) => {}
+        }
+        if Instant::now() >= due {
+            if output.is_none() {
+                pods = read_pods(cluster, name, everywhere).await;
             }
-            Ok(Event::InitApply(ensemble)) => {
-                known.insert(key(&ensemble), ensemble);
-                continue;
-            }
-            Ok(Event::Apply(ensemble)) => drop(known.insert(key(&ensemble), ensemble)),
-            Ok(Event::Delete(ensemble)) => drop(known.remove(&key(&ensemble))),
-            Ok(Event::InitDone) => {}
-            // The watch restarts by itself after a temporary error.
-            Err(watcher::Error::WatchFailed(_) | watcher::Error::WatchError(_)) => continue,
-            Err(watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error)) => {
-                return Err(explained(error));
-            }
-            Err(error) => return Err(error.into()),
+            due = Instant::now() + PODS_EVERY;
+        }
+        if !known.is_complete {
+            continue;
         }
         let now = match output {
-            Some(Output::Json) => json(&known.values().collect::<Vec<_>>())?,
-            None => all(known.values()),
+            Some(Output::Json) => json(&known.ensembles.values().collect::<Vec<_>>())?,
+            None => all(known.ensembles.values(), &pods),
         };
         if now != shown {
             show(&now, true)?;
             shown = now;
         }
     }
-    Ok(())
+}
+
+/// What a watch has told so far.
+#[derive(Default)]
+struct Known {
+    ensembles: BTreeMap<(Option<String>, String), ZkEnsemble>,
+    /// False while the watch lists the ensembles.
+    is_complete: bool,
+}
+
+impl Known {
+    fn take(&mut self, event: watcher::Result<Event<ZkEnsemble>>) -> anyhow::Result<()> {
+        let key = |ensemble: &ZkEnsemble| (ensemble.metadata.namespace.clone(), ensemble.name().to_owned());
+        match event {
+            Ok(Event::Init) => *self = Self::default(),
+            Ok(Event::InitApply(ensemble) | Event::Apply(ensemble)) => {
+                self.ensembles.insert(key(&ensemble), ensemble);
+            }
+            Ok(Event::Delete(ensemble)) => drop(self.ensembles.remove(&key(&ensemble))),
+            Ok(Event::InitDone) => self.is_complete = true,
+            // The watch restarts by itself after a temporary error.
+            Err(watcher::Error::WatchFailed(_) | watcher::Error::WatchError(_)) => {}
+            Err(watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error)) => {
+                return Err(explained(error));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
 }

@@ -1,15 +1,20 @@
 """`kubectl zk` against a live ensemble: each command does what its help says."""
 
 import json
+import os
+import subprocess
 import tarfile
+import time
 from base64 import b64decode
+from pathlib import Path
 
 import pytest
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble, member_id
-from zkharness.servers import wait_until
+from zkharness.servers import server_binary, wait_until
+from zkharness.volumes import Volume
 
 
 @pytest.mark.oldest
@@ -95,3 +100,26 @@ def test_kubectl_rollout_restart_is_a_safe_restart_and_nothing_warns(operator: O
     assert zoo.wait_restarted(3).restarted()[-1] == leader
     events = namespace.list("events", "--field-selector", "involvedObject.kind=ZkEnsemble,type=Warning")
     assert [event["message"] for event in events.values()] == []
+
+
+def test_the_status_tells_of_members_that_failed_with_the_operator(operator: Operator, namespace: Namespace, tmp_path: Path) -> None:
+    """Fault: it showed an ensemble without a quorum as ready for five minutes, and with `--watch` until the operator was back."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    one, two = Volume(namespace, "zoo-0"), Volume(namespace, "zoo-1")
+    watched = tmp_path / "watched"
+    command = [str(Path(server_binary()).with_name("kubectl-zk")), "status", "--watch", "-A", "--kubeconfig", os.environ["E2E_KUBECONFIG"]]
+    with watched.open("w") as output, subprocess.Popen(command, stdout=output) as watch:
+        try:
+            wait_until(lambda: f"{namespace.name}/zoo: ready" in watched.read_text(), 30, "the watch begins")
+            operator.stop()
+            # Times in Kubernetes have whole seconds.
+            time.sleep(1)
+            with one.offline(), two.offline():
+                wait_until(lambda: "zoo-1 is not ready" in watched.read_text(), 60, "the watch names the pod", pause_s=0.5)
+                assert zoo.status()["synced"] == 3
+                state, pods, advice, *_ = namespace.zk("status", "zoo").splitlines()
+                assert state.endswith("/zoo: unknown") and "zoo-0 is not ready" in pods and "Check that the operator runs" in advice
+                operator.start()
+                wait_until(lambda: "/zoo: not serving" in namespace.zk("status", "zoo"), 60, "the operator reports it", pause_s=0.5)
+        finally:
+            watch.terminate()

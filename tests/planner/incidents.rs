@@ -54,7 +54,7 @@ fn the_status_of_each_incident_is_as_it_was_read() {
         fake.ensemble.status.as_mut().expect("a status").renewed_at = Some(Time(fake.now));
         let later = Duration::from_secs(if name == "the-operator-is-gone" { 720 } else { 0 });
         // A revision changes with each template of the operator.
-        let mut shown = text(&fake.ensemble, fake.now + later);
+        let mut shown = text(&fake.ensemble, &[], fake.now + later);
         for member in fake.members.values() {
             shown = shown.replace(
                 member.revision.as_str(),
@@ -87,7 +87,7 @@ fn a_voter_that_the_spread_keeps_from_a_quorum_has_a_command() {
         (volume.capacity, volume.class) = (0, Some("fast".to_owned()));
     });
     fake.run(1);
-    let shown = text(&fake.ensemble, fake.now);
+    let shown = text(&fake.ensemble, &[], fake.now);
     assert!(
         shown.contains(r#""topologySpreadConstraints":null"#) && !shown.contains("class exists"),
         "{shown}"
@@ -110,6 +110,6 @@ fn a_damaged_member_names_its_file_and_the_member_that_has_its_writes() {
         }
     });
     fake.run(50);
-    let shown = text(&fake.ensemble, fake.now);
+    let shown = text(&fake.ensemble, &[], fake.now);
     assert!(shown.contains("Cause: log.1 is damaged.") && shown.contains("Bring back"), "{shown}");
 }

@@ -129,7 +129,7 @@ fn restarts_for_full_disks_name_the_member_that_they_wait_for() {
     disks_fill(&mut fake);
     fake.spec().storage.size = "40Gi".to_owned();
     fake.run(80);
-    let text = zk_plan::status::text::text(&fake.ensemble, fake.now);
+    let text = zk_plan::status::text::text(&fake.ensemble, &[], fake.now);
     assert!(text.contains("The next one waits for zoo-2") && text.contains("undo the last change"), "{text}");
 }
 

@@ -10,6 +10,7 @@ pub mod last_copy;
 mod lost_writes;
 mod memory;
 mod migration_status;
+mod missed;
 mod next_command;
 mod problems;
 mod requests;

@@ -2,24 +2,27 @@
 
 use std::fmt::Write as _;
 
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{MemberStatus, Phase, ZkEnsemble};
 use zk_plain::{Plain, table};
 
-use super::summary;
 use super::wording::{shortened, with_pod_names};
+use super::{missed, summary};
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
 const OUTDATED: &str = "the operator has not processed the last change: if this stays, check that its pod is ready, and read its log";
+const MISSED: &str =
+    "The operator has not reported that, so the rest is out of date. Check that the operator runs.";
 
 const HEADER: [&str; 11] =
     ["MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "REVISION", "RESTARTS", "NODE", "STATE"];
 /// The most characters of a state in the table. The lines above it have the cause.
 const STATE_MAX: usize = 60;
 
-/// The full text about one ensemble.
+/// The full text about one ensemble. `pods` may lack its pods, and may have others.
 #[must_use]
-pub fn text(ensemble: &ZkEnsemble, now: Timestamp) -> String {
+pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     let status = ensemble.status.clone().unwrap_or_default();
     let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
     let mut figures = Vec::from_iter(summary::synced(ensemble).map(|count| format!("{count} voters synced")));
@@ -32,14 +35,14 @@ pub fn text(ensemble: &ZkEnsemble, now: Timestamp) -> String {
     figures.extend(named.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?))));
     let mut text = String::new();
     // Writing to a String cannot fail.
-    let _ = writeln!(
-        text,
-        "{namespace}/{}: {}{}{}",
-        ensemble.name(),
-        summary::of(ensemble, now).1,
-        if figures.is_empty() { "" } else { "; " },
-        Plain(&figures.join(", "))
-    );
+    let _ = write!(text, "{namespace}/{}: ", ensemble.name());
+    let missed = missed::failures(ensemble, pods, now);
+    let _ = if missed.is_empty() {
+        let separator = if figures.is_empty() { "" } else { "; " };
+        writeln!(text, "{}{separator}{}", summary::of(ensemble, now).1, Plain(&figures.join(", ")))
+    } else {
+        writeln!(text, "unknown\n  {}\n  {MISSED}", Plain(&missed.join(" ")))
+    };
     if status.observed_generation < ensemble.metadata.generation {
         let _ = writeln!(text, "  {OUTDATED}");
     }
@@ -83,7 +86,7 @@ mod tests {
     use super::*;
 
     fn text(ensemble: &ZkEnsemble) -> String {
-        super::text(ensemble, "2026-01-01T00:02:00Z".parse().expect("a time"))
+        super::text(ensemble, &[], "2026-01-01T00:02:00Z".parse().expect("a time"))
     }
 
     #[test]
