@@ -4,7 +4,7 @@
 //! A user who fences several members does so on purpose, so other fenced members are no reason to refuse. The loss of
 //! the quorum is.
 
-use super::handover::{Handover, hand_over};
+use super::handover::leader_first;
 use super::scene::Scene;
 use super::turn::Turn;
 use super::{gate, requests, resync};
@@ -64,30 +64,4 @@ fn fence(scene: &Scene<'_>, id: MemberId) -> Turn {
         return leader_first(scene, id, WHAT, |_| true);
     }
     Step::Fence { member: id, reason: REQUESTED.to_owned() }.into()
-}
-
-/// Asks the leader `id` to hand over to a voter that `fits` accepts. `what` says what happens to `id` after that.
-pub(crate) fn leader_first(
-    scene: &Scene<'_>,
-    id: MemberId,
-    what: &str,
-    fits: impl Fn(MemberId) -> bool,
-) -> Turn {
-    hand_to(scene, id, what, scene.successor(|seat| fits(seat.id)))
-}
-
-/// The same with a given successor.
-pub(crate) fn hand_to(scene: &Scene<'_>, id: MemberId, what: &str, successor: Option<MemberId>) -> Turn {
-    let Some(successor) = successor else {
-        return Turn::Wait(format!(
-            "member {id} must wait {what}: it leads, and no other voter is ready to take over"
-        ));
-    };
-    match hand_over(scene.ensemble, id, successor, &format!("it leads and is {what}"), scene.now) {
-        Handover::Ask(step) => step.into(),
-        Handover::Asked => Turn::Await(format!("member {id} hands over to member {successor}: it is {what}")),
-        Handover::Vain => Turn::Wait(format!(
-            "member {id} must wait {what}: it leads, and did not hand over although it was asked several times"
-        )),
-    }
 }

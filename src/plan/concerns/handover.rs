@@ -6,6 +6,8 @@
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{HandoverStatus, ZkEnsemble};
 
+use super::scene::Scene;
+use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::step::Step;
 
@@ -70,4 +72,30 @@ pub(crate) fn remember(
     let times = before.filter(|before| before.member == member).map_or(0, |before| before.times);
     let last = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now));
     Some(HandoverStatus { member, times: times.saturating_add(1), last })
+}
+
+/// Asks the leader `id` to hand over to a voter that `fits` accepts. `what` says what happens to `id` after that.
+pub(crate) fn leader_first(
+    scene: &Scene<'_>,
+    id: MemberId,
+    what: &str,
+    fits: impl Fn(MemberId) -> bool,
+) -> Turn {
+    hand_to(scene, id, what, scene.successor(|seat| fits(seat.id)))
+}
+
+/// The same with a given successor.
+pub(crate) fn hand_to(scene: &Scene<'_>, id: MemberId, what: &str, successor: Option<MemberId>) -> Turn {
+    let Some(successor) = successor else {
+        return Turn::Wait(format!(
+            "member {id} must wait {what}: it leads, and no other voter is ready to take over"
+        ));
+    };
+    match hand_over(scene.ensemble, id, successor, &format!("it leads and is {what}"), scene.now) {
+        Handover::Ask(step) => step.into(),
+        Handover::Asked => Turn::Await(format!("member {id} hands over to member {successor}: it is {what}")),
+        Handover::Vain => Turn::Wait(format!(
+            "member {id} must wait {what}: it leads, and did not hand over although it was asked several times"
+        )),
+    }
 }

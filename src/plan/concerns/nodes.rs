@@ -5,7 +5,7 @@
 
 use zk_crd::Phase;
 
-use super::fencing::leader_first;
+use super::handover::leader_first;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;

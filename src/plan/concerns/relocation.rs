@@ -4,7 +4,7 @@
 
 use zk_crd::{MOVE, Phase, RequestKind, RequestState};
 
-use super::fencing::leader_first;
+use super::handover::leader_first;
 use super::nodes::trouble;
 use super::replace::only_voter;
 use super::requests::{self, Timed};

@@ -12,8 +12,8 @@
 use zk_crd::{RequestKind, RequestState, ResyncPolicy};
 use zk_member_api::ResyncPhase;
 
-use super::fencing::leader_first;
 use super::gate::{self, Closed};
+use super::handover::leader_first;
 use super::reconfigure::change_part;
 use super::requests;
 use super::scene::Scene;

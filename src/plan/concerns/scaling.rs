@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 
 use zk_crd::{MAX_VOTERS, ODD_MESSAGE, Phase};
 
-use super::fencing::hand_to;
 use super::gate::{self, Closed};
+use super::handover::hand_to;
 use super::reconfigure::{change_part, reconfigure};
 use super::resync;
 use super::rollout::for_lost;

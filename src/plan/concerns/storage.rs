@@ -9,8 +9,8 @@ use zk_crd::{
 };
 use zk_member_api::DiskState;
 
-use super::fencing::leader_first;
 use super::gate;
+use super::handover::leader_first;
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;
