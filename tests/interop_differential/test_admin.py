@@ -26,6 +26,8 @@ OWN = re.compile(
 BY_SESSION = ("session_id_to_ephemeral_paths", "session_id_to_watched_paths")
 # Compared by name with a recording (server/tests/admin_golden.rs); here by value where the history decides it.
 COUNTED = ("znode_count", "ephemerals_count", "watch_count", "num_alive_connections", "global_sessions", "approximate_data_size", "server_state")
+# The sessions send no pings, and must outlast the test on a busy machine.
+SESSION_MS = 300_000
 
 
 @pytest.fixture
@@ -36,7 +38,7 @@ def pair(tmp_path):
         port = free_port()
         settings = {"admin.enableServer": "true", "admin.serverPort": port, "admin.serverAddress": "127.0.0.1", "audit.enable": "true"}
         # The harness switches Java's admin server off by a property, and the file wins over it.
-        member = servers.Member(tmp_path / impl, impl, settings=settings)
+        member = servers.Member(tmp_path / impl, impl, settings=settings | {"maxSessionTimeout": SESSION_MS})
         member.admin_port = port
         made.append(member.launch())
     for member in made:
@@ -48,7 +50,7 @@ def pair(tmp_path):
 
 def history(member):
     """Every kind of change that is audited, those that fail among them; the connection stays."""
-    connection = wire.Connection(member.port, 8000)
+    connection = wire.Connection(member.port, SESSION_MS)
     connection.call("auth", wire.auth("digest", b"ann:pw"), xid=-4)
     steps = [
         ("create", wire.create("/a", b"12345")),
