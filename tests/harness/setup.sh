@@ -8,7 +8,7 @@
 #   setup.sh test      JDK, Maven and those jars, the venv, Helm, the test cluster            (make test)
 #   setup.sh full      the above and all that follows, except the tools of a release          (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
-#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
+#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, chdb-core, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/acceptance       (make acceptance)
 #   setup.sh applications  JDK, Maven, the Python venv, and the applications of tests/applications
 #   setup.sh cluster   a Kubernetes from conda-forge and Debian if micromamba is installed, else the next
@@ -378,7 +378,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_newest; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_newest; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;
