@@ -55,7 +55,9 @@ pub(super) async fn run(
         None => cluster.list(everywhere).await?,
     };
     match (output, found.as_slice()) {
-        (None, found) => show(&all(found.iter(), &read_pods(cluster, name, everywhere).await), watch)?,
+        // The watch begins with the same text.
+        (None, _) if watch => {}
+        (None, found) => show(&all(found.iter(), &read_pods(cluster, name, everywhere).await), false)?,
         (Some(Output::Json), [one]) if name.is_some() => show(&json(one)?, false)?,
         (Some(Output::Json), found) => {
             let list = json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": found });

@@ -55,7 +55,8 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     if let Some(step) = status.rollout.last_step.as_ref().filter(|_| status.rollout.phase == Phase::Waiting) {
         let _ = writeln!(text, "  last step: {}", Plain(&with_pod_names(step, &status)));
     }
-    if let Some(next) = &status.next_command {
+    // Such a command can discard data, and the operator chose it before the failures.
+    if let Some(next) = status.next_command.as_ref().filter(|_| missed.is_empty()) {
         let _ = writeln!(text, "  {}:\n    {}", Plain(&next.purpose), Plain(&next.command));
     }
     let rows = status.members.iter().map(row);
@@ -96,6 +97,21 @@ mod tests {
             text(&serde_json::from_value(resource).expect("an ensemble")).contains(OUTDATED)
         };
         assert!(shown(1) && !shown(2));
+    }
+
+    #[test]
+    fn a_status_that_has_missed_a_failure_advises_no_command() {
+        let zoo = zk_crd::strict::sample(
+            "{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: { name: zoo }, spec: {}, status: {
+                renewedAt: 2026-01-01T00:00:00Z, members: [{ name: zoo-0, joined: true }],
+                nextCommand: { purpose: To repair it, command: kubectl zk resync zoo 2 } } }",
+        )
+        .expect("an ensemble");
+        let pod = serde_json::json!({ "metadata": { "name": "zoo-0", "creationTimestamp": "2026-01-01T00:01:00Z" } });
+        let pods = [serde_json::from_value(pod).expect("a pod")];
+        let shown = super::text(&zoo, &pods, "2026-01-01T00:02:00Z".parse().expect("a time"));
+        assert!(shown.contains(MISSED) && !shown.contains("resync"), "{shown}");
+        assert!(text(&zoo).contains("kubectl zk resync zoo 2"));
     }
 
     #[test]
