@@ -144,13 +144,25 @@ fn a_request_is_met_once_whatever_the_operator_forgets() {
     }
 }
 
-/// Asks for a resync of member 2, which takes no part. The operator misses the time after each of its first passes in turn.
+/// Asks for a resync of member 2. The operator misses the time after each of its first passes in turn, or dies between the steps of
+/// that pass and its write of the status.
 fn resyncs_once(story: fn() -> Fake, check: fn(&mut Fake)) {
-    for (passes, refusals) in (0..5).flat_map(|passes| [(passes, 0), (passes, 2)]) {
+    for (passes, refusals, dies) in
+        (0..6).flat_map(|passes| [(passes, 0, false), (passes, 2, false), (passes, 0, true)])
+    {
         let mut fake = story();
         fake.refusals = refusals;
         fake.annotate(RESYNC, &format!("2@{}", fake.now));
-        fake.run(passes);
+        for _ in 0..passes {
+            fake.pass();
+            fake.tick();
+        }
+        let written = (fake.ensemble.status.clone(), fake.finished.clone());
+        fake.pass();
+        if dies {
+            (fake.ensemble.status, fake.finished) = written;
+            fake.history = Default::default();
+        }
         (0..15).for_each(|_| fake.tick());
         let planned = fake.run(30);
         let requests = planned.status.requests;
@@ -161,6 +173,11 @@ fn resyncs_once(story: fn() -> Fake, check: fn(&mut Fake)) {
         let resyncs = fake.acts().iter().filter(|act| **act == "resync member 2").count();
         assert!(resyncs == 1 && fake.done(), "{passes}: {:?}\n{}", fake.acts(), fake.picture());
     }
+}
+
+#[test]
+fn a_request_for_a_member_that_serves_is_met_once() {
+    resyncs_once(|| Fake::settled(ensemble(3, 0)), |fake| assert_eq!(fake.synced(), 3));
 }
 
 /// Fault: the resync ended between two passes. The operator then ran it again, which deleted the old data.
@@ -231,11 +248,31 @@ fn the_status_leads_a_fenced_member_with_wrong_data_through_its_resync() {
     let status = fake.run(30).status;
     assert_eq!(fake.next_command().as_deref(), Some("kubectl zk resync zoo zoo-2"));
     assert!(format!("{:?}", status.problems).contains("waits for you, because it is fenced"));
+    fake.history = Default::default();
+    fake.pass();
+    assert_ne!(fake.next_command().as_deref(), Some("kubectl zk unfence zoo"));
+    fake.member(2).mismatches = 1;
     fake.obey("kubectl zk resync zoo zoo-2");
-    fake.run(30);
+    for _ in 0..30 {
+        let planned = fake.pass();
+        assert_ne!(told(&planned, ConditionType::MembersConsistent).1, "MismatchSeen");
+        let is_open = planned.status.requests[1].state != RequestState::Done;
+        assert!(!is_open || fake.next_command().is_none(), "{:?}", fake.next_command());
+        fake.tick();
+    }
     fake.member(2).mismatches = 1;
     assert_ne!(told(&fake.run(2), ConditionType::MembersConsistent).0, "False");
     assert_eq!(fake.next_command().as_deref(), Some("kubectl zk unfence zoo"));
+}
+
+/// Fault: the operator warned of the old mismatch until the member had agreed with the others at a later write.
+#[test]
+fn a_mismatch_from_before_a_resync_raises_no_alarm() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.outvote(MemberId(2));
+    fake.run(60);
+    fake.member(2).mismatches = 1;
+    assert_eq!(told(&fake.pass(), ConditionType::MembersConsistent).0, "True");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
             .and_then(|()| if needs_majority(scene, seat) { gate::confirmed_leader(scene) } else { Ok(()) })
             .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
         {
-            Ok(()) => Step::Resync { member: id, reason: "it is fenced for that".to_owned() }.into(),
+            Ok(()) => start(scene, id, "it is fenced for that"),
             Err(closed) => Turn::closed(id, "to copy the leader's data", &closed),
         },
         (None, _) | (Some(ResyncPhase::Done), _) => Turn::Idle,
@@ -77,6 +77,25 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
         (Some(ResyncPhase::Failed), _) => Turn::Await(failure(seat, facts).unwrap_or_default()),
         (Some(_), _) => Turn::Await(format!("member {id} takes over the leader's data")),
     }
+}
+
+/// The step that moves the member's data aside. The status records a request one pass before that step. Otherwise an operator
+/// that dies after the step would repeat it, and a second resync deletes the data that the first has kept.
+fn start(scene: &Scene<'_>, id: MemberId, reason: &str) -> Turn {
+    let request = requests::resync(scene.ensemble, scene.now).and_then(Result::ok);
+    if requested(scene) == Some(id) && request.is_some_and(|request| !is_recorded(scene, &request)) {
+        return Turn::Await(about_to_start(id));
+    }
+    Step::Resync { member: id, reason: reason.to_owned() }.into()
+}
+
+fn about_to_start(id: MemberId) -> String {
+    format!("member {id} is about {WHAT}")
+}
+
+fn is_recorded(scene: &Scene<'_>, request: &requests::Timed) -> bool {
+    let before = scene.request(RequestKind::Resync, &request.value);
+    before.is_some_and(|before| before.state == RequestState::UnderWay)
 }
 
 /// Whether a majority must have the leader's data before the member copies it. A user may choose the leader's data without one,
@@ -109,16 +128,17 @@ fn has_begun(scene: &Scene<'_>, request: &requests::Timed) -> bool {
             (facts.fenced || seat.unusable()) && !in_resync(facts) && failure(seat, facts).is_none()
         })
     };
-    let before = scene.request(RequestKind::Resync, &request.value);
-    before.is_some_and(|before| before.state == RequestState::UnderWay)
-        && !scene.view.seat(request.member).is_some_and(is_untouched)
+    is_recorded(scene, request) && !scene.view.seat(request.member).is_some_and(is_untouched)
 }
 
 /// The state of a request. None while the operator has done nothing for it. A request that has begun keeps that state
 /// even if the member does not answer. Otherwise a missing answer would start the resync again.
+///
+/// `steps` are those of this pass, and `waits` is the text with which [`decide`] waits in it.
 pub(crate) fn progress(
     scene: &Scene<'_>,
     steps: &[Step],
+    waits: Option<&str>,
     request: &requests::Timed,
 ) -> Option<(RequestState, String)> {
     if let Some(ended) = scene.ended(RequestKind::Resync, &request.value) {
@@ -136,9 +156,8 @@ pub(crate) fn progress(
             Some(error) => (RequestState::UnderWay, error),
             None => (RequestState::Done, String::new()),
         }),
-        // The resync may end before the next pass.
-        Some(_) if steps.iter().any(begins) => {
-            Some((RequestState::UnderWay, format!("member {} is told {WHAT}", request.member)))
+        Some(_) if steps.iter().any(begins) || waits == Some(&about_to_start(request.member)) => {
+            Some((RequestState::UnderWay, about_to_start(request.member)))
         }
         _ => begun.then(|| (RequestState::UnderWay, format!("member {} does not answer", request.member))),
     }
@@ -238,13 +257,12 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
         let open =
             if requested(scene) == Some(id) { fenced_gate(scene, seat) } else { Err(Closed::Held(id)) };
         return match open {
-            Ok(()) => Step::Resync { member: id, reason: "a user asked for it".to_owned() }.into(),
+            Ok(()) => start(scene, id, "a user asked for it"),
             Err(closed) => Turn::closed(id, WHAT, &closed),
         };
     }
     if keeps_its_vote(scene, seat) {
-        return Step::Resync { member: id, reason: "no leader can be elected without its vote".to_owned() }
-            .into();
+        return start(scene, id, "no leader can be elected without its vote");
     }
     if seat.unusable() && scene.view.stray(seat) {
         // With its present template the member may not be able to copy the data.

@@ -46,11 +46,11 @@ fn may_be_copies(view: &View<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
         && facts().any(|facts| facts.digest_mismatches == 0)
 }
 
-/// The count of mismatches outlasts a resync, and a fenced member gets no digest with which it could agree again. A server that
-/// compares would report a new mismatch as a doubt.
-fn is_fenced_copy(facts: &MemberFacts) -> bool {
-    let has_copied = facts.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Done);
-    facts.fenced && has_copied && facts.diverged == Some(false)
+/// The count of mismatches outlasts a resync. A server that compares would report a new mismatch as a doubt, or as a resync that
+/// has failed.
+fn has_replaced_its_data(facts: &MemberFacts) -> bool {
+    let has_copied = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
+    has_copied && facts.diverged == Some(false)
 }
 
 impl Consistency {
@@ -76,7 +76,7 @@ impl Consistency {
                 found.outvoted.insert(seat.id);
             } else if facts.doubt.is_some() {
                 found.in_doubt.insert(seat.id);
-            } else if facts.digest_mismatches > 0 && !facts.no_history && !is_fenced_copy(facts) {
+            } else if facts.digest_mismatches > 0 && !facts.no_history && !has_replaced_its_data(facts) {
                 found.reporters.insert(seat.id);
             }
             // A tree in doubt is no witness, and the members decide about it among themselves.

@@ -245,6 +245,15 @@ impl Advisor<'_> {
         }
     }
 
+    /// Whether a fenced member needs a resync, or has a request for one, that does not wait for the end of its fence.
+    fn resync_comes_first(&self) -> bool {
+        let scene = self.scene;
+        let fenced = requests::fence(scene.ensemble).unwrap_or_default();
+        let is_due = |id| scene.found.wrong().contains(&id) || self.is_asked(RequestKind::Resync, id);
+        let mut seats = fenced.iter().filter_map(|id| scene.view.seat(*id));
+        scene.view.leader().is_some() && seats.any(|seat| is_due(seat.id) && !scene.view.stray(seat))
+    }
+
     /// Ends a wait that a user has asked for.
     fn release(&self) -> Option<NextCommand> {
         let of_rollout = match self.scene.rollout.phase {
@@ -254,7 +263,7 @@ impl Advisor<'_> {
             }
             _ => None,
         };
-        self.unfence().or(of_rollout).or_else(|| {
+        self.unfence().filter(|_| !self.resync_comes_first()).or(of_rollout).or_else(|| {
             let lost = self.status.lost_writes.as_ref()?;
             self.kubectl(
                 "To acknowledge the loss",

@@ -44,7 +44,9 @@ pub(super) fn status(scene: &Scene<'_>, decision: &Decision) -> Vec<RequestStatu
     });
     let recover = recover.or_else(|| requests::is_recovered(ensemble).then(recovered));
     let backup = ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
-    let of_resync = |scene: &Scene<'_>, request: &Timed| resync::progress(scene, &decision.steps, request);
+    let of_resync = |scene: &Scene<'_>, request: &Timed| {
+        resync::progress(scene, &decision.steps, decision.waits(Concern::Divergence), request)
+    };
     let all = [
         (RequestKind::Fence, fence),
         (RequestKind::Resync, timed(RESYNC, Concern::Divergence, &of_resync)),

@@ -232,7 +232,7 @@ pub(crate) struct Fake {
     /// The requests for a resync that were carried out.
     met_resyncs: BTreeSet<String>,
     /// The requests that a status has shown as done, as `KIND=VALUE`.
-    finished: BTreeSet<String>,
+    pub(crate) finished: BTreeSet<String>,
     /// Ticks until the backup agent has made its last copy.
     pub(crate) last_copy: u32,
     election: u32,
