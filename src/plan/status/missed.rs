@@ -1,39 +1,46 @@
-//! Finds failures that a status has missed. The operator can fail together with members, as when a zone is down.
+//! Finds changes of pods that a status has missed. The operator can fail together with members, as when a zone is down.
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{MemberStatus, ZkEnsemble};
+use zk_crd::{ConditionExt as _, ConditionType, MemberStatus, ZkEnsemble};
 
 use super::wording::age;
 
-/// Seconds within which an operator that runs reports a pod that is not ready.
+/// Seconds within which an operator that runs reports that the readiness of a pod has changed.
 const GRACE_SECONDS: i64 = 15;
 
-/// One line for each member that has joined by the status, and whose pod has failed since the operator wrote that.
-pub(super) fn failures(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Vec<String> {
+/// One line for each pod that has changed since the operator wrote the status, and contradicts it.
+pub(super) fn changes(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Vec<String> {
     let Some(status) = &ensemble.status else { return Vec::new() };
+    let is_down =
+        status.condition(ConditionType::Available).is_some_and(|found| found.holds() == Some(false));
     let line = |member: &MemberStatus| {
         let pod = pods.iter().find(|pod| {
             pod.metadata.name.as_ref() == Some(&member.name)
                 && pod.metadata.namespace == ensemble.metadata.namespace
         })?;
-        let since = unready_since(pod)?;
+        let (is_ready, since) = readiness(pod)?;
+        let state = match (is_ready, member.joined) {
+            (false, true) => "not ready",
+            // While others serve, the status need not change for a ready pod that the operator cannot reach.
+            (true, false) if is_down && member.voter => "ready",
+            _ => return None,
+        };
         let is_missed =
             since > status.renewed_at.as_ref()?.0 && now.duration_since(since).as_secs() >= GRACE_SECONDS;
-        is_missed.then(|| format!("{} is not ready ({}).", member.name, age(since, now)))
+        is_missed.then(|| format!("{} is {state} ({}).", member.name, age(since, now)))
     };
-    status.members.iter().filter(|member| member.joined).filter_map(line).collect()
+    status.members.iter().filter_map(line).collect()
 }
 
-fn unready_since(pod: &Pod) -> Option<Timestamp> {
+/// Whether the pod is ready, and since when that holds.
+fn readiness(pod: &Pod) -> Option<(bool, Timestamp)> {
     let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
-    let time = match conditions.find(|condition| condition.type_ == "Ready") {
-        Some(ready) if ready.status == "True" => return None,
-        Some(ready) => &ready.last_transition_time,
+    match conditions.find(|condition| condition.type_ == "Ready") {
+        Some(ready) => Some((ready.status == "True", ready.last_transition_time.as_ref()?.0)),
         // A pod without a node has no such condition.
-        None => &pod.metadata.creation_timestamp,
-    };
-    time.as_ref().map(|time| time.0)
+        None => Some((false, pod.metadata.creation_timestamp.as_ref()?.0)),
+    }
 }
 
 #[cfg(test)]
@@ -42,17 +49,29 @@ mod tests {
 
     use super::*;
 
-    /// The status is of second 10, and the present is second 40.
     fn lines(joined: bool, namespace: &str, ready: Option<&str>, second: u8) -> Vec<String> {
+        lines_if("True", joined, namespace, ready, second)
+    }
+
+    /// The status is of second 10, and the present is second 40.
+    fn lines_if(
+        available: &str,
+        joined: bool,
+        namespace: &str,
+        ready: Option<&str>,
+        second: u8,
+    ) -> Vec<String> {
         let at = |second: u8| format!("2026-01-01T00:00:{second:02}Z");
-        let status = json!({ "renewedAt": at(10), "members": [{ "name": "zoo-0", "joined": joined }] });
+        let available = json!({ "type": "Available", "status": available, "reason": "R", "message": "", "lastTransitionTime": at(0) });
+        let member = json!({ "name": "zoo-0", "voter": true, "joined": joined });
+        let status = json!({ "renewedAt": at(10), "conditions": [available], "members": [member] });
         let zoo = json!({ "metadata": { "namespace": "prod" }, "spec": {}, "status": status });
         let condition = ready
             .map(|ready| json!([{ "type": "Ready", "status": ready, "lastTransitionTime": at(second) }]));
         let created = at(if ready.is_some() { 0 } else { second });
         let metadata = json!({ "name": "zoo-0", "namespace": namespace, "creationTimestamp": created });
         let pod = json!({ "metadata": metadata, "status": { "conditions": condition } });
-        failures(
+        changes(
             &serde_json::from_value(zoo).expect("an ensemble"),
             &[serde_json::from_value(pod).expect("a pod")],
             at(40).parse().expect("a time"),
@@ -63,6 +82,14 @@ mod tests {
     fn a_pod_that_failed_after_the_status_is_named() {
         assert_eq!(lines(true, "prod", Some("False"), 11), ["zoo-0 is not ready (29 s)."]);
         assert_eq!(lines(true, "prod", None, 25), ["zoo-0 is not ready (15 s)."]);
+    }
+
+    /// Fault: the status said "not serving" of an ensemble that had come back while the operator was down.
+    #[test]
+    fn a_pod_that_became_ready_after_the_status_of_an_outage_is_named() {
+        assert_eq!(lines_if("False", false, "prod", Some("True"), 11), ["zoo-0 is ready (29 s)."]);
+        assert!(lines_if("False", false, "prod", Some("True"), 26).is_empty());
+        assert!(lines_if("True", false, "prod", Some("True"), 11).is_empty());
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     let mut text = String::new();
     // Writing to a String cannot fail.
     let _ = write!(text, "{namespace}/{}: ", ensemble.name());
-    let missed = missed::failures(ensemble, pods, now);
+    let missed = missed::changes(ensemble, pods, now);
     let _ = if missed.is_empty() {
         let separator = if figures.is_empty() { "" } else { "; " };
         writeln!(text, "{}{separator}{}", summary::of(ensemble, now).1, Plain(&figures.join(", ")))
@@ -55,7 +55,7 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     if let Some(step) = status.rollout.last_step.as_ref().filter(|_| status.rollout.phase == Phase::Waiting) {
         let _ = writeln!(text, "  last step: {}", Plain(&with_pod_names(step, &status)));
     }
-    // Such a command can discard data, and the operator chose it before the failures.
+    // Such a command can discard data, and the operator chose it before the pods changed.
     if let Some(next) = status.next_command.as_ref().filter(|_| missed.is_empty()) {
         let _ = writeln!(text, "  {}:\n    {}", Plain(&next.purpose), Plain(&next.command));
     }
