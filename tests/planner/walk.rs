@@ -261,9 +261,11 @@ fn a_silent_leader_gets_no_unproven_template() {
 
 /// Walks that have found a fault, each with that fault.
 const FOUND: &[(u64, &str)] = &[
+    (54, "no command was named while a request for a resync waited for the end of a fence"),
     (220, "a leader that restarted for more room handed over to a full follower, although another had room"),
     (301, "the leader of two voters with full disks never left"),
     (392, "no successor has room"),
+    (400, "no command was named for a fenced member with wrong data that held up the resync of another"),
     (707, "a resource that was created again forgot which templates had worked"),
     (824, "a new member got the last completed template, with TLS, after an outage had ended TLS"),
     (1004, "a request for a resync waited for another one"),

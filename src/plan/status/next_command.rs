@@ -245,13 +245,12 @@ impl Advisor<'_> {
         }
     }
 
-    /// Whether a fenced member needs a resync, or has a request for one, that does not wait for the end of its fence.
-    fn resync_comes_first(&self) -> bool {
-        let scene = self.scene;
-        let fenced = requests::fence(scene.ensemble).unwrap_or_default();
-        let is_due = |id| scene.found.wrong().contains(&id) || self.is_asked(RequestKind::Resync, id);
-        let mut seats = fenced.iter().filter_map(|id| scene.view.seat(*id));
-        scene.view.leader().is_some() && seats.any(|seat| is_due(seat.id) && !scene.view.stray(seat))
+    /// Whether the only fenced member copies the leader's data. A request that waits does not count: it may wait for the end of a fence.
+    fn resync_is_under_way(&self) -> bool {
+        let mut rows = self.status.requests.iter();
+        let is_begun = rows.any(|row| row.name == RequestKind::Resync && row.state == RequestState::UnderWay);
+        let fenced = requests::fence(self.scene.ensemble);
+        is_begun && fenced.is_ok_and(|ids| ids.iter().all(|id| self.is_asked(RequestKind::Resync, *id)))
     }
 
     /// Ends a wait that a user has asked for.
@@ -263,7 +262,7 @@ impl Advisor<'_> {
             }
             _ => None,
         };
-        self.unfence().filter(|_| !self.resync_comes_first()).or(of_rollout).or_else(|| {
+        self.unfence().filter(|_| !self.resync_is_under_way()).or(of_rollout).or_else(|| {
             let lost = self.status.lost_writes.as_ref()?;
             self.kubectl(
                 "To acknowledge the loss",
