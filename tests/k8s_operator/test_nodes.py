@@ -2,7 +2,6 @@
 
 from contextlib import ExitStack, contextmanager
 
-from kazoo.handlers.threading import SequentialThreadingHandler
 from zkharness.charts import CHART, Release
 from zkharness.kubernetes import kubectl, machine
 from zkharness.resources import ZkEnsemble
@@ -14,19 +13,12 @@ SESSION_S = 40
 CONFIG = {"maxSessionTimeout": f"{SESSION_S}000"}
 
 
-class ShortConnects(SequentialThreadingHandler):
-    """kazoo gives one attempt to connect the whole session timeout. If the Service chose the lost node, that attempt would end the session."""
-
-    def create_connection(self, *args, **kwargs):
-        return super().create_connection(*args, **kwargs | {"timeout": 3})
-
-
 @contextmanager
 def lost_during_a_restart(zoo):
     """A follower's node is off, with a restart under way and clients writing. Gives the pod, the node, and what `Ready` says."""
     pod = zoo.follower()
     node = zoo.pods()[pod]["spec"]["nodeName"]
-    with writing(zoo.address(), 1, timeout=SESSION_S, handler=ShortConnects()) as writers:
+    with writing(zoo.address(), 1, timeout=SESSION_S) as writers:
         machine("power-off", node)
         try:
             zoo.annotate("restartedAt", "once")
