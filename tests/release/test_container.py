@@ -13,6 +13,7 @@ from zkharness.clients import client
 from zkharness.servers import listens, wait_until
 
 pytestmark = WITH_A_BUILD
+READY = "ready: three-members serves"
 
 
 def test_quickstart_serves_this_machine_and_leaves_no_container(in_container: dict[str, str], tmp_path: Path) -> None:
@@ -20,7 +21,7 @@ def test_quickstart_serves_this_machine_and_leaves_no_container(in_container: di
     with open(log, "w") as output:
         running = subprocess.Popen([str(shutil.which("make")), "quickstart"], cwd=REPO, env=os.environ | in_container, stdout=output, stderr=output, process_group=0)
     try:
-        wait_until(lambda: running.poll() is not None or "ready: " in log.read_text(), 1800, "the members serve", pause_s=1)
+        wait_until(lambda: running.poll() is not None or READY in log.read_text(), 1800, "the members serve", pause_s=1)
         assert running.poll() is None, log.read_text()
         with client("127.0.0.1:2181") as zk:
             zk.create("/a", b"through the host")
@@ -45,7 +46,7 @@ def test_the_image_of_the_dockerfile_runs_three_members(in_container: dict[str, 
     # This container gets no folder of this machine.
     name = call(*podman(Path(engine).parent), "run", *LIMITS, "--detach", "--publish=127.0.0.1:2181-2183:2181-2183", "zkensemble").strip()
     try:
-        wait_until(lambda: "ready: " in call(engine, "logs", name), 120, "the members serve", pause_s=1)
+        wait_until(lambda: READY in call(engine, "logs", name), 120, "the members serve", pause_s=1)
         with client("127.0.0.1:2181") as first, client("127.0.0.1:2183") as last:
             first.create("/a", b"through the host")
             last.sync("/a")
