@@ -21,7 +21,7 @@ from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl, machine, secret
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, merged
 from zkharness.runbook import COMMANDS, PAGE, Runbook
-from zkharness.servers import wait_until
+from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 NOT_RUN = {
@@ -31,6 +31,8 @@ NOT_RUN = {
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
     'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server of 0.1.0 needs it",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
+    'kubectl exec "$POD" -n "$NAMESPACE" -- zk-server resync --config /etc/zookeeper/zoo.cfg': "the test without an operator runs it",
+    'kubectl annotate zke "$ENSEMBLE" -n "$NAMESPACE" zkensemble.dev/resync-': "the test without an operator runs it",
 }
 # `Volume.offline` cordons a node. Without this lock, one procedure can uncordon the node while another needs the cordon.
 CORDON = threading.Lock()
@@ -341,3 +343,38 @@ def test_each_command_of_the_runbook_does_what_the_page_says(crd, namespace, tmp
     finally:
         release.remove()
     assert {command for commands in COMMANDS.values() for command in commands} - site.ran == NOT_RUN.keys()
+
+
+@pytest.mark.timeout(600)
+def test_a_user_repairs_the_quorum_without_an_operator(operator, namespace, tmp_path):
+    """Fault: the page had no command that ended this outage, and a waiting request later deleted the damaged files."""
+    zoo = ZkEnsemble(namespace)
+    keep(zoo.apply())
+    page = Runbook(zoo, tmp_path)
+    down, damaged = sorted(zoo.pods().keys() - {zoo.leader()})
+    volume, address = Volume(namespace, damaged), zoo.pods()[damaged]["status"]["podIP"]
+
+    def fact(name):
+        try:
+            return member_facts(address, 8080).get(name)
+        except OSError:
+            return None
+
+    operator.kill()
+    try:
+        with Volume(namespace, down).offline():
+            volume.shell("truncate --size=10 snapshot.*")
+            zoo.kill(damaged)
+            until(lambda: fact("data_error"), "the member finds the damage")
+            namespace.zk("resync", zoo.name, damaged)
+            page.run("OperatorDown", "zk-server resync", POD=damaged)
+            until(lambda: fact("synced"), "the quorum is back")
+            assert zoo.served_by(damaged, "/kept") == b"here"
+            quarantine = volume.shell("ls -d ../quarantine-*")
+            page.run("OperatorDown", "annotate")
+    finally:
+        operator.start()
+    # A resync comes before a rollout, so a request that still waited would have run by the end of this one.
+    namespace.zk("restart", zoo.name, "--wait")
+    assert_kept(zoo)
+    assert volume.shell("ls -d ../quarantine-*") == quarantine
