@@ -8,6 +8,7 @@ pub mod codec;
 pub mod consts;
 pub mod damage;
 pub mod election;
+pub mod epochs;
 pub mod ids;
 pub mod image;
 pub mod keeper;

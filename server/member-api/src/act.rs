@@ -47,6 +47,8 @@ pub enum Act {
         #[serde(default)]
         reason: String,
     },
+    /// Delete old data that the member has set aside.
+    Discard { name: String },
     /// Remove old logs and snapshots now, or a quarantine of an earlier resync.
     Purge {
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,6 +88,7 @@ impl Act {
             Self::Promote { .. } => "promote",
             Self::Resign { .. } => "resign",
             Self::Resync { .. } => "resync",
+            Self::Discard { .. } => "discard",
             Self::Purge { .. } => "purge",
             Self::Zone { .. } => "zone",
             Self::Reconfig { .. } => "reconfig",

@@ -94,6 +94,10 @@ pub struct MemberFacts<Id = i64> {
     pub promised: Option<Promised>,
     /// The directories in `dataDir` with histories that its leader never had. They may hold lost writes.
     pub kept_histories: Option<Vec<String>>,
+    /// All old data that it has set aside, those histories too.
+    pub set_aside: Option<Vec<SetAside>>,
+    /// The last transaction of each epoch of its log, oldest first. No epoch after the first row is left out.
+    pub epochs: Option<Vec<EpochEnd>>,
     /// Whether it has no history, not even an empty one. Without a history it has no vote.
     pub no_history: bool,
     /// Whether it runs with its `follow.*` settings, as an observer of another ensemble.
@@ -135,6 +139,26 @@ pub struct Promised {
     pub epoch: i64,
     /// The last transaction.
     pub zxid: Zxid,
+}
+
+/// A row of the table of epochs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EpochEnd {
+    /// The last transaction of the epoch.
+    pub zxid: Zxid,
+    /// The time in its first transaction, if the member knows it. It tells two epochs with the same number apart.
+    pub began_ms: Option<i64>,
+}
+
+/// A file or directory with old data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetAside {
+    /// The name that the act `discard` takes.
+    pub name: String,
+    /// Why the member has set it aside.
+    pub reason: String,
+    /// Whether it may be the only copy of a write. Then only a person deletes it.
+    pub only_copy: bool,
 }
 
 /// The digest of the data tree after one transaction.

@@ -23,7 +23,7 @@ pub use chroot::{
     AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant, Limits, PREVIOUS_PASSWORD_SECONDS,
     Reclaim,
 };
-pub use facts::{Digest, MemberFacts, MemoryFacts, Promised, ResyncFacts, SelfCheck};
+pub use facts::{Digest, EpochEnd, MemberFacts, MemoryFacts, Promised, ResyncFacts, SelfCheck, SetAside};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use reload::ReloadFacts;

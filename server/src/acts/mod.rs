@@ -179,7 +179,9 @@ impl Acts {
                 return Ok(json!({ "zone": name }));
             }
             Act::Purge { quarantine: None } => return self.purge().await,
-            Act::Purge { quarantine: Some(name) } => return self.remove_quarantine(name).await,
+            Act::Purge { quarantine: Some(name) } | Act::Discard { name } => {
+                return self.remove_quarantine(name).await;
+            }
             Act::Promote { members, version } => return self.promote(&members, version.0).await,
             Act::Resync { reason } => {
                 self.require_room().await?;

@@ -96,6 +96,8 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         trusted: Some(facts.trusted),
         promised: facts.promised.map(promised),
         kept_histories: Some(disk.kept_histories),
+        set_aside: None,
+        epochs: None,
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),

@@ -1,0 +1,134 @@
+//! The table of the epochs of a history. It answers whether that history contains a transaction.
+//!
+//! The order of two zxids proves nothing: after a restore, an ensemble passes the old zxids, and may use an epoch twice. But one
+//! leader writes each epoch, so the first transaction of an epoch and a zxid identify all that comes before that zxid.
+
+use crate::Zxid;
+
+/// A table forgets its oldest epochs beyond this number.
+pub const ROWS_MAX: usize = 128;
+
+/// One transaction of one history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Point {
+    pub zxid: Zxid,
+    /// The time in the first transaction of its epoch. A history that begins with a snapshot may not know it.
+    pub began_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contains {
+    Yes,
+    /// The two histories share nothing after this zxid.
+    No(Zxid),
+    Unknown,
+}
+
+/// The last transaction of each epoch, oldest first. No epoch after the first row is left out.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct EpochTable(Vec<Point>);
+
+impl EpochTable {
+    pub fn rows(&self) -> &[Point] {
+        &self.0
+    }
+
+    /// The history goes on with the transaction `zxid`, which has this time.
+    pub fn note(&mut self, zxid: Zxid, time_ms: i64) {
+        self.push(Point { zxid, began_ms: (zxid.counter() == 1).then_some(time_ms) });
+    }
+
+    fn push(&mut self, next: Point) {
+        match self.0.last_mut() {
+            Some(last) if next.zxid <= last.zxid => {}
+            Some(last) if last.zxid.epoch() == next.zxid.epoch() => {
+                *last = Point { began_ms: last.began_ms.or(next.began_ms), ..next };
+            }
+            _ => {
+                self.0.drain(..self.0.len().saturating_sub(ROWS_MAX - 1));
+                self.0.push(next);
+            }
+        }
+    }
+
+    /// The table of this history as it is at `zxid`. If no row has that epoch, epochs may be missing, so the table begins anew.
+    #[must_use]
+    pub fn at(&self, zxid: Zxid) -> Self {
+        let earlier = self.0.iter().position(|row| row.zxid.epoch() == zxid.epoch()).unwrap_or(0);
+        self.0[..earlier].iter().copied().chain([self.point(zxid)]).collect()
+    }
+
+    /// The transaction `zxid` of this history.
+    pub fn point(&self, zxid: Zxid) -> Point {
+        let row = self.0.iter().find(|row| row.zxid.epoch() == zxid.epoch() && zxid.counter() != 0);
+        Point { zxid, began_ms: row.and_then(|row| row.began_ms) }
+    }
+
+    /// A zxid with the counter 0 names no transaction, so the answer for it is not known.
+    pub fn contains(&self, Point { zxid, began_ms }: Point) -> Contains {
+        let row = self.0.iter().rfind(|row| row.zxid.epoch() <= zxid.epoch() && zxid.counter() != 0);
+        let Some(row) = row else { return Contains::Unknown };
+        match row.began_ms.zip(began_ms) {
+            Some((own, other)) if own != other && row.zxid.epoch() == zxid.epoch() => {
+                Contains::No(Zxid::new(zxid.epoch(), 0))
+            }
+            _ if row.zxid < zxid => Contains::No(row.zxid),
+            Some(_) => Contains::Yes,
+            None => Contains::Unknown,
+        }
+    }
+}
+
+/// Leaves out the rows that do not rise.
+impl FromIterator<Point> for EpochTable {
+    fn from_iter<I: IntoIterator<Item = Point>>(rows: I) -> Self {
+        let mut table = Self::default();
+        rows.into_iter().filter(|row| row.zxid >= Zxid::ZERO).for_each(|row| table.push(row));
+        table
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Epoch;
+
+    fn zxid(epoch: u32, counter: u32) -> Zxid {
+        Zxid::new(Epoch::new(epoch), counter)
+    }
+
+    /// Each epoch with its number of transactions and its time.
+    fn history(epochs: &[(u32, u32, i64)]) -> EpochTable {
+        let mut table = EpochTable::default().at(Zxid::ZERO);
+        for (epoch, count, time) in epochs {
+            (1..=*count).for_each(|counter| table.note(zxid(*epoch, counter), time + i64::from(counter)));
+        }
+        table
+    }
+
+    #[test]
+    fn a_higher_zxid_hides_no_loss() {
+        let before = history(&[(1, 9, 100), (2, 3, 200), (3, 4, 300)]);
+        let restored = history(&[(1, 5, 100), (3, 50, 900), (4, 1, 1_000)]);
+        let answer = |epoch, counter| restored.contains(before.point(zxid(epoch, counter)));
+        assert_eq!(answer(1, 5), Contains::Yes);
+        assert_eq!(answer(1, 6), Contains::No(zxid(1, 5)), "the end of an epoch");
+        assert_eq!(answer(2, 1), Contains::No(zxid(1, 5)), "a whole epoch");
+        assert_eq!(answer(3, 4), Contains::No(zxid(3, 0)), "an epoch that is used twice");
+    }
+
+    #[test]
+    fn a_table_answers_only_what_its_rows_prove() {
+        let whole = history(&[(1, 9, 100), (2, 3, 200), (5, 4, 300)]);
+        assert_eq!(whole.at(zxid(2, 2)), history(&[(1, 9, 100), (2, 2, 200)]));
+        let stale = history(&[(1, 4, 100)]).at(zxid(5, 2));
+        for unknown in [zxid(1, 9), zxid(2, 3), zxid(5, 1), zxid(6, 0)] {
+            assert_eq!(stale.contains(whole.point(unknown)), Contains::Unknown, "{unknown}");
+        }
+        let long = history(&(1..300).map(|epoch| (epoch, 1, 0)).collect::<Vec<_>>());
+        assert_eq!(
+            (long.rows().len(), long.contains(whole.point(zxid(1, 9)))),
+            (ROWS_MAX, Contains::Unknown)
+        );
+    }
+}
