@@ -6,7 +6,7 @@ use crate::compression::Compression;
 
 /// Bytes of a log that may be written and not yet synced: 16 MiB. The store syncs on its own once they are exceeded,
 /// so whatever is damaged further than this before the last intact record was durable once, and cannot be a torn
-/// tail (see `crate::log_reader`).
+/// tail (see `crate::log::reader`).
 pub const MAX_UNSYNCED: u64 = 16 << 20;
 
 /// Longest transaction or snapshot record that is read unless the caller says otherwise, 256 MiB: far more than any

@@ -27,13 +27,13 @@ use crate::compression::Compression;
 use crate::disk::Disk;
 use crate::error::{REPLACE, StoreError};
 use crate::files;
-use crate::log_draft::LogDraft;
-use crate::log_reader::zxid_of;
+use crate::log::draft::LogDraft;
+use crate::log::reader::zxid_of;
 use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
-use crate::promises::Stage;
+use crate::record::promises::Stage;
 use crate::repair::Repair;
-use crate::snapshot_reader::{NullSink, load_within};
-use crate::snapshot_writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
+use crate::snapshot::reader::{NullSink, load_within};
+use crate::snapshot::writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {

@@ -21,7 +21,7 @@ pub(crate) const CLEAN: &str = "clean";
 pub(crate) const COMMITTED: &str = "committed";
 /// Holds the first zxid ever logged here, which proves that a log starting with it needs no snapshot.
 pub(crate) const ORIGIN: &str = "origin";
-/// The record of what the member has promised, beside the logs; see [`crate::promises`].
+/// The record of what the member has promised, beside the logs; see [`crate::record::promises`].
 pub(crate) const PROMISES: &str = "promises";
 /// Its second copy, beside the snapshots.
 pub(crate) const PROMISES_COPY: &str = "promises-copy";
@@ -33,11 +33,11 @@ pub(crate) const INITIALIZE: &str = "initialize";
 pub(crate) const FENCED: &str = "fenced";
 /// Upstream's file with the member's id.
 pub(crate) const MY_ID: &str = "myid";
-/// The mark of a member that begins again; see [`crate::quarantine`].
+/// The mark of a member that begins again; see [`crate::aside::quarantine`].
 pub(crate) const RESYNC: &str = "resync";
 /// Beginning of the name of a directory with data that was set aside.
 pub(crate) const QUARANTINE: &str = "quarantine-";
-/// Beginning of the name of a directory with a history that a leader never had; see [`crate::keep`].
+/// Beginning of the name of a directory with a history that a leader never had; see [`crate::aside::keep`].
 pub(crate) const KEPT: &str = "kept-";
 /// Such a directory until it is complete.
 pub(crate) const KEEPING: &str = ".keeping";

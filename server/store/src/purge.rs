@@ -14,9 +14,9 @@ use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::log_chain;
+use crate::log::chain;
 use crate::names::{Layout, Named};
-use crate::snapshot_reader::{NullSink, load_within};
+use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
 /// The least number of snapshots to keep (upstream's).
@@ -118,7 +118,7 @@ impl PurgePlan {
         let goes =
             |s: &&Named| s.zxid < newest.zxid && !self.kept.iter().any(|(kept, _)| kept.path == s.path);
         let logs = files::list_logs(disk, layout)?;
-        let needed = log_chain::needed_after(&logs, oldest.zxid).len();
+        let needed = chain::needed_after(&logs, oldest.zxid).len();
         let old_snapshots = snapshots.iter().rev().filter(goes).map(|snapshot| (snapshot.zxid.0, snapshot));
         let old_logs = logs.iter().zip(logs.iter().skip(1)).take(logs.len() - needed);
         let all = old_snapshots.chain(old_logs.map(|(log, next)| (next.zxid.0.saturating_sub(1), log)));

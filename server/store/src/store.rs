@@ -15,13 +15,13 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::log_reader::zxid_of;
-use crate::log_tail::LogTail;
-use crate::log_writer::LogWriter;
+use crate::log::reader::zxid_of;
+use crate::log::tail::LogTail;
+use crate::log::writer::LogWriter;
 use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
-use crate::promises::{PromiseWriter, Promises};
 use crate::read_errors::ReadErrors;
-use crate::refiller::Refiller;
+use crate::record::promises::{PromiseWriter, Promises};
+use crate::refill::refiller::Refiller;
 
 /// Whether the store may be used.
 #[derive(Debug)]

@@ -12,10 +12,10 @@ use zk_jute::Zxid;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::log_chain::{self, Seen};
-use crate::log_reader::{LogReader, Next, Opened};
+use crate::log::chain::{self, Seen};
+use crate::log::reader::{LogReader, Next, Opened};
 use crate::names::Named;
-use crate::snapshot_reader::{NullSink, load_within};
+use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
 /// The changes to make, determined before anything is changed.
@@ -62,9 +62,9 @@ impl<D: Disk> Store<D> {
     fn plan_cut(&self, zxid: Zxid) -> Result<Cut, StoreError> {
         let (after, snapshots) = self.base_for(zxid)?;
         let all = files::list_logs(&self.disk, &self.layout)?;
-        let needed = after.map_or(&all[..], |after| log_chain::needed_after(&all, after));
+        let needed = after.map_or(&all[..], |after| chain::needed_after(&all, after));
         let (mut first, mut reached) = (None, after);
-        let walked = log_chain::walk(&self.disk, needed, self.cfg.max_record, after, &mut |_, _, seen| {
+        let walked = chain::walk(&self.disk, needed, self.cfg.max_record, after, &mut |_, _, seen| {
             if let Seen::New(txn) = seen {
                 first.get_or_insert(txn.zxid());
                 reached = reached.max(Some(txn.zxid()).filter(|at| *at <= zxid));

@@ -1,0 +1,5 @@
+//! Old data that a member has set aside.
+
+pub(crate) mod keep;
+pub(crate) mod quarantine;
+pub(crate) mod room;

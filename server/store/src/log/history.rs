@@ -1,0 +1,75 @@
+//! Reading a part of the history back from the logs, beside the storage thread (upstream `ZKDatabase.getProposalsFromTxnLog`).
+
+use std::path::{Path, PathBuf};
+
+use zk_jute::Zxid;
+use zk_jute::txn::LoggedTxn;
+
+use crate::config::StoreConfig;
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::log::chain::{self, Seen};
+use crate::names::Layout;
+use crate::{files, mutants};
+
+/// Why a walk ended early.
+enum Stop {
+    /// All that was wanted is read.
+    Complete,
+    /// The transaction to begin with is not in the logs, a log may be missing, or there is too much.
+    Useless,
+}
+
+/// The transactions after `from`, up to `until`, which must be durable. `None` if `from` itself is not in the logs, for then nothing
+/// proves that the learner shares this history. `None` too if they take more than `most` bytes, or if a log among them
+/// begins with a new epoch. The first transaction of an epoch may follow any other, so a deleted log would leave no gap there.
+///
+/// # Errors
+/// A disk that cannot be read. A gap or damage is no error here: it gives `None`.
+pub fn read_history<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    from: Zxid,
+    until: Zxid,
+    most: usize,
+) -> Result<Option<Vec<LoggedTxn>>, StoreError> {
+    let (mut found, mut bytes, mut proven, mut stop) = (Vec::new(), 0, false, None);
+    let mut file = PathBuf::new();
+    let mut visit = |path: &Path, _, seen| {
+        let Seen::New(txn) = seen else { return Ok(()) };
+        let zxid = txn.zxid();
+        let begins_log = file.as_os_str() != path.as_os_str();
+        if begins_log {
+            path.clone_into(&mut file);
+        }
+        bytes += txn.bytes.len();
+        if !proven {
+            proven = zxid == from || mutants::is_active("logged_history_unproven");
+            stop = (!proven).then_some(Stop::Useless);
+        } else if zxid > until {
+            stop = Some(Stop::Complete);
+        } else if bytes > most || begins_log && zxid.counter() == 1 {
+            stop = Some(Stop::Useless);
+        } else {
+            found.push(txn);
+        }
+        // Any error ends the walk; which one it was is in `stop`.
+        if stop.is_some() {
+            Err(StoreError::Gap { after: from, found: Some(zxid), file: cfg.log_dir.clone() })
+        } else {
+            Ok(())
+        }
+    };
+    let (logs, after) = (files::list_logs(disk, &Layout::new(cfg))?, Zxid(from.0 - 1));
+    let needed = chain::needed_after(&logs, after);
+    let walked = chain::walk(disk, needed, cfg.max_record, Some(after), &mut visit);
+    let ends = found.last().is_some_and(|last| last.zxid() == until);
+    match (stop, walked) {
+        (Some(Stop::Useless), _) => Ok(None),
+        (Some(Stop::Complete), _) | (None, Ok(_)) => Ok(ends.then_some(found)),
+        (None, Err(StoreError::Gap { .. } | StoreError::Corrupt { .. } | StoreError::Unreadable { .. })) => {
+            Ok(None)
+        }
+        (None, Err(error)) => Err(error),
+    }
+}

@@ -1,0 +1,12 @@
+//! The transaction log: its files, and the chain of them.
+
+pub(crate) mod chain;
+pub(crate) mod draft;
+pub mod dump;
+pub(crate) mod history;
+pub(crate) mod padding;
+pub mod piece;
+pub(crate) mod reader;
+pub(crate) mod replay;
+pub(crate) mod tail;
+pub(crate) mod writer;

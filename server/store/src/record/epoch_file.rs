@@ -1,0 +1,55 @@
+//! Reads `acceptedEpoch` and `currentEpoch`.
+
+use std::path::PathBuf;
+
+use zk_jute::Epoch;
+
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+
+/// What an epoch file holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum EpochFile {
+    Missing,
+    Holds(Epoch),
+    Unreadable(String),
+}
+
+impl EpochFile {
+    pub(crate) const fn or_zero(&self) -> Epoch {
+        if let Self::Holds(epoch) = self { *epoch } else { Epoch::ZERO }
+    }
+}
+
+/// The epoch that the file `path` holds, as the next start will read it; `None` if there is no such file.
+///
+/// # Errors
+/// Why it cannot be read, or that it holds no epoch.
+pub fn epoch_in<D: Disk>(disk: &D, path: PathBuf) -> Result<Option<Epoch>, StoreError> {
+    match read_epoch(disk, path.clone())? {
+        EpochFile::Missing => Ok(None),
+        EpochFile::Holds(epoch) => Ok(Some(epoch)),
+        unreadable @ EpochFile::Unreadable(_) => Err(StoreError::corrupt(&path, 0, describe(&unreadable))),
+    }
+}
+
+/// Reads an epoch file: a decimal number, of which upstream reads the first line. Upstream writes -1 for a member that
+/// has no history and may not claim any; that is epoch 0 here.
+pub(crate) fn read_epoch<D: Disk>(disk: &D, path: PathBuf) -> Result<EpochFile, StoreError> {
+    let Some(content) = files::read_small(disk, &path)? else { return Ok(EpochFile::Missing) };
+    let line = content.lines().next().unwrap_or_default().trim();
+    Ok(match line.parse::<i64>() {
+        Ok(-1) => EpochFile::Holds(Epoch::ZERO),
+        Ok(value) => Epoch::try_from(value).map_or(EpochFile::Unreadable(content), EpochFile::Holds),
+        Err(_) => EpochFile::Unreadable(content),
+    })
+}
+
+pub(crate) fn describe(file: &EpochFile) -> String {
+    match file {
+        EpochFile::Missing => "the file is missing".to_owned(),
+        EpochFile::Holds(epoch) => format!("the file holds {epoch}"),
+        EpochFile::Unreadable(content) => format!("{content:?} is not an epoch"),
+    }
+}

@@ -1,0 +1,99 @@
+//! Gives the logs a clean end after a start has accepted them.
+//!
+//! A start also accepts damage that its snapshot covers. Two rules keep the repair of that damage from doing harm. The log
+//! stays, because it keeps a start from reading the older logs, which may be damaged too. Its intact records stay in
+//! `damaged.ZXID`, because another member may need them for a refill. In a log, they would hide the gap from a Java leader.
+
+use std::path::Path;
+
+use zk_jute::Zxid;
+
+use crate::compression::Compression;
+use crate::disk::{Disk, DiskFile};
+use crate::error::StoreError;
+use crate::files::{self, Window, copy_file};
+use crate::log::chain::{NO_HEADER, TornTail, Walked};
+use crate::log::reader::{HEADER, HEADER_LEN};
+use crate::names::{Named, log_name};
+use crate::refill::salvage::Salvage;
+use crate::repair::Repair;
+use crate::store::Store;
+
+/// The log at `path`, if the snapshot at `snapshot` has its first transaction.
+fn covered(path: &Path, snapshot: Zxid) -> Option<Named> {
+    let zxid = log_name(path)?;
+    (zxid <= snapshot).then(|| Named { zxid, path: path.to_owned(), compression: Compression::None })
+}
+
+impl<D: Disk> Store<D> {
+    /// Cuts the torn tail and removes logs without records. The history begins with the snapshot at `snapshot`.
+    pub(crate) fn repair_logs(
+        &self,
+        walked: &Walked,
+        snapshot: Zxid,
+        repairs: &mut Vec<Repair>,
+    ) -> Result<(), StoreError> {
+        repairs.extend(walked.notes.iter().cloned());
+        // Newest first: a crash in between leaves a directory that recovers the same way.
+        for empty in walked.empty.iter().rev() {
+            let (file, is_covered) = (empty.file.clone(), covered(&empty.file, snapshot).is_some());
+            if is_covered && !empty.headless {
+                self.open_log(&file)?.sync().map_err(StoreError::sync(&file))?;
+                continue;
+            }
+            if is_covered && self.leave_header(&file)? {
+                repairs.push(Repair::DamageTolerated { file, offset: 0, what: NO_HEADER.to_owned() });
+            } else {
+                files::remove_durably(&self.disk, &file)?;
+                repairs.push(Repair::EmptyLogRemoved { file, len: empty.size });
+            }
+        }
+        let mut ends = walked.torn.iter().chain(&walked.before_torn);
+        ends.try_for_each(|torn| self.cut_tail(torn, snapshot, repairs))
+    }
+
+    fn cut_tail(&self, torn: &TornTail, snapshot: Zxid, repairs: &mut Vec<Repair>) -> Result<(), StoreError> {
+        let TornTail { file, offset, size, what } = torn;
+        let covered = covered(file, snapshot);
+        if let Some(log) = covered.as_ref().filter(|log| self.has_covered_behind_damage(log, snapshot)) {
+            repairs.extend(self.keep_damaged(log)?);
+        }
+        if *offset > HEADER_LEN as u64 {
+            self.open_log(file)?.set_len(*offset).map_err(StoreError::io(file, "cut"))?;
+        } else if covered.is_none() || !self.leave_header(file)? {
+            files::remove_durably(&self.disk, file)?;
+        }
+        let (file, what, removed) = (file.clone(), what.clone(), size - offset);
+        repairs.push(Repair::TornTailCut { file, offset: *offset, removed, what });
+        Ok(())
+    }
+
+    /// Makes `log` a log without records, durably. Returns false if the disk has no room for the header.
+    fn leave_header(&self, log: &Path) -> Result<bool, StoreError> {
+        let mut file = self.open_log(log)?;
+        let written = file.write_at(0, &HEADER).and_then(|()| file.set_len(HEADER_LEN as u64));
+        match written.map_err(StoreError::io(log, "write")) {
+            Err(StoreError::NoSpace { .. }) => Ok(false),
+            written => written.and_then(|()| file.sync().map_err(StoreError::sync(log))).map(|()| true),
+        }
+    }
+
+    fn has_covered_behind_damage(&self, log: &Named, snapshot: Zxid) -> bool {
+        let mut salvage = Salvage::new(&self.disk, vec![log.clone()], self.cfg.max_record);
+        let records = std::iter::from_fn(|| salvage.next().ok().flatten());
+        records.take_while(|found| found.txn.zxid() <= snapshot).any(|found| found.skipped != Some(0))
+    }
+
+    /// The snapshot has these transactions, so a member also starts if the disk has no room for the copy.
+    fn keep_damaged(&self, log: &Named) -> Result<Option<Repair>, StoreError> {
+        let Self { disk, layout, .. } = self;
+        let to = layout.damaged_log(log.zxid);
+        match Window::open(disk, &log.path).and_then(|from| copy_file(disk, from, &to)) {
+            Err(StoreError::NoSpace { .. }) => files::remove_durably(disk, &to).map(|_| None),
+            copied => {
+                copied.and_then(|()| files::sync_dir(disk, &layout.log_dir))?;
+                Ok(Some(Repair::DamagedLogKept { from: log.path.clone(), to }))
+            }
+        }
+    }
+}

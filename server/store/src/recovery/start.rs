@@ -1,0 +1,533 @@
+//! Reading back what is really on disk (upstream `FileTxnSnapLog.restore`, `QuorumPeer.loadDataBase`).
+//!
+//! Two phases. First everything is read and judged, and a refusal changes no data, so that a person or the operator
+//! finds the evidence. Only then are the torn tail cut, leftovers removed and epoch files repaired. Nothing counts as
+//! logged before it was written and fsynced here: a killed process and a failed fsync both leave bytes in the page cache that
+//! a power cut would still take.
+
+use std::time::{Duration, Instant};
+
+use zk_jute::image::{LogSink, SnapshotSink, UnappliedTail};
+use zk_jute::snapshot::SnapshotTail;
+use zk_jute::txn::LoggedTxn;
+use zk_jute::{Epoch, Zxid};
+
+use crate::aside::quarantine::Resync;
+use crate::config::MAX_UNSYNCED;
+use crate::disk::{Disk, DiskFile};
+use crate::error::{REPLACE, StoreError};
+use crate::files::{self, Marker, WINDOW};
+use crate::log::chain::{FilledLog, Walked};
+use crate::log::reader::HEADER_LEN;
+use crate::log::replay::LogReplay;
+use crate::names::{self, Layout, Named, ORIGIN};
+use crate::record::promise_files;
+use crate::record::promises::PromiseWriter;
+use crate::recovery::earlier_digest::{changes_nothing, earlier_digest};
+use crate::recovery::log_volume;
+use crate::recovery::promises::{Binding, refusal_of_diverged};
+use crate::repair::Repair;
+use crate::snapshot::reader::load_within;
+use crate::store::{State, Store};
+
+/// Snapshots that are tried before giving up (upstream's number).
+const MAX_SNAPSHOTS_TRIED: usize = 100;
+
+/// What a recovery found.
+#[derive(Debug)]
+pub struct Recovered<T> {
+    /// The newest usable snapshot, or a fresh sink if there is none, and the transactions before `tail`.
+    pub image: T,
+    /// The snapshot's zxid; `None` if there is none.
+    pub snapshot_zxid: Option<Zxid>,
+    /// Digest and last processed zxid of the snapshot.
+    pub snapshot_tail: SnapshotTail,
+    /// The end of the log, without a gap after `image`. Logged, not known to be committed (invariant 6).
+    pub tail: Vec<LoggedTxn>,
+    /// The end of history: the last of `tail`, or the snapshot. [`Zxid::ZERO`] without either.
+    pub last_logged: Zxid,
+    /// See [`Store::learn_committed`] and [`Store::note_committed`]. [`Zxid::ZERO`] without either.
+    pub committed: Zxid,
+    pub accepted: Epoch,
+    pub current: Epoch,
+    /// There is no history, and nothing says that there should not be: this member must not vote as if it had one
+    /// (invariant 9; upstream offers zxid -1).
+    pub no_history: bool,
+    /// With `no_history`: the current epoch and the last zxid of the damaged history that was set aside. The member may
+    /// vote for a candidate that has as much.
+    pub owed: Option<(Epoch, Zxid)>,
+    /// With `owed`: how much of that history the member knew to be committed.
+    pub owed_commit: Zxid,
+    /// The last transactions of some earlier epochs of this history, also from before the snapshot.
+    pub epoch_ends: Vec<Zxid>,
+    /// The logs may have records that [`Store::refill`] took from other members.
+    pub is_refilled: bool,
+    /// See [`Store::mark_copy`].
+    pub is_copy: bool,
+    /// Why an operator wants this member to take part in nothing, if so.
+    pub fence: Option<String>,
+    /// An operator had the data set aside, and the new data is not proven yet.
+    pub resync: Option<Resync>,
+    /// Where the last orderly stop left off; removed at the next change.
+    pub clean: Option<Zxid>,
+    /// Everything that was not in order.
+    pub repairs: Vec<Repair>,
+    /// How long it took to read the snapshot, and the log behind it.
+    pub snapshot_took: Duration,
+    pub log_took: Duration,
+}
+
+/// History as the first phase found it.
+struct History<T> {
+    image: T,
+    snapshot: Option<(Zxid, SnapshotTail)>,
+    tail: Vec<LoggedTxn>,
+    walked: Walked,
+    /// Snapshots that could not be used.
+    skipped: Vec<(Named, String)>,
+    snapshot_took: Duration,
+    log_took: Duration,
+}
+
+/// The last zxid of the history that is not after a skipped snapshot, and the next one.
+#[derive(Clone, Copy)]
+struct Around {
+    before: Zxid,
+    next: Option<Zxid>,
+}
+
+/// A snapshot that takes no transactions.
+struct Unchanged<S>(S);
+
+impl<S> LogSink for Unchanged<S> {
+    type Database = S;
+
+    fn txn(&mut self, _txn: &LoggedTxn) {}
+
+    fn finish(self, _rest: &[LoggedTxn]) -> Result<S, String> {
+        Ok(self.0)
+    }
+}
+
+impl<D: Disk> Store<D> {
+    /// [`Store::recover_as`], with images taken for what they are if their checksums fit, and the whole log in
+    /// memory.
+    ///
+    /// # Errors
+    /// As [`Store::recover_as`].
+    pub fn recover<S: SnapshotSink>(
+        &mut self,
+        new_sink: impl FnMut() -> S,
+    ) -> Result<Recovered<S>, StoreError> {
+        let all = UnappliedTail { after: Zxid::NONE, bytes: usize::MAX };
+        self.recover_as(Some(all), new_sink, |image, _| Ok(Unchanged(image)))
+    }
+
+    /// Reads everything anew, repairs what is provably safe to repair, and makes the store usable. May be called at
+    /// any time; whatever was appended and not synced is either durable afterwards or gone.
+    ///
+    /// `new_sink` makes an empty database; it is called again when a snapshot turns out to be unusable. `open` gets the
+    /// database that was read, and zxid and footer of its snapshot (`None`: there is none). Its result gets the log, except
+    /// for the last `replay_bytes` and for `unapplied`. If either says that the snapshot is not what it claims, an older one
+    /// is tried.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`], [`StoreError::Gap`], [`StoreError::Refused`]: history is incomplete, nothing was changed.
+    /// [`StoreError::Config`]: directories are mixed up. [`StoreError::Dead`]: an fsync failed before.
+    pub fn recover_as<S: SnapshotSink, L: LogSink>(
+        &mut self,
+        unapplied: Option<UnappliedTail>,
+        new_sink: impl FnMut() -> S,
+        open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<Recovered<L::Database>, StoreError> {
+        if let State::Dead { why } = &self.state {
+            return Err(StoreError::Dead { why: why.clone() });
+        }
+        self.state = State::Closed;
+        self.generation += 1;
+        self.log.reset();
+        self.verified.clear();
+        self.rejected.clear();
+        (self.record, self.damage) = (PromiseWriter::of(None), None);
+        (self.refiller, self.is_mended) = (None, false);
+        let recovered = self.recover_closed(unapplied, new_sink, open);
+        let recovered = self.fail_on_error(recovered).inspect_err(|error| {
+            if error.is_about_data() {
+                self.state = State::Unusable { why: error.to_string() };
+            }
+            if error.may_be_damage() {
+                self.damage = self.assess_damage();
+            }
+        })?;
+        self.state = State::Ready;
+        Ok(recovered)
+    }
+
+    fn recover_closed<S: SnapshotSink, L: LogSink>(
+        &mut self,
+        unapplied: Option<UnappliedTail>,
+        new_sink: impl FnMut() -> S,
+        open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<Recovered<L::Database>, StoreError> {
+        let resync = self.prepare_directories()?;
+        let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
+        self.record = PromiseWriter::of(found.clone());
+        let mut repairs = self.finish_install()?;
+        let history = self.read_history(unapplied, new_sink, open)?;
+        let last_logged = history.walked.last;
+        self.check_nothing_lost(last_logged)?;
+        self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
+        let binding = Binding::of(&self.disk, &self.cfg, last_logged)?;
+        let record = binding.as_ref().map(|binding| (&binding.promises, &binding.epoch_files));
+        let epochs = self.judge_epochs(last_logged, record)?;
+        let clean = self.judge_stop(&history.walked, &mut repairs)?;
+        let from = history.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid);
+        if let Some(binding) = &binding {
+            binding.check(&self.layout, (from, last_logged), &history.walked.epoch_ends)?;
+            history.walked.torn.iter().try_for_each(|torn| binding.check_torn_end(torn))?;
+        } else if let Some(found) = found.filter(|found| found.durable > last_logged) {
+            repairs.push(Repair::PromisesDropped { promised: found.durable, last: last_logged });
+        }
+
+        self.repair_logs(&history.walked, from, &mut repairs)?;
+        self.make_durable(&history.walked, clean)?;
+        if let (None, Some(first), true) = (&history.snapshot, history.walked.first, self.cfg.trust_empty) {
+            // Vouched for once is enough: `snapshot.trust.empty` is for one start.
+            self.note_origin(first)?;
+        }
+        self.remove_leftovers(&mut repairs)?;
+        crate::log::padding::cut_closed(&self.disk, &self.layout)?;
+        self.reject_snapshots(history.skipped, &mut repairs);
+        self.adopt_epochs(&epochs);
+        let no_history = self.check_initialize(resync.is_some())?;
+        let owed =
+            self.renew_promises(binding, &history.walked, (no_history, resync.as_ref()), &mut repairs)?;
+        self.repair_epochs(epochs, &mut repairs)?;
+        let fence = self.read_fence()?;
+        self.read_notes();
+        self.ensure_reserve();
+        log_volume::mark(&self.disk, &self.layout)?;
+        (self.last_appended, self.last_durable) = (last_logged, last_logged);
+        self.tail = history.walked.tail;
+        self.appended_tail.clone_from(&self.tail);
+        Ok(Recovered {
+            image: history.image,
+            snapshot_zxid: history.snapshot.map(|(zxid, _)| zxid),
+            snapshot_tail: history.snapshot.map(|(_, tail)| tail).unwrap_or_default(),
+            tail: history.tail,
+            last_logged,
+            committed: self.read_committed(last_logged)?,
+            accepted: self.accepted,
+            current: self.current,
+            no_history,
+            owed,
+            owed_commit: self.record.promises.as_ref().map_or(Zxid::ZERO, |promises| promises.committed),
+            epoch_ends: self.record.promises.iter().flat_map(|record| &record.epoch_ends).copied().collect(),
+            is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
+            is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
+            fence,
+            resync,
+            clean,
+            repairs,
+            snapshot_took: history.snapshot_took,
+            log_took: history.log_took,
+        })
+    }
+
+    /// Carries out a resync that is due, and returns the one that is under way.
+    fn prepare_directories(&mut self) -> Result<Option<Resync>, StoreError> {
+        self.drop_stale_initialize()?;
+        let resync = self.set_aside()?;
+        if self.diverged {
+            return Err(refusal_of_diverged(&self.layout));
+        }
+        self.check_directories().map(|()| resync)
+    }
+
+    fn reject_snapshots(&mut self, skipped: Vec<(Named, String)>, repairs: &mut Vec<Repair>) {
+        for (named, why) in skipped {
+            self.rejected.insert(named.path.clone());
+            repairs.push(Repair::SnapshotSkipped { file: named.path, why });
+        }
+    }
+
+    /// Creates missing directories and makes every name seen from now on durable. So are the directories' own names, once
+    /// a start: a process that was killed, or another server, may have made them and not synced that.
+    fn check_directories(&mut self) -> Result<(), StoreError> {
+        let snaps = (&self.layout.snap_dir, &self.cfg.data_dir);
+        let logs = self.layout.split().then_some((&self.layout.log_dir, &self.layout.log_root));
+        for (dir, parent) in [snaps].into_iter().chain(logs) {
+            self.disk.create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
+            files::sync_dir(&self.disk, dir)?;
+            if !self.directories_durable {
+                files::sync_dir(&self.disk, parent)?;
+            }
+        }
+        self.directories_durable = true;
+        if self.layout.split() {
+            check_not_mixed(&self.disk, &self.layout)?;
+        }
+        Ok(())
+    }
+
+    fn read_history<S: SnapshotSink, L: LogSink>(
+        &mut self,
+        unapplied: Option<UnappliedTail>,
+        mut new_sink: impl FnMut() -> S,
+        mut open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<History<L::Database>, StoreError> {
+        let logs = files::list_logs(&self.disk, &self.layout)?;
+        let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
+        let mut skipped: Vec<(Named, String)> = Vec::new();
+        for named in snapshots.into_iter().take(MAX_SNAPSHOTS_TRIED) {
+            let (mut sink, began) = (new_sink(), Instant::now());
+            let footer = match load_within(&self.disk, &named.path, self.cfg.max_record, &mut sink) {
+                Ok(footer) => footer,
+                Err(error) if error.is_corrupt() || self.read_errors.is_lasting(&error) => {
+                    skipped.push((named, error.to_string()));
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            let snapshot = Some((named.zxid, footer));
+            let (snapshot_took, began) = (began.elapsed(), Instant::now());
+            let why = match open(sink, snapshot) {
+                Err(why) => why,
+                Ok(mut sink) => {
+                    let (tail, walked) =
+                        self.read_tail(Some(named.zxid), &logs, &skipped, unapplied, &mut sink)?;
+                    match sink.finish(&tail) {
+                        Err(why) => why,
+                        Ok(image) => {
+                            self.verified.insert(named.path);
+                            let log_took = began.elapsed();
+                            return Ok(History {
+                                image,
+                                snapshot,
+                                tail,
+                                walked,
+                                skipped,
+                                snapshot_took,
+                                log_took,
+                            });
+                        }
+                    }
+                }
+            };
+            self.rejected.insert(named.path.clone());
+            skipped.push((named, why));
+        }
+        let began = Instant::now();
+        let unusable = |why| StoreError::corrupt(&self.layout.snap_dir, 0, why);
+        let mut sink = open(new_sink(), None).map_err(unusable)?;
+        let (tail, walked) = self.read_tail(None, &logs, &skipped, unapplied, &mut sink)?;
+        let image = sink.finish(&tail).map_err(unusable)?;
+        let (snapshot_took, log_took) = (Duration::ZERO, began.elapsed());
+        Ok(History { image, snapshot: None, tail, walked, skipped, snapshot_took, log_took })
+    }
+
+    /// Gives `sink` what was logged after the snapshot at `after`, and returns the end that stays. Of `skipped` nothing
+    /// may be missing in the log.
+    fn read_tail(
+        &self,
+        after: Option<Zxid>,
+        logs: &[Named],
+        skipped: &[(Named, String)],
+        unapplied: Option<UnappliedTail>,
+        sink: &mut impl LogSink,
+    ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
+        let mut around = vec![Around { before: after.unwrap_or(Zxid::ZERO), next: None }; skipped.len()];
+        let mut see = |zxid| {
+            for (around, (named, _)) in around.iter_mut().zip(skipped) {
+                if zxid <= named.zxid {
+                    around.before = zxid;
+                } else {
+                    around.next.get_or_insert(zxid);
+                }
+            }
+        };
+        let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, unapplied };
+        let mut has_changed = false;
+        let read = replay.run(&mut see, &mut |txn| {
+            has_changed |= !changes_nothing(txn);
+            sink.txn(txn);
+        });
+        let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);
+        if let (Ok(_), Some(snapshot)) = (&read, after)
+            && !has_changed
+            && let Some(earlier) = earlier_digest(&self.disk, &self.cfg, logs, snapshot, epoch_ends)
+        {
+            sink.earlier_digest(earlier.zxid, earlier.digest);
+        }
+        let read = read.and_then(|(tail, walked)| match walked.first {
+            Some(first) if after.is_none() && !self.begins_at(first)? => {
+                Err(StoreError::Gap { after: Zxid::ZERO, found: Some(first), file: self.layout.log(first) })
+            }
+            Some(_) | None => Ok((tail, walked)),
+        });
+        let Some((newest, why)) = skipped.first() else {
+            return read.map_err(|error| match error {
+                StoreError::Gap { after: Zxid::ZERO, found: Some(first), .. } if after.is_none() => {
+                    StoreError::refused(&self.layout.snap_dir, without_snapshot(first))
+                }
+                other => other,
+            });
+        };
+        match read {
+            Ok((tail, walked)) => {
+                self.check_skipped(after.is_none() && walked.first.is_none(), skipped, &around)?;
+                Ok((tail, walked))
+            }
+            Err(error @ (StoreError::Gap { .. } | StoreError::Corrupt { .. })) => {
+                let what = format!("{why}; without it history is incomplete: {error}");
+                Err(self.unusable_snapshot(newest, what))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// A snapshot that cannot be used still proves that there was history up to it, and the logs may never have held it: a
+    /// leader's snapshot replaces what is missing in them. So history without it must pass exactly through its zxid.
+    fn check_skipped(
+        &self,
+        nothing: bool,
+        skipped: &[(Named, String)],
+        around: &[Around],
+    ) -> Result<(), StoreError> {
+        for ((named, why), Around { before, next }) in skipped.iter().zip(around) {
+            if *before == named.zxid && !nothing {
+                continue;
+            }
+            let what = match next {
+                None => format!("{why}; without it history ends at {before}"),
+                Some(next) => {
+                    format!(
+                        "{why}; without it history goes from {before} to {next}, and nothing proves that this is all"
+                    )
+                }
+            };
+            return Err(self.unusable_snapshot(named, what));
+        }
+        Ok(())
+    }
+
+    /// The error for a snapshot that is needed and cannot be used. If its checksums fit, it is not corrupt.
+    fn unusable_snapshot(&self, named: &Named, what: String) -> StoreError {
+        if !self.rejected.contains(&named.path) {
+            return StoreError::corrupt(&named.path, 0, what);
+        }
+        let remedy = "A snapshot that a Java server wrote during writes needs the log after it: put that into dataLogDir";
+        StoreError::refused(&named.path, format!("{what}. {remedy}. To replace the data: {REPLACE}"))
+    }
+
+    /// True if a log that starts with `first` is the whole history: nothing can precede the first transaction of epoch
+    /// 0, or this member noted that it logged `first` into an empty directory, or the configuration vouches for it.
+    pub(crate) fn begins_at(&self, first: Zxid) -> Result<bool, StoreError> {
+        if first == Zxid::new(Epoch::ZERO, 1) || self.cfg.trust_empty {
+            return Ok(true);
+        }
+        let origin = files::read_marker(&self.disk, self.layout.in_snap_dir(ORIGIN))?;
+        Ok(matches!(origin, Marker::At(zxid) if zxid == first))
+    }
+
+    /// Makes durable what was read. After a failed fsync Linux keeps the pages that it could not write and marks them clean:
+    /// the next process reads them, and its own fsync succeeds without them. So the first recovery of a process writes anew
+    /// whatever an fsync may have failed to write. An orderly stop proves that there is no such thing.
+    fn make_durable(&mut self, walked: &Walked, clean: Option<Zxid>) -> Result<(), StoreError> {
+        let proven = self.tails_durable || clean == Some(walked.last);
+        let removed = |log: &FilledLog| log.end == HEADER_LEN as u64;
+        for log in walked.files.iter().filter(|log| !removed(log)) {
+            let mut file = self.open_log(&log.file)?;
+            if !proven {
+                write_anew(&mut file, log)?;
+            }
+            file.sync().map_err(StoreError::sync(&log.file))?;
+        }
+        self.tails_durable = true;
+        Ok(())
+    }
+
+    pub(crate) fn open_log(&self, path: &std::path::Path) -> Result<D::File, StoreError> {
+        self.disk.open(path, true).map_err(StoreError::io(path, "open"))
+    }
+
+    fn remove_leftovers(&self, repairs: &mut Vec<Repair>) -> Result<(), StoreError> {
+        let Layout { snap_dir, log_dir, data_root, log_root } = &self.layout;
+        for dir in [snap_dir, log_dir, data_root, log_root] {
+            let before = repairs.len();
+            for name in files::list(&self.disk, dir)?.iter().filter(|name| names::is_leftover(name)) {
+                let file = dir.join(name);
+                files::remove(&self.disk, &file)?;
+                repairs.push(Repair::LeftoverRemoved { file });
+            }
+            if repairs.len() > before {
+                files::sync_dir(&self.disk, dir)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes the end of a log again as it reads, as far back as one fsync may have to reach.
+fn write_anew<F: DiskFile>(file: &mut F, log: &FilledLog) -> Result<(), StoreError> {
+    let path = &log.file;
+    let size = file.size().map_err(StoreError::io(path, "measure"))?;
+    let mut at = log.end.saturating_sub(MAX_UNSYNCED).min(log.newest);
+    let mut chunk = vec![0; WINDOW];
+    while at < log.end {
+        let len = (log.end - at).min(WINDOW as u64) as usize;
+        let read = file.read_at(at, &mut chunk[..len]).map_err(StoreError::io(path, "read"))?;
+        if read == 0 {
+            let what = "the file became shorter while it was read. Stop the other program that changes it";
+            return Err(StoreError::refused(path, what));
+        }
+        file.write_at(at, &chunk[..read]).map_err(StoreError::io(path, "write"))?;
+        at += read as u64;
+    }
+    // The length may be as little durable as the bytes: a cut log would be long again.
+    file.set_len(size).map_err(StoreError::io(path, "resize"))
+}
+
+/// With split directories each kind of file belongs into one of them (upstream's `LogDirContentCheckException`,
+/// `SnapDirContentCheckException`; ZOOKEEPER-2967).
+pub(crate) fn check_not_mixed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError> {
+    for name in files::list(disk, &layout.log_dir)? {
+        if name.starts_with("snapshot.") {
+            let what = format!(
+                "{name} is in the log directory {}. Move the snapshot.* files to {}. If dataDir and dataLogDir are \
+                 swapped, swap them back",
+                layout.log_dir.display(),
+                layout.snap_dir.display()
+            );
+            return Err(StoreError::Config { what });
+        }
+    }
+    for name in files::list(disk, &layout.snap_dir)? {
+        if name.starts_with("log.") {
+            let what = format!(
+                "{name} is in the snapshot directory {}, and dataLogDir is another directory. Move the log.* files to {}, \
+                 or remove the setting dataLogDir",
+                layout.snap_dir.display(),
+                layout.log_dir.display()
+            );
+            return Err(StoreError::Config { what });
+        }
+    }
+    Ok(())
+}
+
+/// The refusal of logs that begin with `first` and have no snapshot before them.
+pub fn without_snapshot(first: Zxid) -> String {
+    let trust = match first.counter() {
+        1 => {
+            "If this is the data of ZooKeeper 3.4, which may have none, set snapshot.trust.empty=true for one start"
+        }
+        _ => {
+            "The earlier transactions are not in the logs, so snapshot.trust.empty=true would start without them"
+        }
+    };
+    format!(
+        "history begins with {first}: there is no intact snapshot of what came before. {trust}. If there were \
+         snapshots, set dataDir to the directory that has them, or mount its volume. If they are lost: {REPLACE}"
+    )
+}

@@ -1,0 +1,92 @@
+//! Reads transactions for a member that refills its logs. The own logs may be damaged too.
+
+use zk_jute::damage::{Gap, Offer};
+
+use crate::aside::quarantine::moved_aside;
+use crate::config::StoreConfig;
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+use crate::log::chain::needed_after;
+use crate::names::{Layout, Named};
+use crate::record::promise_files;
+use crate::record::promises::Promises;
+use crate::refill::salvage::{LogPlace, Salvage};
+
+/// The first intact transactions of `gap`, up to the record that reaches `most` bytes. Any thread may call this.
+///
+/// `place` is where an earlier offer ended, so that a long gap needs one pass through a log. It gets the end of this one.
+///
+/// # Errors
+/// A file cannot be opened.
+pub fn read_offer<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    gap: Gap,
+    most: usize,
+    place: &mut Option<LogPlace>,
+) -> Result<Offer, StoreError> {
+    let layout = Layout::new(cfg);
+    // The member that allowed this one's resync may have those transactions only in a snapshot.
+    let layout = moved_aside(disk, &layout)?.unwrap_or(layout);
+    let promises = promise_files::read(disk, &layout).map(|found| found.promises).unwrap_or_default();
+    if promises.diverged {
+        return Ok(Offer::empty(gap));
+    }
+    let logs = needed_after(&files::list_logs(disk, &layout)?, gap.after).to_vec();
+    let reaches_back = logs.first().is_some_and(|log| log.zxid <= gap.after)
+        || files::list_snapshots(disk, &layout)?.iter().any(|snapshot| snapshot.zxid <= gap.after);
+    let mut read = |logs| {
+        let salvage = Salvage::new(disk, logs, cfg.max_record);
+        read_run(salvage, &promises, reaches_back, gap, most, place)
+    };
+    let offer = read(logs.clone())?;
+    // A copy of a damaged log may have an end that was cut since. Only within an epoch will any intact record do.
+    if !offer.txns.is_empty() || gap.after.epoch() != gap.until.epoch() {
+        return Ok(offer);
+    }
+    let copies = logs.into_iter().map(|log| Named { path: layout.damaged_log(log.zxid), ..log });
+    read(copies.filter(|copy| matches!(files::exists(disk, &copy.path), Ok(true))).collect())
+}
+
+/// `reaches_back`: the files begin at or before the gap.
+fn read_run<D: Disk>(
+    mut salvage: Salvage<D>,
+    promises: &Promises,
+    mut reaches_back: bool,
+    gap: Gap,
+    most: usize,
+    place: &mut Option<LogPlace>,
+) -> Result<Offer, StoreError> {
+    // A zxid names one transaction, but an old epoch may have gone on here and not there. Two members have the same history
+    // before an epoch if both have synchronized with its leader.
+    let epoch = gap.until.epoch();
+    let mut is_shared = epoch == gap.after.epoch() || epoch == promises.current;
+    salvage.start = place.take().filter(|place| place.zxid <= gap.after);
+    let (mut offer, mut last, mut bytes, mut is_complete) = (Offer::empty(gap), gap.after, 0, false);
+    while !(is_complete && is_shared)
+        && let Some(found) = salvage.next()?
+    {
+        let zxid = found.txn.zxid();
+        is_shared |= zxid.epoch() == epoch;
+        if zxid > gap.until {
+            break;
+        }
+        if zxid <= gap.after || is_complete {
+            continue;
+        }
+        let is_next =
+            found.is_next(last, 0, &promises.epoch_ends) && (reaches_back || zxid.epoch() == last.epoch());
+        if offer.txns.is_empty() && zxid.follows(last) {
+            offer.is_next = is_next;
+        } else if !is_next {
+            is_complete = true;
+            continue;
+        }
+        (last, bytes, reaches_back) = (zxid, bytes + found.txn.bytes.len(), true);
+        offer.txns.push(found.txn);
+        *place = Some(found.place);
+        is_complete = bytes >= most;
+    }
+    Ok(if is_shared { offer } else { Offer::empty(gap) })
+}

@@ -1,0 +1,76 @@
+//! Refills damaged logs with the transactions of other members, until the history is the one that the member has promised.
+
+use zk_jute::Zxid;
+use zk_jute::damage::{Gap, Offer, Refill};
+
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files::{self, Marker};
+use crate::names::{INSTALLING, ORIGIN};
+use crate::record::promises::Promises;
+use crate::refill::refiller::Refiller;
+use crate::snapshot::reader::{NullSink, load_within};
+use crate::store::Store;
+
+impl<D: Disk> Store<D> {
+    /// Goes on with the refill after a recovery that has found damage, and takes `offer` if it fits.
+    ///
+    /// The refill makes the claim of the member exact. If it is not, the caller must know that no voter has more.
+    ///
+    /// # Errors
+    /// Only [`StoreError::SyncFailed`].
+    pub fn refill(&mut self, offer: Option<&Offer>) -> Result<Refill, StoreError> {
+        match self.advance_refill(offer) {
+            Ok(Some(gap)) => Ok(Refill::Lacks(gap)),
+            Ok(None) if self.is_mended => Ok(Refill::Done),
+            Ok(None) => Ok(Refill::Failed("the logs lack nothing".to_owned())),
+            Err(error @ StoreError::SyncFailed { .. }) => self.fail_on_error(Err(error)),
+            Err(error) => {
+                // Best effort: a full disk gets its space back, and a recovery removes the file too.
+                let _ = self.disk.remove(&self.layout.refill_tmp());
+                Ok(Refill::Failed(error.to_string()))
+            }
+        }
+    }
+
+    fn advance_refill(&mut self, offer: Option<&Offer>) -> Result<Option<Gap>, StoreError> {
+        let mut refiller = match self.refiller.take() {
+            Some(refiller) => refiller,
+            None => self.begin_refill()?,
+        };
+        let gap = offer.map_or(Ok(()), |offer| refiller.take(offer)).and_then(|()| refiller.advance());
+        self.is_mended |= refiller.has_replaced;
+        self.refiller = matches!(gap, Ok(Some(_))).then_some(refiller);
+        gap
+    }
+
+    fn begin_refill(&mut self) -> Result<Refiller<D>, StoreError> {
+        let dir = self.layout.snap_dir.clone();
+        let owed = self.damage.as_ref().and_then(|(_, owed)| owed.clone());
+        let is_installing = files::exists(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
+        let Some(owed) = owed.filter(|_| !is_installing) else {
+            return Err(StoreError::refused(&dir, "it is not known where the history ends"));
+        };
+        if owed.owed_epoch.is_some() {
+            return Err(StoreError::refused(
+                &dir,
+                "another voter has more, so the member has begun a resync",
+            ));
+        }
+        let mut snapshots = files::list_snapshots(&self.disk, &self.layout)?;
+        snapshots.retain(|named| !self.rejected.contains(&named.path));
+        let intact = snapshots
+            .iter()
+            .find(|named| load_within(&self.disk, &named.path, self.cfg.max_record, &mut NullSink).is_ok());
+        let base = match (intact, files::read_marker(&self.disk, self.layout.in_snap_dir(ORIGIN))?) {
+            (Some(snapshot), _) => snapshot.zxid,
+            (None, Marker::At(first)) => Zxid(first.0 - 1),
+            (None, _) => return Err(StoreError::refused(&dir, "no snapshot is intact")),
+        };
+        let (until, epoch_ends) = (owed.durable, owed.epoch_ends.clone());
+        // A record that is older than all other files would count as one from before a restore.
+        self.begin_promises(Promises { refilled: true, ..owed })?;
+        self.is_mended |= self.damage.as_ref().is_some_and(|(damage, _)| damage.short_copy.is_some());
+        Refiller::new(&self.disk, &self.cfg, (base, until), epoch_ends)
+    }
+}

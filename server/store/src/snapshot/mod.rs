@@ -1,0 +1,4 @@
+//! The files of snapshots.
+
+pub(crate) mod reader;
+pub(crate) mod writer;
