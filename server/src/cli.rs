@@ -147,7 +147,10 @@ pub enum Command {
         #[command(flatten)]
         ask: AskArgs,
     },
-    /// Let the data of this member count, if the members differ and no majority agrees. The others then copy it.
+    /// Let a member that refuses its data, or waits for other voters, go on with the intact part. It may run or be stopped.
+    ///
+    /// The command prints what the member gives up, so first start all other members. If the members differ and no majority agrees,
+    /// the others copy the data of this one.
     Trust {
         #[command(flatten)]
         ask: AskArgs,
@@ -173,6 +176,20 @@ pub enum Command {
         /// Stored with the old data.
         #[arg(long, default_value = "")]
         reason: String,
+    },
+    /// List the old data that a member has set aside.
+    Aside {
+        #[command(flatten)]
+        config: ConfigArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Delete old data that a member has set aside. The member may run or be stopped.
+    Discard {
+        /// A name that `zk-server aside` lists.
+        name: String,
+        #[command(flatten)]
+        ask: AskArgs,
     },
     /// Remove old logs and snapshots now, as autopurge does, or the data that an earlier resync set aside.
     Purge {

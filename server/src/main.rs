@@ -72,6 +72,13 @@ fn run(command: Command) -> anyhow::Result<Exit> {
             act(ask, &Act::Reconfig { joining, leaving, members, version })
         }
         Command::Purge { ask, quarantine } => act(ask, &Act::Purge { quarantine }),
+        Command::Discard { name, ask } => act(ask, &Act::Discard { name }),
+        Command::Aside { config, output } => {
+            server::load_config(&config.sources()).map_or_else(Ok, |config| {
+                server::stopped::print_aside(&config.storage, output.is_json(), &mut std::io::stdout())
+                    .map(|()| Exit::Clean)
+            })
+        }
         Command::Check { directories, output, properties } => {
             let sources = properties.sources(directories.config.clone());
             in_directories(directories, |dir, logs| {
@@ -198,7 +205,8 @@ fn drain(config: ConfigArgs, timeout: Duration, linger: Duration) -> anyhow::Res
 
 /// Sends an act to the server of this configuration, and prints the answer.
 fn act(ask: AskArgs, act: &Act) -> anyhow::Result<Exit> {
-    let config = match server::load_config(&ask.config.sources()) {
+    let sources = ask.config.sources();
+    let config = match server::load_config(&sources) {
         Ok(config) => config,
         Err(exit) => return Ok(exit),
     };
@@ -207,7 +215,15 @@ fn act(ask: AskArgs, act: &Act) -> anyhow::Result<Exit> {
     if matches!(act, Act::Initialize { .. }) {
         client::wait_for_start(dir, limit);
     }
-    let answer = client::ask(dir, act, limit)?;
+    let answer = match client::ask(dir, act, limit) {
+        Err(client::AskError::NoServer { .. }) if matches!(act, Act::Trust {} | Act::Discard { .. }) => {
+            if knows_old_ttls(&sources).unwrap_or(false) {
+                understand_old_ttls();
+            }
+            server::stopped::act(&config.storage, act)?
+        }
+        answer => answer?,
+    };
     if let Some(refusal) = answer["error"].as_str() {
         anyhow::bail!("refused: {refusal}");
     }

@@ -6,16 +6,17 @@
 
 use std::sync::Arc;
 
-use zk_jute::damage::Promised;
+use zk_jute::damage::{Promised, Trusted};
+use zk_jute::epochs::Lineage;
 use zk_jute::records::Id;
-use zk_jute::{ServerId, Zxid};
+use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::config::{Membership, reconfig};
 use crate::tree::DataTree;
 
 /// Why a member of an ensemble refuses [`Act::Restore`], and what to do instead.
-pub const NOT_IN_ENSEMBLE: &str = "an ensemble is restored by its files: stop all members, give each the snapshot as version-2/snapshot.N and nothing \
-                                   else there, and start them; 0xN is the last_zxid in the head of the answer that brought the snapshot";
+pub const NOT_IN_ENSEMBLE: &str = "an ensemble is restored by its files: stop all members, give each the snapshot as version-2/snapshot and nothing \
+                                   else there, and start them";
 
 /// Why a member refuses [`Act::Restore`] to its `caller`, and what to do instead.
 pub const NOT_REPLACEABLE: &str = "Not authorized: a restore would replace nodes on which this identity lacks a permission. Log in as the super \
@@ -33,8 +34,8 @@ pub enum Act {
     Fence { reason: Arc<str> },
     /// Take part again.
     Unfence,
-    /// Let the tree of this member count, although it is in doubt and no quorum confirms it. That holds until it has served a
-    /// write, or its process ends.
+    /// Let the data of this member count as it is. If its files lack writes, the member gives those up, and votes. If its tree is in
+    /// doubt, that counts until the member has served a write, or its process ends.
     Trust,
     /// Claim the empty history that this member has, as upstream's file `initialize` lets it. A new ensemble begins so.
     /// Every voter must answer that it has no history either. The exception: a majority has lost its data, and a person
@@ -96,6 +97,8 @@ pub enum Done {
     Fenced,
     Unfenced,
     Trusted,
+    /// The member goes on with the intact part of its files.
+    TrustedFiles(Trusted),
     Initialized,
     /// The member keeps its files, and goes on as with an empty disk.
     GaveUp,
@@ -149,6 +152,14 @@ pub enum Mark {
     GiveUp {
         since_ms: i64,
     },
+    /// When the disk is read next, its intact part is a whole history.
+    Trust {
+        since_ms: i64,
+    },
+    /// The member sets this one itself: no voter that it has heard has more, so its history counts with this current epoch.
+    Confirmed(Epoch),
+    /// The member sets this one itself, and does not rely on it.
+    Lineage(Arc<Lineage>),
     /// The new data is proven.
     Resynced,
     /// The member sets this one itself: its tree is wrong, so the disk cannot be used until a resync.

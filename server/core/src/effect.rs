@@ -185,6 +185,8 @@ pub enum Keep {
     Tail(Vec<(Zxid, Bytes)>),
     /// The damaged files that the member has set aside. They have this commit, so no resync may delete them.
     Quarantine(Zxid),
+    /// Nothing: the leader has all transactions of those files, so a later resync may delete them.
+    Covered,
 }
 
 /// What a client connection is told, in this order.
@@ -323,6 +325,8 @@ pub enum Observation {
     },
     /// For the log only.
     Note(Arc<str>),
+    /// The member may have acknowledged more than it has, and votes although it has not heard these voters.
+    Unconfirmed(Vec<ServerId>),
 }
 
 /// Why the process must end, each with its exit code in the server.

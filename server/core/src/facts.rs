@@ -67,6 +67,9 @@ pub struct Facts {
     pub local_sessions: u64,
     /// It may not claim any history, not even an empty one, and does not vote.
     pub no_history: bool,
+    /// Why its data keeps it from helping to elect a leader, and the command that ends the wait.
+    pub waits: Option<Arc<str>>,
+    pub epochs: zk_jute::epochs::EpochTable,
     /// An operator's fence, and why it is there.
     pub fence: Option<Arc<str>>,
     /// The last resync of this process, or the one that an earlier process began.

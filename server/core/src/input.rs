@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 pub use zk_jute::damage::Promised;
 use zk_jute::damage::{Damage, Offer, Refill};
+use zk_jute::damage::{History, Quarantined, Trusted};
 use zk_jute::election::Notification;
+use zk_jute::epochs::Lineage;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::records::Id;
 use zk_jute::txn::LoggedTxn;
@@ -62,6 +64,8 @@ pub enum Persisted {
     Loaded(Box<Recovery>),
     /// Answer to [`crate::effect::PersistOp::Refill`].
     Refill(Refill),
+    /// Answer to [`crate::acts::Mark::Trust`], or why the store has refused it.
+    Trusted(Box<Result<Trusted, String>>),
 }
 
 /// What is on disk, as far as the protocol needs it.
@@ -82,15 +86,10 @@ pub struct Recovery {
     /// accepted < current (ZOOKEEPER-4781) and missing files as far as the log allows it.
     pub accepted: Epoch,
     pub current: Epoch,
-    /// True if the directory holds no history and may not claim an empty one: no snapshot, no log, and neither
-    /// `db.autocreate` nor the `initialize` marker. Such a member votes with zxid -1 (invariant 9).
-    pub no_history: bool,
-    /// With `no_history`: what the member had promised before it set its damaged data aside.
-    pub owed: Option<Promised>,
-    /// With `owed`: how much of that history the member knew to be committed.
-    pub owed_commit: Zxid,
-    /// The last transactions of some earlier epochs of this history, also from before the snapshot.
-    pub epoch_ends: Vec<Zxid>,
+    pub history: History,
+    /// Zero unless a resync is under way.
+    pub quarantined: Quarantined,
+    pub lineage: Lineage,
     /// The logs may have records of other members, and the member has logged nothing since.
     pub is_refilled: bool,
     /// See [`crate::acts::Mark::Copy`].

@@ -4,6 +4,7 @@
 //! member may do with it (invariant 20).
 
 use zk_jute::Zxid;
+use zk_jute::epochs::EpochTable;
 use zk_jute::image::LogSink;
 use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::{LoggedTxn, TxnDigest};
@@ -12,7 +13,7 @@ use crate::config::Membership;
 use crate::mutants::mutant;
 use crate::tree::{DataTree, TreeBuilder};
 
-/// How many changes of epoch and digest mismatches a replay remembers.
+/// How many digest mismatches a replay remembers.
 const REMEMBERED_MAX: usize = 64;
 
 /// What the protocol has to know of the transactions that a load has applied.
@@ -23,8 +24,7 @@ pub struct Replayed {
     pub count: u64,
     /// The tree of the snapshot, if clients in read-only mode may need it.
     pub(crate) snapshot: Option<DataTree>,
-    /// The zxids before and after the last changes of epoch.
-    pub(crate) epoch_changes: Vec<(Zxid, Zxid)>,
+    pub(crate) epochs: EpochTable,
     /// The last configuration that they propose.
     pub(crate) members: Option<Membership>,
     /// The first transactions whose digest differs: the zxid, and the expected and the actual digest.
@@ -62,15 +62,9 @@ impl LogSink for Replay {
         if self.refuted.is_some() {
             return;
         }
-        let (before, zxid, replayed) = (self.tree.last_processed(), txn.zxid(), &mut self.replayed);
+        let (zxid, replayed) = (txn.zxid(), &mut self.replayed);
         replayed.count += 1;
-        // A log without a snapshot may begin anywhere, and proves nothing about the zxids before it.
-        if zxid.epoch() != before.epoch() && zxid.follows(before) {
-            if replayed.epoch_changes.len() == REMEMBERED_MAX {
-                replayed.epoch_changes.remove(0);
-            }
-            replayed.epoch_changes.push((before, zxid));
-        }
+        replayed.epochs.note(zxid, txn.header.time);
         if let Ok(Some(members)) = Membership::proposed_by(txn) {
             replayed.members = Some(members);
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::epochs::Point;
 use crate::txn::LoggedTxn;
 use crate::{Epoch, Zxid};
 
@@ -50,9 +51,47 @@ pub struct Damage {
     pub fence: Option<Arc<str>>,
     /// The files are intact, and other members have shown their tree to be wrong.
     pub diverged: bool,
-    /// The files are a copy whose logs end before its record. A copy of a running server looks like that too, so the claim has
-    /// only what the logs show. This is the current epoch in that record.
-    pub short_copy: Option<Epoch>,
+}
+
+/// What the files of a member allow it to claim in an election.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum History {
+    /// The files have all that the member has acknowledged.
+    #[default]
+    Whole,
+    /// The files load, and the member may have acknowledged more. It votes only when it knows what the other voters have.
+    Unsure(Unsure),
+    /// The member has set damaged files aside, and votes only for a candidate that has this much (invariant 26).
+    Owing(Promised),
+    /// The member may not even claim an empty history, and has no vote (invariant 9).
+    Blank,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Unsure {
+    /// A person seems to have chosen these files, so the member need not wait for an absent voter without end.
+    pub is_restored: bool,
+    /// A candidate that has this much has all that the member has acknowledged.
+    pub at_most: Option<Promised>,
+}
+
+/// The files that a resync has set aside.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Quarantined {
+    /// The member knew that all up to here is committed.
+    pub committed: Point,
+    pub last: Point,
+}
+
+/// What has become of the data of a member that a person has trusted.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Trusted {
+    /// Its history now ends here.
+    pub last: Zxid,
+    /// The last transaction that it had logged, as far as its files show that.
+    pub logged: Zxid,
+    /// The directory with a copy of the files that it has cut.
+    pub kept: Option<String>,
 }
 
 /// Two zxids of a member's history. Its logs lack what comes right after the first.

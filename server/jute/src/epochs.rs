@@ -3,7 +3,9 @@
 //! The order of two zxids proves nothing: after a restore, an ensemble passes the old zxids, and may use an epoch twice. But one
 //! leader writes each epoch, so the first transaction of an epoch and a zxid identify all that comes before that zxid.
 
-use crate::Zxid;
+use std::collections::BTreeMap;
+
+use crate::{ServerId, Zxid};
 
 /// A table forgets its oldest epochs beyond this number.
 pub const ROWS_MAX: usize = 128;
@@ -64,6 +66,11 @@ impl EpochTable {
         Point { zxid, began_ms: row.and_then(|row| row.began_ms) }
     }
 
+    /// The zxid of [`Contains::No`].
+    pub fn lacks_after(&self, point: Point) -> Option<Zxid> {
+        if let Contains::No(shared) = self.contains(point) { Some(shared) } else { None }
+    }
+
     /// A zxid with the counter 0 names no transaction, so the answer for it is not known.
     pub fn contains(&self, Point { zxid, began_ms }: Point) -> Contains {
         let row = self.0.iter().rfind(|row| row.zxid.epoch() <= zxid.epoch() && zxid.counter() != 0);
@@ -86,6 +93,14 @@ impl FromIterator<Point> for EpochTable {
         rows.into_iter().filter(|row| row.zxid >= Zxid::ZERO).for_each(|row| table.push(row));
         table
     }
+}
+
+/// What a member remembers of the committed history beside its log.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Lineage {
+    pub epochs: EpochTable,
+    /// The *floor* of each voter: a committed transaction that it has logged. A voter that has less has gone back.
+    pub floors: BTreeMap<ServerId, Zxid>,
 }
 
 #[cfg(test)]

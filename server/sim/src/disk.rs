@@ -8,12 +8,12 @@ mod model;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zk_store::disk::{Disk, DiskFile, DiskUsage};
 
-pub use self::inode::Tear;
+pub use self::inode::{Tear, Times};
 use self::model::Model;
 pub use self::model::Planned;
 use crate::prng::Prng;
@@ -29,6 +29,8 @@ pub struct SimDisk(Arc<Mutex<Model>>);
 #[derive(Debug, Default)]
 pub struct DiskDamage {
     pub struck: bool,
+    /// Its record is a copy, or the first one has gone back.
+    pub looks_copied: bool,
     /// The member has not yet read the damaged disk with success, so its copy may be lost.
     pub is_open: bool,
     /// A write of the accepted epoch has failed since the last load. Its file may be the only copy of an epoch that was never acknowledged.
@@ -91,6 +93,20 @@ impl SimDisk {
     /// Puts a file there, durably, as an operator would.
     pub fn place(&self, path: &str, bytes: &[u8]) {
         self.model().place(path, bytes);
+    }
+
+    /// The content of a file as a process reads it.
+    pub fn read(&self, path: &str) -> Option<Vec<u8>> {
+        self.model().file(path).map(|file| file.cached().to_vec())
+    }
+
+    pub fn times(&self, path: &str) -> Option<Times> {
+        self.model().file(path).map(|file| file.times)
+    }
+
+    /// Gives a file these times, as `mv` or a snapshot of a volume keeps them.
+    pub fn set_times(&self, path: &str, times: Times) {
+        self.model().file(path).into_iter().for_each(|file| file.times = times);
     }
 
     /// Allows `bytes` in all, or any number.
@@ -214,8 +230,20 @@ impl Disk for SimDisk {
         Some(self.model().boot)
     }
 
-    fn identity(&self, _path: &Path) -> Option<i64> {
-        Some(self.model().copies)
+    fn identity(&self, path: &Path) -> Option<i64> {
+        let born = self.times(&text(path))?.born;
+        Some(self.model().copies << 32 | born.cast_signed())
+    }
+
+    fn replaced_since(&self, marker: &Path, files: &[PathBuf]) -> bool {
+        let written = |path: &Path| self.times(&text(path)).map(|times| times.written);
+        written(marker).is_some() && files.iter().all(|file| written(file) > written(marker))
+    }
+
+    fn created_since(&self, marker: &Path, file: &Path) -> bool {
+        self.times(&text(marker))
+            .zip(self.times(&text(file)))
+            .is_some_and(|(marker, file)| file.born > marker.written)
     }
 
     fn usage(&self, _dir: &Path) -> io::Result<DiskUsage> {

@@ -4,6 +4,7 @@
 //! [`scenario`] plays stories written by hand. Within a run nothing reads a clock, opens a file
 //! or starts a thread; [`sweep`] plays many runs side by side.
 
+pub mod admin;
 pub mod agenda;
 pub mod client;
 pub mod clock;

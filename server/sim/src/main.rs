@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Parser, Subcommand};
-use zk_sim::options::Options;
-use zk_sim::run::{Report, quiet_panics, run};
+use zk_sim::run::{Report, quiet_panics};
 use zk_sim::scenario::{Scenario, difference};
-use zk_sim::sweep::Sweep;
+use zk_sim::sweep::{Sweep, play_seed};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -39,7 +38,7 @@ enum Command {
     Sweep {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// First seed.
+        /// First seed. From 1000000000000 on, an administrator backs members up, restores and empties them.
         #[arg(long, default_value_t = 0)]
         from: u64,
         /// Number of seeds at most.
@@ -153,7 +152,7 @@ fn activate(mutant: Option<&str>) -> Result<()> {
 }
 
 fn run_one(seed: u64, trace: Option<&Path>, mutant: Option<&str>) -> Result<()> {
-    let report = run(Options::swarm(seed), true);
+    let report = play_seed(seed, true);
     println!("{}", summary(&report));
     let failed = report.violation.is_some();
     let default = PathBuf::from(format!("seed-{seed}.trace"));
@@ -174,7 +173,7 @@ fn sweep(sweep: &Sweep) -> Result<()> {
     let Some(first) = found.failed.first() else { return Ok(()) };
     activate(mutant)?;
     let path = PathBuf::from(format!("seed-{}.trace", first.seed));
-    write_trace(&path, &run(Options::swarm(first.seed), true), mutant)?;
+    write_trace(&path, &play_seed(first.seed, true), mutant)?;
     println!("trace: {}", path.display());
     bail!("failing seeds: {:?}", found.failed.iter().map(|report| report.seed).collect::<Vec<_>>())
 }
@@ -186,7 +185,7 @@ fn replay(file: &Path) -> Result<()> {
         serde_json::from_str(lines.next().unwrap_or_default()).context("the first line")?;
     let seed = head["seed"].as_u64().context("the first line names no seed")?;
     activate(head["mutant"].as_str())?;
-    let report = run(Options::swarm(seed), true);
+    let report = play_seed(seed, true);
     for (number, (old, new)) in lines.by_ref().zip(&report.trace).enumerate() {
         if old != new {
             bail!(

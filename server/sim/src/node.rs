@@ -81,6 +81,8 @@ pub struct Node {
     pub vouched_for: bool,
     /// How the last process ended, if it ended itself.
     pub halted: Option<HaltReason>,
+    /// Why its last role ended.
+    pub left_because: String,
     /// Disk batches take this many times as long.
     pub disk_slowness: u64,
     /// An operator has stopped it, so it is not restarted.
@@ -106,6 +108,7 @@ impl Node {
             may_resync: false,
             vouched_for: false,
             halted: None,
+            left_because: String::new(),
             disk_slowness: 1,
             stopped: false,
             damage: DiskDamage::default(),
@@ -224,6 +227,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         leader_serves: options.leader_serves,
         hold_connections: options.hold_connections,
         observer_master: options.observer_master,
+        autocreate: options.autocreate,
         on_unusable: options.on_unusable,
         epoch_span: options.epoch_span,
         memory: options.memory(id),

@@ -118,6 +118,10 @@ pub struct Options {
     /// Followers serve observers.
     pub observer_master: bool,
     pub on_unusable: OnUnusable,
+    /// `db.autocreate`. Without it, only the marker of the first bootstrap lets an empty directory vote.
+    pub autocreate: bool,
+    /// The logs have a directory of their own. Only [`crate::admin`] sets it.
+    pub split: bool,
     /// Disks damage files that were durable.
     pub damage: bool,
     /// Most of that damage is a snapshot with a wrong tree and valid checksums.
@@ -229,6 +233,8 @@ impl Options {
             standalone,
             observer_master: prng.chance(700),
             on_unusable: OnUnusable::Resync,
+            autocreate: false,
+            split: false,
             damage: (seed % 5 == 2 || damages_all_logs(seed)) && voters >= 3 && !calm,
             wrong_trees: seed % 10 == 7,
             all_logs: damages_all_logs(seed),

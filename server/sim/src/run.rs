@@ -38,6 +38,10 @@ pub struct Report {
 
 /// Runs one seed. A panic of the code under test is a violation like any other.
 pub fn run(options: Options, keep_trace: bool) -> Report {
+    run_with(options, keep_trace, drive)
+}
+
+pub(crate) fn run_with(options: Options, keep_trace: bool, drive: fn(&mut World)) -> Report {
     let mut world = World::new(options, keep_trace);
     let outcome = catch_unwind(AssertUnwindSafe(|| drive(&mut world)));
     let violation = match outcome {

@@ -9,8 +9,8 @@ mod acts;
 mod expect;
 mod hooks;
 mod player;
-mod sessions;
-mod start;
+pub(crate) mod sessions;
+pub(crate) mod start;
 mod transcript;
 mod verbs;
 

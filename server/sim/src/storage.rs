@@ -4,26 +4,33 @@
 //! finds them written and not durable; every other operation is carried out as a whole at the end, and a planned power cut can
 //! strike between any two of its steps. After an error everything is dropped until the next `Load`, as the core expects.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::path::Path;
 
-use zk_core::acts::Mark;
-use zk_core::config::Membership;
-use zk_core::effect::{IoId, Keep, PersistOp};
-use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::config::{Membership, OnUnusable};
+use zk_core::effect::{IoId, PersistOp};
+use zk_core::input::{DiskError, Persisted};
 use zk_core::replay::{Replay, Replayed};
+use zk_core::space::{Space, Volume};
 use zk_core::tree::{DataTree, TreeBuilder};
+use zk_executor::{Host, Loaded, disk_error};
 use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::{LogSink, UnappliedTail};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
-use zk_store::{MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError};
+use zk_store::{
+    MIN_RETAIN, MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError, footprint,
+};
 
 use crate::disk::SimDisk;
+use crate::options::Options;
 use crate::oracle::ledger::Entry;
 
 /// Where every member keeps its data on its own disk.
 pub const DATA_DIR: &str = "/data";
+/// `dataLogDir`, if that is a directory of its own.
+pub const LOG_DIR: &str = "/logs";
 /// The files of the epochs.
 pub const ACCEPTED_EPOCH: &str = "/data/version-2/acceptedEpoch";
 pub const CURRENT_EPOCH: &str = "/data/version-2/currentEpoch";
@@ -65,16 +72,16 @@ pub enum Job {
 }
 
 /// A replay that shows the oracles what it applies.
-struct Watched {
+struct Watched<'a> {
     replay: Replay,
-    applied: Vec<Entry>,
+    applied: &'a RefCell<Vec<Entry>>,
 }
 
-impl LogSink for Watched {
-    type Database = ((DataTree, Replayed), Vec<Entry>);
+impl LogSink for Watched<'_> {
+    type Database = (DataTree, Replayed);
 
     fn txn(&mut self, txn: &LoggedTxn) {
-        self.applied.push(Entry::new(txn.zxid(), &txn.bytes));
+        self.applied.borrow_mut().push(Entry::new(txn.zxid(), &txn.bytes));
         self.replay.txn(txn);
     }
 
@@ -83,7 +90,7 @@ impl LogSink for Watched {
     }
 
     fn finish(self, rest: &[LoggedTxn]) -> Result<Self::Database, String> {
-        Ok((self.replay.finish(rest)?, self.applied))
+        self.replay.finish(rest)
     }
 }
 
@@ -104,26 +111,18 @@ pub struct Storage {
     pub snapshot: Option<Snapshotting>,
     /// Old files are removed after each snapshot.
     purge: bool,
+    /// See [`zk_executor::failure`].
+    heals: bool,
+    /// Half of the installations find a full volume.
+    is_tight: bool,
     /// The transactions that the last load applied.
     pub replayed: Vec<Entry>,
 }
 
 impl Storage {
     /// The storage of a new process.
-    pub fn open(
-        disk: &SimDisk,
-        autocreate: bool,
-        purge: bool,
-        (replay_bytes, prealloc_bytes): (usize, u64),
-    ) -> Self {
-        let config = StoreConfig {
-            prealloc_bytes,
-            autocreate,
-            reserve_bytes: 512,
-            replay_bytes,
-            asks_voters: true,
-            ..StoreConfig::new(DATA_DIR)
-        };
+    pub fn open(disk: &SimDisk, options: &Options) -> Self {
+        let config = store_config(options);
         Self {
             store: Store::open(disk.clone(), config.clone()),
             disk: disk.clone(),
@@ -134,7 +133,9 @@ impl Storage {
             broken: false,
             held: false,
             snapshot: None,
-            purge,
+            purge: options.purge,
+            heals: !options.standalone && options.on_unusable != OnUnusable::Exit,
+            is_tight: false,
             replayed: Vec::new(),
         }
     }
@@ -232,95 +233,14 @@ impl Storage {
 
     /// Carries one operation out.
     pub fn carry_out(&mut self, op: &PersistOp) -> Result<Persisted, DiskError> {
-        let done = match op {
-            PersistOp::Load { unapplied, readers } => {
-                let loaded = self.load(*unapplied, *readers);
-                // Nothing waits behind a load, and a store that cannot be read takes an operator's marks only.
-                self.broken = false;
-                return loaded;
-            }
-            PersistOp::Refill(offer) => {
-                return self
-                    .store
-                    .refill(offer.as_deref())
-                    .map(Persisted::Refill)
-                    .map_err(|error| disk_error(&error));
-            }
-            PersistOp::Keep(Keep::History { name, .. }) => self.store.keep_history(name).map(drop),
-            PersistOp::Keep(Keep::Quarantine(_)) => self.store.keep_quarantine().map(drop),
-            PersistOp::Keep(Keep::Tail(txns)) => self.store.keep_tail(txns).map(drop),
-            PersistOp::Append { zxid, bytes, committed } => {
-                self.store.learn_committed(*committed);
-                self.store.append(*zxid, bytes).and_then(|()| self.store.sync())
-            }
-            PersistOp::WriteAcceptedEpoch(epoch) => self.store.write_accepted_epoch(*epoch),
-            PersistOp::WriteCurrentEpoch(epoch) => self.store.write_current_epoch(*epoch),
-            PersistOp::Truncate { zxid } => self.store.truncate(*zxid),
-            PersistOp::InstallSnapshot { image, current, tail } => {
-                let zxid = image.last_processed();
-                // Half of the installations act as if the space were short.
-                let spare = self.store.spare_files().filter(|_| zxid.counter() % 2 == 0);
-                let freed = spare.map(|spare| self.store.remove_spare_files(&spare, 0, &|| false));
-                freed.transpose().and_then(|_| self.store.install_snapshot(&**image, zxid, tail, *current))
-            }
-            PersistOp::RollLog => self.store.roll(),
-            PersistOp::WriteMembers(members) => self.members.write_committed(
-                members.version,
-                &members.to_file(false),
-                |_, _| String::new(),
-                |seen| Membership::version_of(seen.as_bytes()) <= members.version,
-            ),
-            PersistOp::WriteSeenMembers(seen) => {
-                self.members.write_seen(seen.as_ref().map(|seen| seen.to_file(true)).as_deref())
-            }
-            PersistOp::Mark(Mark::Fence { reason }) => self.store.fence(reason),
-            PersistOp::Mark(Mark::Unfence) => self.store.unfence(),
-            PersistOp::Mark(Mark::Initialize) => self.store.initialize(),
-            PersistOp::Mark(Mark::Resync { since_ms, reason, owed }) => {
-                self.store.begin_resync(*since_ms, reason, *owed)
-            }
-            PersistOp::Mark(Mark::GiveUp { since_ms }) => self.store.give_up(*since_ms),
-            PersistOp::Mark(Mark::Diverged) => self.store.mark_diverged(),
-            PersistOp::Mark(Mark::Copy(is_copy)) => self.store.mark_copy(*is_copy),
-            PersistOp::Mark(Mark::Committed(zxid)) => self.store.record_committed(*zxid),
-            PersistOp::Mark(Mark::Resynced) => self.store.end_resync(),
-            PersistOp::WriteCleanMarker { zxid, committed } => {
-                self.store.write_clean_marker(*zxid).and_then(|()| self.store.note_committed(*committed))
-            }
-        };
-        done.map(|()| Persisted::Done).map_err(|error| {
+        self.is_tight = matches!(op, PersistOp::InstallSnapshot { image, .. } if image.last_processed().counter() % 2 == 0);
+        let done = zk_executor::carry_out(self, op).map_err(|error| {
             self.fail();
-            disk_error(&error)
-        })
-    }
-
-    fn load(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Persisted, DiskError> {
-        let open = |image, at| Ok(Watched { replay: Replay::new(image, at, readers)?, applied: Vec::new() });
-        let found = self.store.recover_as(unapplied, TreeBuilder::new, open).map_err(|error| {
-            self.fail();
-            self.store
-                .damage()
-                .map_or_else(|| disk_error(&error), |damage| DiskError::Damaged(error.to_string(), damage))
-        })?;
-        let ((tree, replayed), applied) = found.image;
-        self.replayed = applied;
-        Ok(Persisted::Loaded(Box::new(Recovery {
-            tree,
-            replayed,
-            tail: found.tail,
-            last_logged: found.last_logged,
-            committed: found.committed,
-            accepted: found.accepted,
-            current: found.current,
-            no_history: found.no_history,
-            owed: found.owed,
-            owed_commit: found.owed_commit,
-            epoch_ends: found.epoch_ends,
-            is_refilled: found.is_refilled,
-            is_copy: found.is_copy,
-            fence: found.fence.map(Into::into),
-            resync: found.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
-        })))
+            zk_executor::failure(&self.store, &error, self.heals)
+        });
+        // Nothing waits behind a load, and a store that cannot be read takes an operator's marks only.
+        self.broken &= !matches!(op, PersistOp::Load { .. });
+        done
     }
 
     /// Writes the snapshot out under a temporary name.
@@ -346,7 +266,7 @@ impl Storage {
         });
         if self.purge && result.is_ok() {
             // A purge that cannot remove something costs space only; a failed fsync ends the process wherever it happens.
-            if let Err(error @ StoreError::SyncFailed { .. }) = self.store.purge(zk_store::MIN_RETAIN) {
+            if let Err(error @ StoreError::SyncFailed { .. }) = self.store.purge(MIN_RETAIN) {
                 return Some((zxid, Err(disk_error(&error))));
             }
         }
@@ -366,19 +286,69 @@ impl Storage {
     }
 }
 
-/// A store's error as the core knows it.
-pub fn disk_error(error: &StoreError) -> DiskError {
-    let text = error.to_string();
-    match error {
-        StoreError::NoSpace { .. } => DiskError::NoSpace(text),
-        StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
-        StoreError::Access { .. } => DiskError::Corrupt(text),
-        StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
-        StoreError::Corrupt { .. }
-        | StoreError::Unreadable { .. }
-        | StoreError::Refused { .. }
-        | StoreError::Gap { .. }
-        | StoreError::TruncateImpossible { .. }
-        | StoreError::Config { .. } => DiskError::Corrupt(text),
+impl Host for Storage {
+    type Disk = SimDisk;
+
+    fn store(&mut self) -> &mut Store<SimDisk> {
+        &mut self.store
+    }
+
+    fn member_files(&self) -> Option<&MemberFiles<SimDisk>> {
+        Some(&self.members)
+    }
+
+    fn point_to(&self, _: &Membership, _: &str, _: &str) -> String {
+        unreachable!("zoo.cfg cannot be written here")
+    }
+
+    fn recover(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Loaded, StoreError> {
+        let applied = RefCell::new(Vec::new());
+        let found = self.store.recover_as(unapplied, TreeBuilder::new, |image, at| {
+            applied.take();
+            Ok(Watched { replay: Replay::new(image, at, readers)?, applied: &applied })
+        });
+        self.replayed = applied.take();
+        found
+    }
+
+    fn gauge(&self) -> Box<dyn Fn() -> Space> {
+        let (disk, total) =
+            (self.disk.clone(), if self.is_tight { self.disk.used() as u64 } else { 1 << 40 });
+        Box::new(move || measure(&disk, total))
+    }
+
+    fn spawn(&self, work: impl FnOnce() + Send + 'static) {
+        work();
+    }
+}
+
+/// The settings of each member's store.
+pub fn store_config(options: &Options) -> StoreConfig {
+    StoreConfig {
+        log_dir: if options.split { LOG_DIR } else { DATA_DIR }.into(),
+        prealloc_bytes: options.prealloc,
+        autocreate: options.autocreate,
+        reserve_bytes: 512,
+        replay_bytes: options.replay_bytes,
+        asks_voters: !options.standalone,
+        ..StoreConfig::new(DATA_DIR)
+    }
+}
+
+/// The space on `disk`, if it has `total` bytes.
+pub fn measure(disk: &SimDisk, total: u64) -> Space {
+    let volume = Volume { total, free: total.saturating_sub(disk.used() as u64) };
+    let files = footprint(disk, &StoreConfig::new(DATA_DIR));
+    Space {
+        logs: volume,
+        snapshots: volume,
+        log_bytes: files.logs,
+        snapshot_bytes: files.snapshots,
+        newest_snapshot_bytes: files.newest_snapshot,
+        snapshot_count: files.snapshot_count,
+        low: None,
+        critical: None,
+        retain: MIN_RETAIN as u64,
+        damaged_periods: 0,
     }
 }

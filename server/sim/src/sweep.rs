@@ -8,6 +8,17 @@ use crate::options::Options;
 use crate::run::{Report, run};
 use crate::world::Counters;
 
+/// From this seed on, a run is one of [`crate::admin`].
+pub const ADMIN_SEEDS: u64 = 1_000_000_000_000;
+
+pub fn play_seed(seed: u64, keep_trace: bool) -> Report {
+    if seed < ADMIN_SEEDS {
+        run(Options::swarm(seed), keep_trace)
+    } else {
+        crate::admin::run(seed, keep_trace)
+    }
+}
+
 /// The settings of a sweep.
 #[derive(Clone, Debug)]
 pub struct Sweep {
@@ -119,7 +130,7 @@ impl Sweep {
             if !self.selects(&options) {
                 continue;
             }
-            let report = run(options, false);
+            let report = play_seed(seed, false);
             let failed = report.violation.is_some();
             if let Ok(mut found) = found.lock() {
                 found.add(report);

@@ -106,6 +106,10 @@ pub struct Counters {
     pub outages: u64,
     /// Snapshots that got a wrong tree.
     pub wrong_trees: u64,
+    /// Alarms of members that went on without an absent voter.
+    pub unconfirmed: u64,
+    /// Commands that the administrator has taken from a message.
+    pub commands: u64,
 }
 
 impl std::ops::AddAssign for Counters {
@@ -130,6 +134,8 @@ impl std::ops::AddAssign for Counters {
             refusals,
             refills,
             outages,
+            unconfirmed,
+            commands,
         } = other;
         self.boots += boots;
         self.power_cuts += power_cuts;
@@ -149,6 +155,8 @@ impl std::ops::AddAssign for Counters {
         self.wrong_trees += wrong_trees;
         self.refusals += refusals;
         self.refills += refills;
+        self.unconfirmed += unconfirmed;
+        self.commands += commands;
         self.outages += outages;
     }
 }

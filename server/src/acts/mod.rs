@@ -19,9 +19,10 @@ use tracing::{info, warn};
 use zk_core::acts::{Act as CoreAct, Done, MembersChange, Refusal};
 use zk_core::effect::HaltReason;
 use zk_core::{Input, Shared};
+use zk_jute::damage::Trusted;
 use zk_jute::{ErrorCode, ServerId};
 pub use zk_member_api::{Act, DrainReport, TextOrList, Version};
-use zk_store::{Disk, FileDisk, StoreConfig, StoreError, remove_quarantine, room_for_resync, spare_bytes};
+use zk_store::{Disk, FileDisk, StoreConfig, StoreError, discard, room_for_resync, spare_bytes};
 
 use crate::config::{Config, Following};
 use crate::disk::handle::StorageHandle;
@@ -179,8 +180,14 @@ impl Acts {
                 return Ok(json!({ "zone": name }));
             }
             Act::Purge { quarantine: None } => return self.purge().await,
+            Act::Purge { quarantine: Some(name) } if !name.starts_with("quarantine-") => {
+                return Err(Failure::new(
+                    Fault::State,
+                    format!("there is no quarantine {name:?}; `zk-server discard` deletes other old data"),
+                ));
+            }
             Act::Purge { quarantine: Some(name) } | Act::Discard { name } => {
-                return self.remove_quarantine(name).await;
+                return self.discard(name).await;
             }
             Act::Promote { members, version } => return self.promote(&members, version.0).await,
             Act::Resync { reason } => {
@@ -241,9 +248,11 @@ impl Acts {
         Err(Failure::new(Fault::Disk, text))
     }
 
-    async fn remove_quarantine(&self, name: String) -> Result<Value, Failure> {
-        let store = self.store.clone();
-        let removed = spawn_blocking(move || remove_quarantine(&FileDisk, &store, &name).map(|()| name));
+    async fn discard(&self, name: String) -> Result<Value, Failure> {
+        let (store, status) = (self.store.clone(), self.disk.clone());
+        let removed = spawn_blocking(move || {
+            discard(&FileDisk, &store, &name).map(|()| status.note_last_cut(&store)).map(|()| name)
+        });
         match removed.await.map_err(unavailable)? {
             Ok(name) => Ok(json!({ "removed": [name] })),
             Err(StoreError::Config { what }) => Err(Failure::new(Fault::State, what)),
@@ -270,11 +279,20 @@ fn unavailable(error: JoinError) -> Failure {
     Failure::new(Fault::Unavailable, error.to_string())
 }
 
-fn answer(done: Done) -> Value {
+pub(crate) fn answer(done: Done) -> Value {
     match done {
         Done::Fenced => json!({ "fenced": true }),
         Done::Unfenced => json!({ "fenced": false }),
         Done::Trusted => json!({ "trusted": true }),
+        Done::TrustedFiles(Trusted { last, logged, kept }) => {
+            let known = if logged > last {
+                format!("the transactions after {last} up to {logged}")
+            } else {
+                format!("any writes after {last}")
+            };
+            let gives_up = format!("{known}, unless a voter that has them takes part in the next election");
+            json!({ "trusted": true, "last_zxid": last.to_string(), "gives_up": gives_up, "kept": kept })
+        }
         Done::Initialized => json!({ "initialized": true }),
         Done::GaveUp => json!({ "initialized": false, "set_aside": true }),
         Done::Resyncing => json!({ "resyncing": true }),

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use zk_jute::Zxid;
-use zk_store::{FileDisk, epoch_in, first_log_and_last_snapshot, kept_histories};
+use zk_member_api::SetAside;
+use zk_store::{Aside, FileDisk, epoch_in, first_log_and_last_snapshot, list_aside};
 
 use crate::config::StorageConfig;
 use crate::disk::status::{StorageStatus, Usage};
@@ -18,7 +19,7 @@ use crate::disk::store_config::store_config;
 /// How long a report waits for the disk before it shows the last state. With this limit, an answer comes within the
 /// time that the operator gives a member.
 const LOOK_LIMIT: Duration = Duration::from_secs(1);
-const KEPT_SHOWN: usize = 8;
+const KEPT_SHOWN: usize = 32;
 /// What answers add when [`DiskPicture::stale`] is true.
 pub(super) const STALE: &str = "the disk did not answer in time: the values about it are old";
 
@@ -38,8 +39,8 @@ pub(super) struct DiskPicture {
     pub log_dir_size: u64,
     pub first_log: Zxid,
     pub last_snapshot: Zxid,
-    /// Names of the directories with histories that a leader never had.
-    pub kept_histories: Vec<String>,
+    /// Possible only copies come first.
+    pub set_aside: Vec<SetAside>,
 }
 
 /// The two epoch files.
@@ -91,10 +92,12 @@ impl DiskPicture {
     pub(super) fn read(config: &StorageConfig) -> Self {
         let (snap_dir, log_dir) = (config.data_dir.join("version-2"), config.data_log_dir.join("version-2"));
         let (first_log, last_snapshot) = first_log_and_last_snapshot(&FileDisk, &store_config(config));
-        let kept = kept_histories(&FileDisk, &store_config(config)).unwrap_or_default();
-        let names = kept.iter().filter_map(|dir| Some(dir.file_name()?.to_str()?.to_owned()));
+        let mut aside = list_aside(&FileDisk, &store_config(config)).unwrap_or_default();
+        aside.sort_by_key(|one| (!one.name.starts_with("kept-"), !one.only_copy));
+        let fact =
+            |one: Aside| SetAside { name: one.name, reason: one.reason.to_owned(), only_copy: one.only_copy };
         Self {
-            kept_histories: names.take(KEPT_SHOWN).collect(),
+            set_aside: aside.into_iter().map(fact).take(KEPT_SHOWN).collect(),
             first_log,
             last_snapshot,
             stale: false,

@@ -25,6 +25,14 @@ fn promised((epoch, zxid): Promised) -> api::Promised {
     api::Promised { epoch: epoch.get().into(), zxid: Zxid(zxid.0) }
 }
 
+const fn epoch_end(row: &zk_jute::epochs::Point) -> api::EpochEnd {
+    api::EpochEnd { zxid: Zxid(row.zxid.0), began_ms: row.began_ms }
+}
+
+fn kept_histories(aside: &[api::SetAside]) -> Vec<String> {
+    aside.iter().map(|one| one.name.clone()).filter(|name| name.starts_with("kept-")).collect()
+}
+
 fn resync_facts(resync: &Resync, wall_ms: i64) -> ResyncFacts {
     let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
     ResyncFacts {
@@ -45,10 +53,7 @@ fn resync_facts(resync: &Resync, wall_ms: i64) -> ResyncFacts {
 pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
     let my_id = admin.config.my_id;
     let members = admin.members.committed();
-    let (voters, observers) = match &members {
-        Some(members) => (ids(members.voters()), ids(members.observers())),
-        None => (vec![my_id.0], Vec::new()),
-    };
+    let voters = members.as_ref().map_or(vec![my_id.0], |members| ids(members.voters()));
     let disk = admin.disk.last();
     let (epochs, usage) = (disk.epochs, disk.usage);
     let flags_off = why_no_keeper_features(&admin.shared, &admin.config.peer.rules).filter(|_| facts.serving);
@@ -69,7 +74,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         zxid_applied: Zxid(facts.zxid_applied.0),
         synced: facts.serving,
         voters,
-        observers,
+        observers: ids(members.iter().flat_map(|members| members.observers())),
         synced_voters: synced(facts, my_id.0, true),
         synced_observers: synced(facts, my_id.0, false),
         sync_queue_depth: facts.sync_queue_depth,
@@ -95,9 +100,9 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         doubt: facts.doubt.map(|doubt| doubt.to_string()),
         trusted: Some(facts.trusted),
         promised: facts.promised.map(promised),
-        kept_histories: Some(disk.kept_histories),
-        set_aside: None,
-        epochs: None,
+        kept_histories: Some(kept_histories(&disk.set_aside)),
+        set_aside: Some(disk.set_aside),
+        epochs: Some(facts.epochs.rows().iter().map(epoch_end).collect()),
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),

@@ -100,6 +100,10 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         ("self_check_faults", Number::of(faults)),
         ("scrub_faults", Number::of(admin.storage.scrub_faults())),
         ("last_cut_timestamp_seconds", Number::of(admin.storage.last_cut_seconds())),
+        (
+            "last_unconfirmed_timestamp_seconds",
+            Number::of(admin.metrics.last_unconfirmed.load(std::sync::atomic::Ordering::Relaxed)),
+        ),
         ("memory_limit_bytes", Number::of(memory.limit_bytes)),
         ("memory_data_bytes", Number::of(memory.data_bytes)),
         ("memory_data_max_bytes", Number::of(memory.data_max_bytes)),

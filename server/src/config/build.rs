@@ -176,8 +176,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let moved = written.as_ref() != committed;
     let client = read_client(settings, own_line.as_ref(), moved);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
-    (storage.in_ensemble, storage.members_version) =
-        (distributed, committed.map_or(0, |members| members.version));
+    storage.members_version = committed.map_or(0, |members| members.version);
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
@@ -188,7 +187,9 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let memory = read_memory(settings);
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
     check_id(settings, my_id, &peer.rules);
-    storage.asks_voters = asks_voters(&peer, ensemble.as_ref(), my_id);
+    storage.asks_voters = ensemble.as_ref().is_some_and(|all| all.voters().any(|id| id != my_id));
+    storage.heals = storage.asks_voters && peer.on_unusable != OnUnusable::Exit;
+    let peer = PeerConfig { autocreate: storage.db_autocreate, ..peer };
     settings.choice("electionAlg", &[("3", 3)]);
     Some(Config {
         file: sources.file.clone(),
@@ -211,11 +212,6 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         live: Live::new(read_reloadable(settings, tick_ms, &initial_text)),
         initial_text,
     })
-}
-
-fn asks_voters(peer: &PeerConfig, ensemble: Option<&Membership>, my_id: ServerId) -> bool {
-    let has_others = |all: &Membership| all.members.keys().any(|id| *id != my_id && all.is_voter(*id));
-    peer.on_unusable != OnUnusable::Exit && ensemble.is_some_and(has_others)
 }
 
 fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
@@ -248,8 +244,8 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         compression: read_compression(settings),
         last_processed: settings.flag("serializeLastProcessedZxid.enabled"),
         my_id: None,
-        in_ensemble: false,
         asks_voters: false,
+        heals: false,
         member_files: None,
         members_version: 0,
         disk_low,
@@ -441,6 +437,7 @@ fn read_peer(
         leader_serves: !settings.disables_protection("leaderServes", "no"),
         hold_connections: settings.flag("holdConnections"),
         observer_master: read_observer_master_port(settings).is_some(),
+        autocreate: true,
         on_unusable: read_on_unusable(settings),
         epoch_span: EpochSpan::default(),
         memory: memory.budget(),

@@ -101,10 +101,10 @@ pub struct StorageConfig {
     /// The id of this server. The store checks that the data belongs to it. The line with this id decides which
     /// client port `zoo.cfg` keeps. `None` for a standalone server without an id.
     pub my_id: Option<ServerId>,
-    /// False for a standalone server, which also serves without a history.
-    pub in_ensemble: bool,
     /// See [`zk_store::StoreConfig::asks_voters`].
     pub asks_voters: bool,
+    /// The member also stays up with damaged files, so that those voters can repair them.
+    pub heals: bool,
     /// Present with `reconfigEnabled`.
     pub member_files: Option<MemberFiles<FileDisk>>,
     /// The version of the committed configuration in those files.

@@ -12,12 +12,13 @@ use tracing::{error, info, warn};
 use zk_core::Input;
 use zk_core::input::{DiskError, Room};
 use zk_core::tree::DataTree;
+use zk_executor::disk_error;
 use zk_jute::Zxid;
 use zk_store::{PendingSnapshot, PurgePlan, StoreError};
 
+use super::Storage;
 use super::handle::Message;
 use super::pace::Paced;
-use super::{Storage, disk_error};
 use crate::clock::wall_ms;
 
 impl Storage {
@@ -62,7 +63,7 @@ impl Storage {
             Err(failure) => {
                 self.metrics.snapshot_errors.add(1);
                 error!(%zxid, error = %failure, "snapshot failed");
-                Err(disk_error(failure))
+                Err(disk_error(&failure))
             }
         };
         // Held appends and the next snapshot go on when the core learns of the end. They must not outrun the purge.
@@ -158,7 +159,7 @@ impl Storage {
                 warn!(error = %failure, "purge failed");
                 // A failed fsync must end the process, whatever it was for. The core learns of it as of a failed
                 // snapshot.
-                if let DiskError::SyncFailed(text) = disk_error(failure) {
+                if let DiskError::SyncFailed(text) = disk_error(&failure) {
                     let zxid = self.store.last_durable();
                     self.driver.input(Input::SnapshotDone { zxid, result: Err(DiskError::SyncFailed(text)) });
                 }

@@ -6,9 +6,12 @@ use std::num::NonZero;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
+use zk_core::replay::Replay;
 use zk_core::tree::{NodeBatch, TreeBuilder};
-use zk_jute::image::SnapshotSink;
+use zk_executor::Loaded;
+use zk_jute::image::{SnapshotSink, UnappliedTail};
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
+use zk_store::{FileDisk, Store, StoreError};
 
 const BATCH_BYTES: usize = 256 << 10;
 /// One reader cannot keep more threads busy.
@@ -83,6 +86,19 @@ impl Loader {
             self.builder = Err(why);
         }
     }
+}
+
+/// Reads the directory. Unless it `compares`, it takes the nodes of a snapshot whatever their digest.
+pub(crate) fn recover(
+    store: &mut Store<FileDisk>,
+    compares: bool,
+    unapplied: Option<UnappliedTail>,
+    readers: bool,
+) -> Result<Loaded, StoreError> {
+    store.recover_as(unapplied, Loader::new, |image, mut at| {
+        at.iter_mut().filter(|_| !compares).for_each(|(_, footer)| footer.digest = None);
+        Replay::new(image.finish()?, at, readers)
+    })
 }
 
 impl SnapshotSink for Loader {

@@ -10,13 +10,12 @@
 
 mod background;
 pub mod handle;
-mod install;
-mod kept;
-mod loader;
-mod marks;
+mod host;
+pub(crate) mod loader;
 mod monitor;
 pub(crate) mod pace;
 mod promises;
+mod quarantines;
 mod scrub;
 mod small_files;
 pub mod status;
@@ -28,20 +27,17 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Instant;
 
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 use zk_core::Input;
-use zk_core::config::{Membership, MemoryBudget, static_file};
-use zk_core::effect::{IoId, PersistOp};
-use zk_core::input::{DiskError, Persisted, Recovery};
-use zk_core::replay::Replay;
+use zk_core::acts::Mark;
+use zk_core::config::MemoryBudget;
+use zk_core::effect::{IoId, Keep, PersistOp};
+use zk_core::input::{DiskError, Persisted};
 use zk_jute::Zxid;
-use zk_jute::image::UnappliedTail;
-use zk_jute::snapshot::SnapshotTail;
 use zk_member_api::insight::TroubleKind;
 use zk_store::{FileDisk, Store, StoreError};
 
 use self::handle::{Message, PurgeReply, StorageHandle};
-use self::loader::Loader;
 use self::monitor::DiskMonitor;
 use self::promises::PromiseSyncer;
 use self::status::StorageStatus;
@@ -55,15 +51,6 @@ use crate::record::Record;
 /// Bytes of appends in one fsync. The store may hold 16 MiB unsynced. This is less, so that the first append of a
 /// group does not wait long for the last.
 const GROUP_BYTES: usize = 4 << 20;
-
-/// Without this warning, the members of a new ensemble look for a leader and name no cause.
-const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
-    leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
-    members that have data. On Kubernetes, the operator does both";
-
-/// Takes the place of [`StoreError::remedy`], which is for a server without other voters.
-const HEALS: &str = "the other voters can repair this member in a resync or a refill, so change no file while one of them may \
-    have its writes";
 
 /// Appends that are written and wait for their fsync.
 #[derive(Default)]
@@ -241,72 +228,64 @@ impl Storage {
         if self.failed && !matches!(op, PersistOp::Load { .. }) {
             return;
         }
-        let load = matches!(op, PersistOp::Load { .. });
-        let repairs =
-            load || matches!(op, PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. });
-        let result = match op {
-            PersistOp::Load { unapplied, readers } => {
-                self.failed = false;
-                let loaded =
-                    self.load(unapplied, readers).map(|recovery| Persisted::Loaded(Box::new(recovery)));
-                if loaded.is_ok() && !std::mem::replace(&mut self.loaded, true) {
+        self.failed = false;
+        let result = zk_executor::carry_out(self, &op);
+        self.note_outcome(&op, &result);
+        self.report(io, result);
+        if matches!(
+            op,
+            PersistOp::Load { .. } | PersistOp::WriteCurrentEpoch(_) | PersistOp::InstallSnapshot { .. }
+        ) {
+            self.monitor.check_again();
+        }
+        // No operation waits behind a load, and a store that cannot be read accepts only the marks of an operator.
+        self.failed &= !matches!(op, PersistOp::Load { .. });
+    }
+
+    /// Tells the other threads what `op` has changed.
+    fn note_outcome(&mut self, op: &PersistOp, result: &Result<Persisted, StoreError>) {
+        match op {
+            PersistOp::Load { .. } => {
+                if result.is_ok() && !std::mem::replace(&mut self.loaded, true) {
                     self.start_purge_timer();
                     self.remind_of_kept();
                 }
                 self.status.is_damaged.store(self.store.damage().is_some(), Ordering::Relaxed);
                 self.make_room();
-                loaded
             }
-            PersistOp::Append { .. } => unreachable!("appends are grouped"),
-            PersistOp::WriteAcceptedEpoch(epoch) => {
-                self.store.write_accepted_epoch(epoch).map(|()| Persisted::Done)
+            PersistOp::WriteCurrentEpoch(_) => {
+                self.status.snapshot_lacks_room.store(false, Ordering::Relaxed)
             }
-            PersistOp::WriteCurrentEpoch(epoch) => {
-                self.status.snapshot_lacks_room.store(false, Ordering::Relaxed);
-                self.store.write_current_epoch(epoch).map(|()| Persisted::Done)
+            PersistOp::InstallSnapshot { image, .. } => {
+                self.status
+                    .snapshot_lacks_room
+                    .store(matches!(result, Err(StoreError::NoSpace { .. })), Ordering::Relaxed);
+                if result.is_ok() {
+                    *self.status.last_snapshot.lock() = Some((image.last_processed(), wall_ms()));
+                }
             }
-            PersistOp::Keep(keep) => self.keep(&keep).map(|()| Persisted::Done),
-            PersistOp::Truncate { zxid } => self.store.truncate(zxid).map(|_| Persisted::Done),
-            PersistOp::InstallSnapshot { image, current, tail } => {
-                self.install(&image, &tail, current).map(|()| Persisted::Done)
+            PersistOp::Keep(Keep::Tail(_)) => self.status.note_last_cut(&store_config(&self.config)),
+            PersistOp::WriteMembers(members) if result.is_ok() => {
+                self.config.members_version = members.version;
+                self.protect_members();
             }
-            PersistOp::Refill(offer) => self.store.refill(offer.as_deref()).map(Persisted::Refill),
-            PersistOp::RollLog => self.store.roll().map(|()| Persisted::Done),
-            PersistOp::WriteMembers(members) => self.write_members(&members).map(|()| Persisted::Done),
-            PersistOp::WriteSeenMembers(seen) => {
-                let text = seen.map(|seen| seen.to_file(true));
-                let files = self.config.member_files.as_ref();
-                files.map_or(Ok(()), |files| files.write_seen(text.as_deref())).map(|()| Persisted::Done)
-            }
-            PersistOp::Mark(mark) => self.mark(&mark).map(|()| Persisted::Done),
-            PersistOp::WriteCleanMarker { zxid, committed } => {
-                let clean = self.store.write_clean_marker(zxid);
-                clean.and_then(|()| self.store.note_committed(committed)).map(|()| Persisted::Done)
-            }
-        };
-        self.report(io, result);
-        if repairs {
-            self.monitor.check_again();
+            PersistOp::Mark(Mark::Committed(_) | Mark::Lineage(_)) => self.promise_syncer.changed(),
+            _ => {}
         }
-        // No operation waits behind a load, and a store that cannot be read accepts only the marks of an operator.
-        self.failed &= !load;
     }
 
-    /// Writes `members` as the committed configuration, and updates `zoo.cfg`.
-    fn write_members(&mut self, members: &Membership) -> Result<(), StoreError> {
-        // Without reconfigEnabled the core never asks for it.
-        let Some(files) = &self.config.member_files else { return Ok(()) };
-        let client_in_line =
-            self.config.my_id.and_then(|id| members.line(id)).is_some_and(|line| line.client.is_some());
-        files.write_committed(
-            members.version,
-            &members.to_file(false),
-            |text, pointer| static_file::with_pointer(text, pointer, client_in_line),
-            |seen| Membership::version_of(seen.as_bytes()) <= members.version,
-        )?;
-        self.config.members_version = members.version;
-        self.protect_members();
-        Ok(())
+    /// The first warning may be in a log that is gone.
+    fn remind_of_kept(&self) {
+        let config = store_config(&self.config);
+        self.status.note_last_cut(&config);
+        let directories = zk_store::kept_histories(&FileDisk, &config).unwrap_or_default();
+        if !directories.is_empty() {
+            warn!(
+                ?directories,
+                remedy = zk_executor::KEPT_REMEDY,
+                "this member keeps data that its leader never had"
+            );
+        }
     }
 
     fn append(&mut self, io: IoId, zxid: Zxid, bytes: &bytes::Bytes) {
@@ -380,18 +359,15 @@ impl Storage {
         let result = result.map_err(|error| {
             error!(%error, "disk operation failed");
             self.failed = true;
-            let (damage, fault) = (self.store.damage(), error.to_string());
-            match (disk_error(error), damage) {
-                (DiskError::Corrupt(text), Some(damage)) => {
-                    if !damage.diverged {
-                        self.status.count_scrub_fault();
-                    }
-                    DiskError::Damaged(
-                        if self.config.asks_voters { format!("{HEALS}. Cause: {fault}") } else { text },
-                        damage,
-                    )
+            match (zk_executor::failure(&self.store, &error, self.config.heals), &error) {
+                (DiskError::Corrupt(text), StoreError::Access { file, .. }) => {
+                    DiskError::Corrupt(text + &owner(file))
                 }
-                (error, _) => error,
+                (DiskError::Damaged(text, damage), _) if !damage.diverged => {
+                    self.status.count_scrub_fault();
+                    DiskError::Damaged(text, damage)
+                }
+                (other, _) => other,
             }
         });
         self.status.full.store(matches!(result, Err(DiskError::NoSpace(_))), Ordering::Relaxed);
@@ -399,84 +375,6 @@ impl Storage {
             self.metrics.unrecoverable_errors.add(1);
         }
         self.driver.input(Input::Persisted { io, result });
-    }
-
-    fn load(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Recovery, StoreError> {
-        let began = Instant::now();
-        let compare = self.config.digest_enabled;
-        let recovered = self.store.recover_as(unapplied, Loader::new, |image, at| {
-            let at = at.map(|(zxid, tail)| (zxid, if compare { tail } else { undigested(tail) }));
-            Replay::new(image.finish()?, at, readers)
-        })?;
-        for repair in &recovered.repairs {
-            warn!(%repair, "recovery repaired the data directory");
-        }
-        // A resync empties the directory on request, and a later load would only repeat the warning.
-        if self.config.in_ensemble && recovered.no_history && recovered.resync.is_none() && !self.loaded {
-            warn!("{NO_HISTORY}");
-        }
-        if let Some(zxid) = recovered.snapshot_zxid {
-            *self.status.last_snapshot.lock() = Some((zxid, wall_ms()));
-        }
-        let (tree, replayed) = recovered.image;
-        let transactions = replayed.count + recovered.tail.len() as u64;
-        if recovered.snapshot_zxid.is_none() && recovered.tail.is_empty() && !recovered.no_history {
-            // Upstream writes this file for a new database. Without it, a Java server could not start on this
-            // directory.
-            self.store.write_snapshot(&tree, Zxid::ZERO)?;
-        }
-        let took = began.elapsed();
-        self.metrics.db_init_time.record(millis(took));
-        self.metrics.startup_txns_loaded.record(transactions);
-        self.metrics.startup_snap_load_time.record(millis(recovered.snapshot_took));
-        self.metrics.startup_txns_load_time.record(millis(recovered.log_took));
-        info!(
-            nodes = tree.node_count(),
-            snapshot_zxid = %replayed.from,
-            transactions,
-            zxid = %recovered.last_logged,
-            took_ms = took.as_millis() as u64,
-            "data loaded"
-        );
-        Ok(Recovery {
-            tree,
-            replayed,
-            tail: recovered.tail,
-            last_logged: recovered.last_logged,
-            committed: recovered.committed,
-            accepted: recovered.accepted,
-            current: recovered.current,
-            no_history: recovered.no_history,
-            owed: recovered.owed,
-            owed_commit: recovered.owed_commit,
-            epoch_ends: recovered.epoch_ends,
-            is_refilled: recovered.is_refilled,
-            is_copy: recovered.is_copy,
-            fence: recovered.fence.map(Into::into),
-            resync: recovered.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
-        })
-    }
-}
-
-/// The footer of a snapshot without its digest, so that the nodes are loaded without a comparison.
-fn undigested(tail: SnapshotTail) -> SnapshotTail {
-    SnapshotTail { digest: None, ..tail }
-}
-
-fn disk_error(error: StoreError) -> DiskError {
-    let text = error.to_string();
-    let remedy = error.remedy().map(|remedy| format!(". {remedy}")).unwrap_or_default();
-    match error {
-        StoreError::Access { file, .. } => DiskError::Corrupt(format!("{text}{}{remedy}", owner(&file))),
-        StoreError::NoSpace { .. } => DiskError::NoSpace(text),
-        StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
-        StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
-        StoreError::Corrupt { .. }
-        | StoreError::Unreadable { .. }
-        | StoreError::Refused { .. }
-        | StoreError::Gap { .. }
-        | StoreError::TruncateImpossible { .. }
-        | StoreError::Config { .. } => DiskError::Corrupt(text + &remedy),
     }
 }
 

@@ -20,7 +20,7 @@ impl Storage {
         let Some(files) = &self.config.member_files else { return };
         let file = files.path_of(self.config.members_version);
         match self.restore_members(files) {
-            Ok(MembersFile::Unchanged | MembersFile::Restored) => {}
+            Ok(MembersFile::Unchanged | MembersFile::Restored | MembersFile::Shortened(_)) => {}
             Ok(MembersFile::Changed) => {
                 // A flipped bit looks like an edit, so only a person can say which text is right.
                 error!(file = %file.display(), "scrub: the file of the members has changed, and the next start will use it");
@@ -32,8 +32,16 @@ impl Storage {
 
     fn restore_members(&self, files: &MemberFiles<FileDisk>) -> Result<MembersFile, StoreError> {
         let found = files.check(self.config.members_version)?;
-        if found == MembersFile::Restored {
-            let file = files.path_of(self.config.members_version);
+        let file = files.path_of(self.config.members_version);
+        if let MembersFile::Shortened(copy) = &found {
+            error!(
+                file = %file.display(),
+                "the file of the members lacks its last lines, so the server uses its copy. If you have removed those lines, run \
+                 `rm {}` and restart the server. Otherwise add them again",
+                copy.display()
+            );
+            self.status.count_scrub_fault();
+        } else if found == MembersFile::Restored {
             error!(file = %file.display(), "scrub: the file of the members was damaged, and is written again from its copy");
             self.status.count_scrub_fault();
         }

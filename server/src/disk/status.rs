@@ -1,12 +1,13 @@
 //! The state of the disk for reports, which read it without waiting for the disk.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Instant, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use zk_core::input::Room;
 use zk_jute::Zxid;
+use zk_store::{FileDisk, StoreConfig, cuts};
 
 use crate::config::StorageConfig;
 
@@ -92,8 +93,11 @@ impl StorageStatus {
         self.last_cut_seconds.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_last_cut(&self, seconds: u64) {
-        self.last_cut_seconds.store(seconds, Ordering::Relaxed);
+    /// The files have the time, so the alert outlasts a restart.
+    pub(crate) fn note_last_cut(&self, config: &StoreConfig) {
+        let written = |cut: &PathBuf| cut.metadata().ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok();
+        let newest = cuts(&FileDisk, config).unwrap_or_default().iter().filter_map(written).max();
+        self.last_cut_seconds.store(newest.unwrap_or_default().as_secs(), Ordering::Relaxed);
     }
 
     /// zxid and time (milliseconds since 1970) of the last snapshot this process wrote or loaded.

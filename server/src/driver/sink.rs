@@ -340,6 +340,11 @@ impl DriverSink {
             Observation::QuotaExceeded { namespace } => debug!(%namespace, "a quota refused a write"),
             Observation::Committed { zxid } => debug!(%zxid, "committed"),
             Observation::Acknowledged { by, zxid } => debug!(peer = by.0, %zxid, "acknowledged"),
+            Observation::Unconfirmed(absent) => error!(
+                absent = ?absent.iter().map(|voter| voter.0).collect::<Vec<_>>(),
+                "this member was emptied or has gone back, and votes after initLimit without the absent voters: writes that only they \
+                 have may be lost. Start them: they keep such writes, and `zk-server aside` lists those"
+            ),
             Observation::Note(text) => warn!(after_epoch, "{text}"),
         }
     }

@@ -1,5 +1,4 @@
-//! Checks what only the tree shows: digests, ephemeral nodes without a session, and lost ACLs. Also finds directories
-//! that a start refuses although each file is intact.
+//! Checks what only the tree shows: digests, ephemeral nodes without a session, and lost ACLs.
 //!
 //! At most [`LISTED_MAX`] problems of a kind are listed, because a single lost transaction changes every later
 //! digest. The counts are exact.
@@ -9,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use zk_core::tree::DataTree;
+use zk_jute::Zxid;
 use zk_jute::consts::perms;
-use zk_jute::{Epoch, Zxid};
 use zk_store::check::{CheckReport, Problem, Severity};
-use zk_store::{StoreConfig, StoreError, without_snapshot};
+use zk_store::{StoreConfig, StoreError};
 
 use super::format::printable;
 use super::logs::{Place, Scan, zxid_in_report};
@@ -72,18 +71,19 @@ pub(super) fn verify(
     config: &StoreConfig,
     report: &mut CheckReport,
 ) -> Result<Option<TreeFacts>, StoreError> {
-    verify_epochs(config, report);
     let installing = config.data_dir.join(VERSION_DIR).join("installing");
     if installing.exists() {
         let what = "the tree was not verified: a start finishes the installation and so replaces all history";
         add(report, Severity::Warning, &installing, None, what);
         return Ok(None);
     }
+    let is_usable = report.is_usable();
     let Some(mut replay) = load(config, report)? else { return Ok(None) };
     let ended = replay.run(config, LISTED_MAX);
     let mismatches = verify_log(&replay, report)?;
-    if let Err(error) = ended {
-        stopped(error, report)?;
+    // The refusal of a start names the place at which the replay has stopped.
+    if is_usable {
+        ended?;
     }
     verify_tree(&replay, report);
     Ok(Some(facts(&replay, mismatches)))
@@ -97,29 +97,6 @@ fn add(
     what: impl Into<String>,
 ) {
     report.problems.push(Problem { severity, file: file.to_owned(), offset, what: what.into() });
-}
-
-/// Reports a missing epoch file. A start can derive its value only in some cases.
-fn verify_epochs(config: &StoreConfig, report: &mut CheckReport) {
-    if report.has_recorded_epochs {
-        return;
-    }
-    let dir = config.data_dir.join(VERSION_DIR);
-    let last = report.last_zxid.as_deref().and_then(zxid_in_report);
-    let epoch = last.unwrap_or(Zxid::ZERO).epoch();
-    match (report.accepted_epoch, report.current_epoch) {
-        (None, Some(current)) if current != 0 || epoch != Epoch::ZERO => {
-            let what = "a start refuses: without it a promise to a leader may be lost";
-            add(report, Severity::Error, &dir.join("acceptedEpoch"), None, what);
-        }
-        (Some(accepted), None) if last.is_none() || accepted != epoch.get() => {
-            let what = format!(
-                "a start refuses: with accepted epoch {accepted} and the last zxid of epoch {epoch} its value cannot be known"
-            );
-            add(report, Severity::Error, &dir.join("currentEpoch"), None, what);
-        }
-        (None | Some(_), None | Some(_)) => {}
-    }
 }
 
 /// Loads the newest intact snapshot, or the initial tree if the log contains the whole history.
@@ -136,39 +113,7 @@ fn load(config: &StoreConfig, report: &mut CheckReport) -> Result<Option<Replay>
             Err(error) => return Err(error),
         }
     }
-    let first =
-        report.logs.iter().find_map(|log| Some((log.file.clone(), zxid_in_report(log.first.as_deref()?)?)));
-    let Some((file, first)) = first else { return Ok(None) };
-    if begins_at(config, first) {
-        return Ok(Some(Replay::from_nothing()));
-    }
-    add(report, Severity::Error, &file, None, without_snapshot(first));
-    Ok(None)
-}
-
-/// True if `first` is the first transaction of all, or this member recorded it as the first one that it logged.
-fn begins_at(config: &StoreConfig, first: Zxid) -> bool {
-    let origin = std::fs::read_to_string(config.data_dir.join(VERSION_DIR).join("origin"));
-    let origin = origin.ok().and_then(|text| i64::from_str_radix(text.trim(), 16).ok()).map(Zxid);
-    first == Zxid::new(Epoch::ZERO, 1) || Some(first) == origin
-}
-
-/// Reports what ended the replay before the end of the logs.
-fn stopped(error: StoreError, report: &mut CheckReport) -> Result<(), StoreError> {
-    let (file, offset, what) = match error {
-        StoreError::Corrupt { file, offset, what } | StoreError::Unreadable { file, offset, what } => {
-            (file, Some(offset), what)
-        }
-        StoreError::Gap { after, found: Some(found), file } => {
-            (file, None, format!("{found} comes after {after}, and what was between is missing"))
-        }
-        StoreError::Gap { after, found: None, file } => {
-            (file, None, format!("history ends at {after}, but there was more"))
-        }
-        other => return Err(other),
-    };
-    add(report, Severity::Error, &file, offset, format!("{what}; the replay stopped here"));
-    Ok(())
+    Ok((report.is_usable() && report.logs.iter().any(|log| log.records > 0)).then(Replay::from_nothing))
 }
 
 /// Reports digest mismatches with their places, and contradicting records.

@@ -16,6 +16,7 @@ mod port_security;
 mod ports;
 mod reload;
 mod stop;
+pub mod stopped;
 #[cfg(test)]
 mod tests;
 

@@ -42,7 +42,7 @@ pub struct StoreConfig {
     /// Id of the member that the data must belong to. A directory with another id in `myid` is refused, and belongs
     /// to this member when its data is set aside. `None`: the id is not checked.
     pub my_id: Option<i64>,
-    /// The member can ask other voters whether a copied directory has lost writes. Otherwise a copy is taken as it is.
+    /// The member has other voters, which it asks whether restored files lack writes. Otherwise it takes them as they are.
     pub asks_voters: bool,
     /// Bytes kept aside so that epoch files and markers can be written on a full disk. 0 keeps none.
     pub reserve_bytes: u64,

@@ -13,14 +13,9 @@ use zk_jute::Zxid;
 
 use crate::disk::is_no_space;
 
-/// The remedy for data that cannot be completed or repaired.
+/// The remedy for files of which no part can be loaded.
 pub(crate) const REPLACE: &str = "if the other members have a leader, move version-2 away in dataDir and dataLogDir and \
     start again, or run `zk-server resync` on a member that waits. Without other members, restore a backup";
-
-/// Follows each remedy that drops the last writes. The epoch of a member decides an election, not its log.
-pub(crate) const NOT_ON_A_MEMBER: &str = "Never do that on one member of an ensemble: it can win the next election, and the \
-    others then lose these writes too. Instead, start the other members first. When they have a leader, move version-2 away \
-    in dataDir and dataLogDir and start again, or run `zk-server resync` on a member that waits";
 
 /// An error of the store.
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +48,10 @@ pub enum StoreError {
     /// No file is damaged, but one is missing or does not fit the others. `what` names the remedy.
     #[error("{}: {what}", .file.display())]
     Refused { file: PathBuf, what: String },
+
+    /// The files lack something that the member has written.
+    #[error("{}: {what}", .file.display())]
+    Incomplete { file: PathBuf, what: String },
 
     /// Transactions are missing from the history on disk: after `after` something else than its successor was found
     /// in `file` (`None`: nothing more, although `file` proves that there was more).
@@ -119,16 +118,21 @@ impl StoreError {
         Self::Refused { file: file.to_owned(), what: what.into() }
     }
 
+    pub(crate) fn incomplete(file: &Path, what: impl Into<String>) -> Self {
+        Self::Incomplete { file: file.to_owned(), what: what.into() }
+    }
+
     /// What an administrator can do about data that cannot be used, unless the error says that itself.
     pub fn remedy(&self) -> Option<String> {
+        const TRUST: &str = "To go on with the intact data and give up the rest, run `zk-server trust`. In an ensemble, first \
+            start all other members, because they may have the lost writes";
         match self {
-            Self::Corrupt { .. } => Some(format!(
-                "`zk-server check DATADIR` lists all faults, and `zk-server repair-log` repairs a log. To replace the data: {REPLACE}"
-            )),
+            Self::Corrupt { .. } => Some(format!("`zk-server check DATADIR` lists all faults. {TRUST}")),
             Self::Gap { .. } => Some(format!(
                 "A log or a newer snapshot is missing. Put it back, and check that dataDir and dataLogDir are the \
-                 directories of this server. If it is lost: {REPLACE}"
+                 directories of this server. {TRUST}"
             )),
+            Self::Incomplete { .. } => Some(TRUST.to_owned()),
             Self::Access { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => Some(
                 "Give the user of the server the right to read and write dataDir and dataLogDir".to_owned(),
             ),
@@ -146,6 +150,7 @@ impl StoreError {
             Self::Corrupt { .. }
                 | Self::Unreadable { .. }
                 | Self::Refused { .. }
+                | Self::Incomplete { .. }
                 | Self::Gap { .. }
                 | Self::Config { .. }
                 | Self::Access { .. }
@@ -154,7 +159,10 @@ impl StoreError {
 
     /// True if a fault of the disk can be the cause, and no setting is known to be.
     pub(crate) const fn may_be_damage(&self) -> bool {
-        matches!(self, Self::Corrupt { .. } | Self::Refused { .. } | Self::Gap { .. })
+        matches!(
+            self,
+            Self::Corrupt { .. } | Self::Refused { .. } | Self::Incomplete { .. } | Self::Gap { .. }
+        )
     }
 
     /// True if the bytes are to blame and another copy may do (an older snapshot).

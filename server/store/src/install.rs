@@ -25,11 +25,11 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
 use crate::disk::Disk;
-use crate::error::{REPLACE, StoreError};
+use crate::error::StoreError;
 use crate::files;
 use crate::log::draft::LogDraft;
 use crate::log::reader::zxid_of;
-use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING};
+use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING, LINEAGE, UNSURE};
 use crate::record::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
@@ -135,7 +135,7 @@ impl<D: Disk> Store<D> {
         if files::exists(&self.disk, &tmp)? {
             files::rename(&self.disk, &tmp, &path)?;
         }
-        files::remove_durably(&self.disk, &self.layout.in_snap_dir(COMMITTED))?;
+        self.remove_marks(&[COMMITTED, LINEAGE, UNSURE])?;
         self.notes.remove(COMMITTED);
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
@@ -186,16 +186,15 @@ impl<D: Disk> Store<D> {
         let path = if files::exists(&self.disk, &tmp)? { tmp } else { self.layout.snapshot(zxid) };
         if !files::exists(&self.disk, &path)? {
             let what = "the snapshot that an interrupted installation announces is missing";
-            return Err(StoreError::refused(&path, format!("{what}. Put it back. If it is lost: {REPLACE}")));
+            return Err(StoreError::incomplete(&path, format!("{what}. Put it back")));
         }
         load_within(&self.disk, &path, self.cfg.max_record, &mut NullSink)?;
         if let Some(first) = announced.log {
             let (tmp, named) = (self.layout.install_log_tmp(), self.layout.log(first));
             if !files::exists(&self.disk, &tmp)? && !files::exists(&self.disk, &named)? {
                 let what = "the log that an interrupted installation announces is missing";
-                let what =
-                    format!("{what}. Set dataLogDir to the directory that has it. If it is lost: {REPLACE}");
-                return Err(StoreError::refused(&named, what));
+                let what = format!("{what}. Set dataLogDir to the directory that has it");
+                return Err(StoreError::incomplete(&named, what));
             }
         }
         self.complete_install(announced)?;

@@ -40,7 +40,8 @@ mod utc;
 mod zeros;
 
 pub use aside::keep::{cuts, kept_histories};
-pub use aside::quarantine::{Resync, quarantines, remove_quarantine, room_for_resync};
+pub use aside::list::{Aside, discard, discard_older_quarantines, list_aside};
+pub use aside::quarantine::{Resync, quarantines, room_for_resync};
 pub use aside::room::{SpareFiles, spare_bytes, thin_quarantine};
 pub use compression::Compression;
 pub use config::{DEFAULT_MAX_RECORD, LONGEST_RECORD, MAX_UNSYNCED, StoreConfig};
@@ -60,7 +61,7 @@ pub use purge::{MIN_RETAIN, PurgeCheck, PurgePlan, purge_directories};
 pub use record::epoch_file::epoch_in;
 pub use record::promise_files::sync_promises;
 pub use recovery::earlier_digest::{EarlierDigest, digest_before};
-pub use recovery::start::{Recovered, without_snapshot};
+pub use recovery::start::Recovered;
 pub use refill::offer::read_offer;
 pub use refill::salvage::LogPlace;
 pub use repair::Repair;

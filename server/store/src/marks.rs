@@ -50,6 +50,13 @@ impl<D: Disk> Store<D> {
         self.layout.data_root.join(FENCED)
     }
 
+    /// Removes these files beside the snapshots, durably.
+    pub(crate) fn remove_marks(&self, names: &[&str]) -> Result<(), StoreError> {
+        names
+            .iter()
+            .try_for_each(|name| files::remove_durably(&self.disk, &self.layout.in_snap_dir(name)).map(drop))
+    }
+
     pub(crate) fn write_mark(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
         let written = self.write_reserved(path, content);
         self.fail_unless_full(written)

@@ -15,16 +15,11 @@ use crate::files;
 /// Longest configuration that is read, bytes: 255 members with long names and several addresses take a tenth of it.
 const MAX_TEXT: u64 = 1 << 20;
 
-/// Comments around a committed configuration. A file that is cut after a line would describe a smaller ensemble, with a
-/// quorum of its own. A checksum would refuse the edits that people make in these files.
+/// Comments that commit ad0239a has put around a committed configuration.
 const FIRST_LINE: &str = "# This file is complete only with the line \"# end\".\n";
 const LAST_LINE: &str = "# end";
 
-fn marked(text: &str) -> String {
-    format!("{FIRST_LINE}{}\n{LAST_LINE}\n", text.trim_end())
-}
-
-/// Refuses a file that [`MemberFiles::write_committed`] wrote and that has lost its end.
+/// Refuses a file that has the first of those comments, and has lost its end.
 ///
 /// # Errors
 /// What is wrong, and the remedy.
@@ -37,7 +32,8 @@ pub fn check_members_file(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// `zoo.cfg.members-copy` has the last text of a file of members, after a line with its name and checksum.
+/// `zoo.cfg.members-copy` has the last text of a file of members, after a line with its name and checksum. A file that is cut
+/// after a line would describe a smaller ensemble, with a quorum of its own.
 fn copy_of(file: &Path) -> PathBuf {
     file.with_extension("").with_extension("members-copy")
 }
@@ -59,15 +55,23 @@ pub fn text_before_damage<D: Disk>(disk: &D, file: &Path) -> Option<String> {
     let is_left =
         now.len() <= text.len() && now.iter().zip(text.bytes()).all(|(now, was)| *now == was || *now == 0);
     let is_noise = now.len() == text.len() && str::from_utf8(&now).is_err();
-    (is_left && now != text.as_bytes() || is_noise).then_some(text)
+    (is_left && settings(&String::from_utf8_lossy(&now)) != settings(&text) || is_noise).then_some(text)
+}
+
+/// The lines that count, whatever their order and spacing.
+fn settings(text: &str) -> std::collections::BTreeSet<String> {
+    let lines = text.lines().map(|line| line.split_whitespace().collect::<String>());
+    lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!'])).collect()
 }
 
 /// What has become of a file of members.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MembersFile {
     Unchanged,
     /// It was damaged, and is written again from its copy.
     Restored,
+    /// It lacks its last lines, by a cut or by an edit. It stays as it is, and this copy counts until a user removes that.
+    Shortened(PathBuf),
     /// A user may have edited or removed it.
     Changed,
 }
@@ -154,7 +158,7 @@ impl<D: Disk> MemberFiles<D> {
         supersedes: impl FnOnce(&str) -> bool,
     ) -> Result<(), StoreError> {
         let path = self.path_of(version);
-        files::write_small(&self.disk, &path, &marked(text))?;
+        files::write_small(&self.disk, &path, text)?;
         if self.points {
             self.point_to(&path, edit)?;
         } else {
@@ -175,23 +179,29 @@ impl<D: Disk> MemberFiles<D> {
         let Some(copy) = read_copy(&self.disk, &path) else { return Ok(MembersFile::Unchanged) };
         // Without that file in the data directory, the members of `zoo.cfg` count again.
         let is_removed = !self.points && !files::exists(&self.disk, &path)?;
+        let now = self.read(&path).ok().flatten().map(|text| settings(&text)).unwrap_or_default();
         match text_before_damage(&self.disk, &path).filter(|_| !is_removed) {
+            Some(_) if !now.is_empty() && now.is_subset(&settings(&copy)) => {
+                Ok(MembersFile::Shortened(copy_of(&path)))
+            }
             Some(text) => files::write_small(&self.disk, &path, &text).map(|()| MembersFile::Restored),
-            None if self.read(&path)? == Some(copy) => Ok(MembersFile::Unchanged),
+            None if now == settings(&copy) => Ok(MembersFile::Unchanged),
             None => Ok(MembersFile::Changed),
         }
     }
 
-    /// Keeps a copy of the file of `version`, which the server has just read or written. Adds the two comments first if a Java
-    /// server or an earlier release wrote it.
+    /// Keeps a copy of the file of `version`, which the server has just read or written. Removes the two comments first.
     ///
     /// # Errors
     /// As [`Self::write_seen`].
     pub fn protect(&self, version: i64) -> Result<(), StoreError> {
         let path = self.path_of(version);
         let Some(mut text) = self.read(&path)? else { return Ok(()) };
-        if !text.starts_with(FIRST_LINE.trim_end()) {
-            text = marked(&text);
+        if text_before_damage(&self.disk, &path).is_some() {
+            return Ok(());
+        }
+        if let Some(rest) = text.strip_prefix(FIRST_LINE) {
+            text = rest.lines().filter(|line| line.trim() != LAST_LINE).collect::<Vec<_>>().join("\n");
             files::write_small(&self.disk, &path, &text)?;
         }
         if read_copy(&self.disk, &path).as_ref() == Some(&text) {

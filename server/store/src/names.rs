@@ -25,6 +25,14 @@ pub(crate) const ORIGIN: &str = "origin";
 pub(crate) const PROMISES: &str = "promises";
 /// Its second copy, beside the snapshots.
 pub(crate) const PROMISES_COPY: &str = "promises-copy";
+/// The table of epochs and the floors; see [`crate::record::lineage`].
+pub(crate) const LINEAGE: &str = "lineage";
+/// A start has loaded files that lack a part of the record. Holds the words `restored` and `exact`, if they apply.
+pub(crate) const UNSURE: &str = "unsure";
+/// In a quarantine: the history of a leader has contained all its transactions.
+pub(crate) const COVERED: &str = "covered";
+/// Beginning of the name of a log that was damaged.
+pub(crate) const DAMAGED: &str = "damaged.";
 /// Space kept aside for the small files above.
 pub(crate) const RESERVE: &str = ".reserve";
 /// Upstream's marker that an empty directory may be trusted.
@@ -138,7 +146,7 @@ impl Layout {
 
     /// Where the damaged log stays.
     pub(crate) fn damaged_log(&self, first: Zxid) -> PathBuf {
-        self.log_dir.join(format!("damaged.{:x}", first.0))
+        self.log_dir.join(format!("{DAMAGED}{:x}", first.0))
     }
 }
 
@@ -151,8 +159,18 @@ pub(crate) fn tmp_of(path: &Path) -> PathBuf {
 
 /// True for names that only an interrupted write of ours, or of upstream's epoch files, leaves behind.
 pub(crate) fn is_leftover(name: &str) -> bool {
-    let small =
-        [ACCEPTED_EPOCH, CURRENT_EPOCH, INSTALLING, CLEAN, COMMITTED, ORIGIN, FENCED, RESYNC, INITIALIZE];
+    let small = [
+        ACCEPTED_EPOCH,
+        CURRENT_EPOCH,
+        INSTALLING,
+        CLEAN,
+        COMMITTED,
+        ORIGIN,
+        FENCED,
+        RESYNC,
+        INITIALIZE,
+        UNSURE,
+    ];
     match name.strip_suffix(TMP) {
         Some(stem) => {
             small.contains(&stem)
@@ -162,6 +180,11 @@ pub(crate) fn is_leftover(name: &str) -> bool {
         }
         None => [INSTALL_TMP, INSTALL_LOG_TMP, REFILL_TMP].contains(&name),
     }
+}
+
+/// True for the files from which a start builds the tree.
+pub(crate) fn is_history(name: &str) -> bool {
+    parse_log(name).is_some() || parse_snapshot(name).is_some() || name == ORIGIN
 }
 
 /// The beginning of an operator's reason, as much as a mark holds.

@@ -29,10 +29,10 @@ pub enum Repair {
     EpochDerived { file: PathBuf, value: Epoch, why: &'static str },
     /// acceptedEpoch was lower than something it can never be lower than (ZOOKEEPER-4781).
     AcceptedRaised { file: PathBuf, from: Epoch, to: Epoch, why: &'static str },
-    /// Older files replaced the history of the last orderly stop.
-    BackupRestored { stopped: Zxid, last: Zxid },
-    /// The record of promises does not fit the files, and is a copy or older than all of them.
-    PromisesDropped { promised: Zxid, last: Zxid },
+    /// The files look restored, and end before what the member had logged.
+    BackupRestored { logged: Zxid, last: Zxid },
+    /// A downloaded snapshot got the zxid of its footer as its name.
+    SnapshotRenamed { from: PathBuf, to: PathBuf },
     /// One copy of the record of promises was damaged or missing.
     PromisesRenewed { file: PathBuf },
     /// A marker file without a zxid in it was ignored.
@@ -80,14 +80,11 @@ impl fmt::Display for Repair {
             Self::AcceptedRaised { file, from, to, why } => {
                 write!(f, "raised {} from {from} to {to}: {why}", file.display())
             }
-            Self::BackupRestored { stopped, last } => write!(
+            Self::BackupRestored { logged, last } => write!(
                 f,
-                "all snapshots and logs were replaced after the stop at {stopped}: the history now ends at {last}"
+                "all snapshots and logs were replaced or copied after this member had logged {logged}: the history now ends at {last}"
             ),
-            Self::PromisesDropped { promised, last } => write!(
-                f,
-                "the files were copied or replaced after this member had logged {promised}: the history now ends at {last}"
-            ),
+            Self::SnapshotRenamed { from, to } => write!(f, "renamed {} to {}", from.display(), to.display()),
             Self::PromisesRenewed { file } => {
                 write!(f, "wrote {} again from its other copy: it was damaged or missing", file.display())
             }

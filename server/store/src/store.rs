@@ -32,6 +32,7 @@ pub(crate) enum State {
     /// The last recovery found data that cannot be used, and changed nothing. An operator's marks are taken, nothing else.
     Unusable {
         why: String,
+        may_be_damage: bool,
     },
     /// A change failed half way: memory and disk may differ until the next recovery.
     Failed {
@@ -121,6 +122,11 @@ impl<D: Disk> Store<D> {
             verified: std::collections::BTreeSet::new(),
             rejected: std::collections::BTreeSet::new(),
         }
+    }
+
+    /// What another thread needs to work in the same directory.
+    pub fn directory(&self) -> (D, StoreConfig) {
+        (self.disk.clone(), self.cfg.clone())
     }
 
     /// `acceptedEpoch` as it is on disk.
@@ -271,7 +277,7 @@ impl<D: Disk> Store<D> {
         let why = match &self.state {
             State::Ready => return Ok(()),
             State::Closed => "it was not recovered yet",
-            State::Unusable { why } | State::Failed { why } => why,
+            State::Unusable { why, .. } | State::Failed { why } => why,
             State::Dead { why } => return Err(StoreError::Dead { why: why.clone() }),
         };
         Err(StoreError::OutOfUse { why: why.to_owned() })

@@ -90,6 +90,8 @@ pub struct PeerConfig {
     /// True if followers serve observers on `observerMasterPort`, and observers dial it.
     pub observer_master: bool,
     pub on_unusable: OnUnusable,
+    /// `db.autocreate`: an empty history needs no permission, and a member waits for an absent voter only `initLimit`.
+    pub autocreate: bool,
     /// Shorter for tests only.
     pub epoch_span: EpochSpan,
     pub memory: MemoryBudget,

@@ -175,6 +175,18 @@ impl Election {
         self.proposal = self.own;
     }
 
+    /// This member takes another part in the present round.
+    pub fn recast(
+        &mut self,
+        candidacy: Candidacy,
+        offer: (Zxid, i64),
+        quorum: &QuorumVerifier,
+        now: Instant,
+    ) -> Vec<ElectionAction> {
+        (self.candidacy, (self.own.zxid, self.own.peer_epoch)) = (candidacy, offer);
+        self.start_over(self.round, quorum, now)
+    }
+
     /// The voters of a configuration that this member has not logged become candidates. Their own votes do not count here.
     pub fn admit(&mut self, proposed: QuorumVerifier) {
         self.proposed = Some(proposed);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use zk_jute::damage::Trusted;
 use zk_jute::election::Notification;
 use zk_jute::{ServerId, Zxid};
 
@@ -10,10 +11,12 @@ use super::pending_act::{PendingAct, Step};
 use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
+use crate::election::census::{Cause, Consent};
 use crate::input::DiskError;
 use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
+use crate::zab::base::Ballot;
 use crate::zab::leader::Phase;
 use crate::zab::resync_state::Resync;
 
@@ -55,26 +58,25 @@ impl Peer {
         }
         match act.clone() {
             Act::Fence { reason } => self.mark(parts, Mark::Fence { reason }),
-            Act::Unfence if self.base.fence().is_none() => self.finish_act(parts, Ok(Done::Unfenced)),
-            Act::Unfence => self.mark(parts, Mark::Unfence),
-            Act::Trust => {
-                let result = if self.base.trust() {
-                    Ok(Done::Trusted)
-                } else {
-                    refused("the data of this member is in no doubt")
-                };
-                self.finish_act(parts, result);
+            Act::Unfence if self.base.standing.fence().is_none() => {
+                self.finish_act(parts, Ok(Done::Unfenced))
             }
+            Act::Unfence => self.mark(parts, Mark::Unfence),
+            Act::Trust => self.trust(parts),
             Act::Initialize { beside: Some(_) } if self.must_give_up() => self.inquire(parts),
             Act::Initialize { .. } if self.unusable().is_some() => {
-                self.finish_act(parts, refused("this member has data, which cannot be used"));
+                self.finish_act(
+                    parts,
+                    refused("this member has data, which cannot be used: do what its log says"),
+                );
             }
-            Act::Initialize { .. } if self.base.no_history() => self.inquire(parts),
+            Act::Initialize { .. } if self.base.standing.no_history() => self.inquire(parts),
             Act::Initialize { .. } => {
                 let end = self.base.journal.durable();
                 // The operator asked twice, and nothing was written meanwhile.
                 let result = match end {
-                    Zxid::ZERO => Ok(Done::Initialized),
+                    Zxid::ZERO if self.waits.is_none() => Ok(Done::Initialized),
+                    Zxid::ZERO => refused(self.waits.as_deref().unwrap_or_default()),
                     _ => refused(format!("this member has history up to {end}")),
                 };
                 self.finish_act(parts, result);
@@ -109,7 +111,32 @@ impl Peer {
     /// Whether files or the mark of a resync keep this member from claiming an empty history.
     fn must_give_up(&self) -> bool {
         self.unusable().is_some()
-            || self.base.no_history() && self.base.resync.as_ref().is_some_and(Resync::is_syncing)
+            || self.cause().is_some_and(|cause| cause != Cause::Empty)
+            || self.base.standing.no_history() && self.base.resync.as_ref().is_some_and(Resync::is_syncing)
+    }
+
+    fn trust(&mut self, parts: &mut CtxParts<'_>) {
+        let standing = &self.base.standing;
+        let is_restricted = self.unusable().is_some() || standing.ballot() != Ballot::Own;
+        if is_restricted && self.serves().is_none() {
+            // The store serves no role until it has read the disk again.
+            self.mark(parts, Mark::Trust { since_ms: parts.now.wall_ms });
+            self.base.journal.mark_dirty();
+            return self.leave(parts, "told to go on with the data that it has");
+        }
+        let result = match self.base.standing.trust() {
+            true => Ok(Done::Trusted),
+            false if is_restricted => refused("this member has found a leader, and copies its data"),
+            false => refused("the data of this member is in no doubt"),
+        };
+        self.finish_act(parts, result);
+    }
+
+    pub(super) fn act_trusted(&mut self, parts: &mut CtxParts<'_>, result: Result<Trusted, String>) {
+        if result.is_ok() {
+            self.census.consent = Consent::Trusted;
+        }
+        self.finish_act(parts, result.map(Done::TrustedFiles).map_err(Refusal::State));
     }
 
     fn snapshot(&mut self, parts: &mut CtxParts<'_>) {
@@ -202,6 +229,9 @@ impl Peer {
     }
 
     fn mark(&mut self, parts: &mut CtxParts<'_>, mark: Mark) {
+        if self.serves() == Some(true) {
+            parts.ctx(&mut self.base).record_lineage();
+        }
         let io = self.base.io.submit(PersistOp::Mark(mark), parts.out);
         self.step_to(Step::Marking(io));
     }
@@ -244,12 +274,15 @@ impl Peer {
             Act::Unfence => {
                 self.finish_act(parts, Ok(Done::Unfenced));
                 if matches!(self.role, RoleState::Fenced) {
-                    self.begin(parts);
+                    // The fence may have been for a fault in memory.
+                    self.base.journal.mark_dirty();
+                    self.role = RoleState::AwaitingDisk;
                 }
             }
             Act::Initialize { .. } => {
                 let done = if self.must_give_up() { Done::GaveUp } else { Done::Initialized };
                 self.finish_act(parts, Ok(done));
+                self.census.consent = Consent::Initialized;
                 // The mark counts when the directory is read.
                 self.base.journal.mark_dirty();
                 self.leave(parts, "told to begin with an empty history");

@@ -9,8 +9,8 @@ impl Peer {
     /// This member's part in the election that begins now.
     pub(super) fn candidacy(&self, now: Instant) -> Candidacy {
         let my_id = self.base.my_id();
-        if self.base.owed().is_some() && !self.base.is_observer() {
-            return Candidacy::Debtor(self.base.owed_commit());
+        if self.base.standing.owed().is_some() && !self.base.is_observer() {
+            return Candidacy::Debtor(self.base.standing.owed_commit());
         }
         if self.base.members().committed.is_voter(my_id) {
             return Candidacy::Candidate;

@@ -12,7 +12,7 @@ const GIVE_WAY_TICKS: u64 = 2;
 impl Peer {
     /// Members compare their trees when they synchronize, so a role that serves ends with the doubt.
     pub(super) fn leave_if_in_doubt(&mut self, parts: &mut CtxParts<'_>) {
-        if let Some(doubt) = self.base.doubt().filter(|_| self.serves() == Some(true)) {
+        if let Some(doubt) = self.base.standing.doubt().filter(|_| self.serves() == Some(true)) {
             self.conclude(parts, Err(RoleEnd::of(EndCause::WrongData, doubt.to_string())));
         }
     }
@@ -20,7 +20,7 @@ impl Peer {
     /// A refilled log that contradicts its digests may have the wrong record of another member. That member and its copy would
     /// outvote the right one, so this member counts as diverged before it votes. Returns true if so.
     pub(super) fn rejects_refill(&mut self, parts: &mut CtxParts<'_>) -> bool {
-        let contradicts = self.base.contradicts_log();
+        let contradicts = self.base.standing.contradicts_log();
         if contradicts {
             self.base.io.submit(PersistOp::Mark(Mark::Diverged), parts.out);
             self.base.journal.mark_dirty();
@@ -32,11 +32,11 @@ impl Peer {
     /// For how long after it has heard a quorum this member does not offer itself. It must do so in the end, because others
     /// may need its log, and members that are all in doubt need a leader to compare their trees.
     pub(super) fn candidacy_delay_ms(&self) -> u64 {
-        if self.base.is_trusted() {
+        if self.base.standing.is_trusted() {
             return 0;
         }
         let behind_sound_members =
-            if self.base.contradicts_log() { 2 * self.base.config.election_finalize_ms } else { 0 };
+            if self.base.standing.contradicts_log() { 2 * self.base.config.election_finalize_ms } else { 0 };
         // The others pause between their attempts too, and with a short tick they would always come too late.
         let give_way_ms = self.base.ticks_ms(GIVE_WAY_TICKS).max(2 * self.pause_ms());
         behind_sound_members + if self.gave_way { give_way_ms } else { 0 }

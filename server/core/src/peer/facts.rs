@@ -18,14 +18,19 @@ impl Peer {
     /// A consistent view of this peer.
     pub fn facts(&self) -> Facts {
         let base = &self.base;
+        let waits = self.waits.clone().filter(|_| self.census_deadline().is_some());
+        // To an operator, files that wait for other voters are data that the member cannot use.
+        let unsure = waits.clone().filter(|_| !base.standing.no_history() && !base.has_empty_history());
         Facts {
-            role: self.public_role(),
+            role: if unsure.is_some() { Role::Unusable } else { self.public_role() },
+            waits,
+            epochs: base.journal.epochs().clone(),
             serving: base.shared.is_serving() || self.leads_only(),
             read_only: base.shared.service() == Service::ReadOnly,
             leader: self.leader(),
             accepted_epoch: base.epochs().accepted,
             current_epoch: base.epochs().current,
-            zxid_logged: base.votable_zxid(),
+            zxid_logged: if base.standing.no_history() { Zxid::NONE } else { base.journal.durable() },
             zxid_committed: base.journal.committed(),
             zxid_applied: base.journal.applied().min(base.journal.committed()),
             sync_queue_depth: base.io.depth(),
@@ -37,14 +42,14 @@ impl Peer {
             outstanding: base.clients.outstanding(),
             sessions: self.session_count(),
             local_sessions: base.local.as_ref().map_or(0, LocalSessions::count),
-            no_history: base.no_history(),
-            fence: base.fence().cloned(),
+            no_history: base.standing.no_history(),
+            fence: base.standing.fence().cloned(),
             resync: base.resync.clone(),
-            unusable: self.unusable().map(|unusable| Arc::clone(&unusable.why)),
+            unusable: self.unusable().map(|unusable| Arc::clone(&unusable.why)).or(unsure),
             diverged: self.unusable().is_some_and(|unusable| unusable.diverged),
-            doubt: base.doubt(),
-            trusted: base.is_trusted(),
-            promised: self.unusable().map_or(base.owed(), super::Unusable::promised),
+            doubt: base.standing.doubt(),
+            trusted: base.standing.is_trusted(),
+            promised: self.unusable().map_or(base.standing.owed(), super::Unusable::promised),
             data_max: if self.primary().is_some() { base.memory.room_of_all() } else { base.memory.room() },
             memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(base)),
             disk_slow: base.disk_lag.is_slow() && !base.shared.is_serving(),

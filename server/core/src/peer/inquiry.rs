@@ -21,13 +21,11 @@ use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::acts::{Done, Refusal};
 use crate::config::QuorumVerifier;
-use crate::election::Remark;
+use crate::election::census::HEARD_AT;
+use crate::election::{Remark, Report};
 use crate::input::Promised;
 use crate::mutants::mutant;
 use crate::time::Instant;
-
-/// Messages of a voter after which its answer counts. One may be old, or two if the connection broke in between.
-const HEARD_AT: u32 = 3;
 
 /// True if `notification` is such a question and no vote.
 pub(super) fn is_question(notification: &Notification) -> bool {
@@ -59,6 +57,8 @@ struct Answer {
     is_empty: bool,
     /// See [`Remark::Leaving`].
     is_leaving: bool,
+    /// It has reported data, which it may be unable to vote with.
+    has_data: bool,
     /// Messages so far.
     count: u32,
 }
@@ -83,8 +83,11 @@ impl Inquiry {
         let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
         let is_empty = Remark::Empty.is_in(notification);
         let is_leaving = Remark::Leaving.is_in(notification);
-        self.answers
-            .insert(from, Answer { state, leader, epoch, zxid, reliable, is_empty, is_leaving, count });
+        let has_data = Report::read(notification).is_some_and(|report| report.has_data());
+        self.answers.insert(
+            from,
+            Answer { state, leader, epoch, zxid, reliable, is_empty, is_leaving, has_data, count },
+        );
         count < HEARD_AT
     }
 
@@ -103,8 +106,14 @@ impl Inquiry {
         if let Some((sid, answer)) = self.answers.iter().find(|(_, answer)| answer.zxid.0 > 0) {
             let zxid = answer.zxid;
             return Some(refused(format!(
-                "server {sid} knows of transactions up to {zxid}: this member must be synchronized, and not begin with an empty history"
+                "server {sid} knows of transactions up to {zxid}: this member must be synchronized, and not begin with an empty history. \
+                 If too few members with data are left, run `zk-server trust` here"
             )));
+        }
+        if let Some((sid, _)) = self.answers.iter().find(|(_, answer)| answer.has_data) {
+            return (self.until <= now).then(|| {
+                refused(format!("server {sid} has data that it does not vote with: do what its log says"))
+            });
         }
         let silent = self.silent(quorum);
         if silent.is_empty() {
@@ -234,7 +243,7 @@ fn refused(why: String) -> Finding {
     Finding::Finished(Err(Refusal::State(why)))
 }
 
-fn listed(ids: &[ServerId]) -> String {
+pub(super) fn listed(ids: &[ServerId]) -> String {
     ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -261,6 +270,7 @@ mod tests {
                 reliable: false,
                 is_empty: false,
                 is_leaving: false,
+                has_data: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(sid, answer);
@@ -305,6 +315,7 @@ mod tests {
                 reliable,
                 is_empty: false,
                 is_leaving: false,
+                has_data: false,
                 count: HEARD_AT,
             };
             inquiry.answers.insert(SURVIVOR, says(PeerState::Leading, true));

@@ -55,7 +55,7 @@ impl Peer {
 
     /// A vote may be an old one. Without data and without another voter to ask, this member would wait for ever.
     fn would_strand(&self, told: &Membership) -> bool {
-        self.base.no_history() && told.voters().eq([self.base.my_id()])
+        self.base.standing.no_history() && told.voters().eq([self.base.my_id()])
     }
 
     /// Proposes a change of the members if this member leads. Returns the version of the new configuration.

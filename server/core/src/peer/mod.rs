@@ -24,6 +24,7 @@ mod restore;
 mod roles;
 mod room;
 mod slow_disk;
+mod unsure;
 mod unusable;
 mod votes;
 mod waiting;
@@ -44,6 +45,7 @@ use zk_jute::{ServerId, Zxid};
 
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
+use crate::election::census::Census;
 use crate::election::{Election, Outcome, Round, Vote};
 use crate::input::{LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
@@ -52,7 +54,7 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::LocalSessions;
 use crate::time::{Instant, Now};
-use crate::zab::base::{Base, Ctx, RoleResult};
+use crate::zab::base::{Ballot, Base, Ctx, RoleResult};
 use crate::zab::leader::Leader;
 use crate::zab::learner::Learner;
 use crate::zab::refill_packets::Question;
@@ -137,6 +139,11 @@ pub struct Peer {
     vote: Option<Vote>,
     /// Votes that came while this member held no election, the newest of each voter.
     kept_votes: BTreeMap<ServerId, Notification>,
+    census: Census,
+    /// When [`Self::census_tick`] is due.
+    next_census: Instant,
+    /// See [`crate::facts::Facts::waits`].
+    waits: Option<Arc<str>>,
     /// The newest configuration that came with a vote.
     announced_members: Option<Membership>,
     /// The leader that a reconfiguration named, so that no election is needed.
@@ -171,6 +178,9 @@ impl Peer {
             round: Round::NONE,
             vote: None,
             kept_votes: BTreeMap::new(),
+            census: Census::default(),
+            next_census: now.mono,
+            waits: None,
             announced_members: None,
             designated: None,
             unheard: false,
@@ -298,6 +308,7 @@ impl Peer {
         [
             self.role_deadline(),
             self.act_deadline(),
+            self.census_deadline(),
             self.local_deadline(),
             self.base.hold_deadline(),
             audit,
@@ -325,6 +336,11 @@ impl Peer {
             .and_then(LocalSessions::next_deadline)
     }
 
+    fn census_deadline(&self) -> Option<Instant> {
+        (matches!(self.role, RoleState::Looking(_)) && self.base.standing.ballot() != Ballot::Own)
+            .then_some(self.next_census)
+    }
+
     fn role_deadline(&self) -> Option<Instant> {
         match &self.role {
             RoleState::Resting(until) | RoleState::Pausing(until) => Some(*until),
@@ -347,6 +363,9 @@ impl Peer {
         let now = parts.now.mono;
         if self.act_deadline().is_some_and(|at| at <= now) {
             self.act_tick(parts);
+        }
+        if self.census_deadline().is_some_and(|at| at <= now) {
+            self.census_tick(parts);
         }
         if self.local_deadline().is_some_and(|at| at <= now) {
             parts.ctx(&mut self.base).expire_local_sessions();

@@ -45,7 +45,8 @@ impl Peer {
 
     /// True if the member takes part in nothing else, and its intact records can be trusted.
     pub(super) fn offers_its_logs(&self) -> bool {
-        self.unusable().is_some_and(|unusable| unusable.refilling.is_some()) && self.base.fence().is_none()
+        self.unusable().is_some_and(|unusable| unusable.refilling.is_some())
+            && self.base.standing.fence().is_none()
     }
 
     fn send_answer(&self, parts: &mut CtxParts<'_>, link: LinkId, offer: Option<Box<Offer>>) {
@@ -57,8 +58,8 @@ impl Peer {
     fn claim(&self) -> Option<Promised> {
         match &self.role {
             RoleState::Unusable(unusable) => unusable.claim.known(),
-            RoleState::Looking(_) if self.base.no_history() => self.base.owed(),
-            RoleState::Looking(_) => Some((self.base.epochs().current, self.base.journal.durable())),
+            RoleState::Looking(_) if self.base.standing.no_history() => self.base.standing.owed(),
+            RoleState::Looking(_) => Some(self.shown_claim()),
             _ => None,
         }
     }

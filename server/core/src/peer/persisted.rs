@@ -41,6 +41,7 @@ impl Peer {
         match outcome {
             Persisted::Loaded(recovery) => self.loaded(parts, recovery),
             Persisted::Refill(result) => self.refill_stored(parts, result),
+            Persisted::Trusted(result) => self.act_trusted(parts, *result),
             Persisted::Done => {}
         }
         self.act_persisted(parts, io);
@@ -139,7 +140,7 @@ impl Peer {
             DiskError::SyncFailed(text) => self.halt(parts, HaltReason::DiskFailed(text)),
             // The log cannot be cut there, so the next synchronization must bring a whole snapshot.
             DiskError::Corrupt(_) if cutting => {
-                self.base.require_image();
+                self.base.standing.require_image(None);
                 self.give_up(parts, "the log cannot be cut where the leader asked");
             }
             DiskError::Corrupt(text) => self.found_unusable(parts, text, None),

@@ -66,7 +66,11 @@ impl ReadOnlyService {
     pub(super) fn expect(&mut self, base: &Base, now: Instant) {
         let waits = self.due.is_some() || self.sessions.is_some();
         // Without history there is nothing to read, and a tree in doubt must not be read.
-        if base.config.rules.read_only_mode && !waits && !base.no_history() && base.doubt().is_none() {
+        if base.config.rules.read_only_mode
+            && !waits
+            && base.standing.ballot() == crate::zab::base::Ballot::Own
+            && base.standing.doubt().is_none()
+        {
             self.due = Some(now.plus_ms(base.config.tick_ms.max(PATIENCE_MS)));
         }
     }

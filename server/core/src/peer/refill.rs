@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use zk_jute::ServerId;
 use zk_jute::damage::{Claim, Gap, Promised, Refill};
-use zk_jute::{Epoch, ServerId};
 
 use super::inquiry::Support;
 use crate::effect::{Effect, Observation, PersistOp, Port};
@@ -57,8 +57,6 @@ struct Asked {
 #[derive(Debug)]
 pub(super) struct Refilling {
     bound: Bound,
-    /// See [`zk_jute::damage::Damage::short_copy`].
-    pub(super) short_copy: Option<Epoch>,
     /// `None` before the store has begun.
     gap: Option<Gap>,
     /// Bound: one for each member.
@@ -75,12 +73,11 @@ pub(super) struct Refilling {
 
 impl Refilling {
     /// The first round waits for a tick, in which a resync can begin.
-    pub(super) fn new(ctx: &Ctx<'_>, claim: Claim, short_copy: Option<Epoch>) -> Self {
+    pub(super) fn new(ctx: &Ctx<'_>, claim: Claim) -> Self {
         let (asked, claims, votes) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let bound = claim.exact().map_or(Bound::Open(claim.known().unwrap_or_default()), Bound::Own);
         Self {
             bound,
-            short_copy,
             gap: None,
             asked,
             claims,
@@ -189,7 +186,6 @@ impl Refilling {
     }
 
     fn answered(&mut self, ctx: &mut Ctx<'_>, member: ServerId, Answer { claim, offer }: Answer) {
-        let claim = claim.or(self.short_copy.is_some().then(Promised::default));
         self.claims.extend(claim.map(|claim| (member, claim)));
         self.bound_claim(ctx);
         if self.gap.is_none() {
@@ -208,24 +204,13 @@ impl Refilling {
     /// the claims of all other voters. If one has more, the member owes that much, and only a resync can heal it.
     fn bound_claim(&mut self, ctx: &Ctx<'_>) {
         let Bound::Open(own) = self.bound else { return };
-        // A user has restored the copy on this member only, and starts empty members beside it.
-        let empty = self.claims.iter().filter(|(_, claim)| **claim == Promised::default()).map(|(id, _)| *id);
-        let is_alone =
-            self.short_copy.is_some() && ctx.base.quorum().is_quorum(empty.chain([ctx.base.my_id()]));
         let mut others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
         self.bound = match others.try_fold(own, |most, voter| Some(most.max(*self.claims.get(&voter)?))) {
             _ if mutant!("refills_below_its_claim") => Bound::Own(own),
-            None if is_alone && self.claims.values().all(|claim| *claim <= own) => Bound::Own(own),
             None => return,
             Some(most) if most == own => Bound::Own(own),
             Some(_) if mutant!("claim_not_raised") => Bound::Raised(own),
-            Some((_, zxid)) if mutant!("short_copy_owes_its_own_epoch") => {
-                Bound::Raised((own.0, own.1.max(zxid)))
-            }
-            // A short copy may have acknowledged a history in each epoch up to that of its record.
-            Some((epoch, zxid)) => {
-                Bound::Raised((self.short_copy.unwrap_or(own.0).min(epoch), own.1.max(zxid)))
-            }
+            Some((_, zxid)) => Bound::Raised((own.0, own.1.max(zxid))),
         };
     }
 

@@ -31,7 +31,7 @@ impl Peer {
         image: &DataTree,
         keep_sessions: bool,
     ) -> Result<IoId, String> {
-        let is_new = self.base.no_history()
+        let is_new = self.base.standing.no_history()
             && self.base.resync.is_none()
             && matches!(self.role, RoleState::Looking(_));
         if self.base.config.membership.is_some() && !is_new {
@@ -45,7 +45,7 @@ impl Peer {
         };
         let zxid = newest.next_in_epoch().unwrap_or(Zxid::new(next_epoch, 1));
         self.end_role(parts, EndCause::Other, "a snapshot is restored");
-        self.base.journal.replace_history(zxid);
+        self.base.journal.replace_history(zxid, &Default::default());
         // The accepted epoch is written first: neither the log nor the current epoch may ever be ahead of it.
         let epochs =
             (self.base.epochs().accepted.max(zxid.epoch()), self.base.epochs().current.max(zxid.epoch()));

@@ -48,8 +48,9 @@ impl Peer {
                 resumptions_logged = learner.leader_logs_resumptions;
                 learner.close_all(&mut ctx, why);
             }
-            RoleState::Standalone(_) | RoleState::Looking(_) => {}
-            RoleState::Loading
+            RoleState::Looking(election) => self.round = election.round(),
+            RoleState::Standalone(_)
+            | RoleState::Loading
             | RoleState::Resting(_)
             | RoleState::AwaitingDisk
             | RoleState::Fenced
@@ -66,11 +67,11 @@ impl Peer {
         self.base.io.begin_incarnation();
         self.base.lose_held();
         self.base.long_txn = LongTxn::None;
-        self.vote = None;
+        (self.vote, self.waits) = (None, None);
         self.designated = None;
         self.role = RoleState::AwaitingDisk;
         if let Some(successor_vote) =
-            successor_vote.filter(|_| self.drain.is_some() || self.base.fence().is_some())
+            successor_vote.filter(|_| self.drain.is_some() || self.base.standing.fence().is_some())
         {
             self.vote_for_successor(parts, successor_vote);
         }
@@ -80,7 +81,7 @@ impl Peer {
     fn underlying(&self, cause: EndCause) -> EndCause {
         match cause {
             EndCause::HandOver | EndCause::Other if self.drain.is_some() => EndCause::Stopping,
-            EndCause::HandOver | EndCause::Other if self.base.fence().is_some() => EndCause::Fenced,
+            EndCause::HandOver | EndCause::Other if self.base.standing.fence().is_some() => EndCause::Fenced,
             EndCause::HandOver if self.base.disk_lag.is_slow() => EndCause::SlowDisk,
             EndCause::HandOver if self.base.room == Room::Critical => EndCause::FullDisk,
             cause => cause,
@@ -90,7 +91,8 @@ impl Peer {
     /// A member that will look for a leader holds its clients. A hold goes on if an attempt to find one fails.
     fn hold_or_close(&mut self, parts: &mut CtxParts<'_>, resumptions_logged: bool) {
         let config = &self.base.config;
-        let returns = config.membership.is_some() && self.drain.is_none() && self.base.fence().is_none();
+        let returns =
+            config.membership.is_some() && self.drain.is_none() && self.base.standing.fence().is_none();
         // A slow disk would keep them waiting.
         let holds = returns && config.hold_connections && !self.base.disk_lag.is_slow();
         let mut ctx = parts.ctx(&mut self.base);
@@ -113,8 +115,11 @@ impl Peer {
     }
 
     /// Counts a role that ended without having served, and resets the count after one that served.
-    const fn count_attempt(&mut self) {
+    fn count_attempt(&mut self) {
         let Some(served) = self.serves() else { return };
+        if served {
+            self.census = Default::default();
+        }
         self.failed_attempts = if served { 0 } else { self.failed_attempts.saturating_add(1) };
     }
 
@@ -159,12 +164,12 @@ impl Peer {
     pub(super) fn begin(&mut self, parts: &mut CtxParts<'_>) {
         if self.drain.is_some() {
             self.write_clean_marker(parts);
-        } else if self.base.fence().is_some() {
+        } else if self.base.standing.fence().is_some() {
             self.enter_fenced(parts);
         } else if self.base.config.membership.is_none() {
             if self.base.resync.as_ref().is_some_and(Resync::lacks_data) {
                 let text = "the data was set aside, and a standalone server has no leader that would replace it. Start it as a member, \
-                     or rename the quarantine to version-2 and remove the file `resync`";
+                     or run `zk-server trust` to take the data back";
                 return self.halt(parts, HaltReason::CorruptData(text.to_owned()));
             }
             let mut ctx = parts.ctx(&mut self.base);
@@ -190,14 +195,10 @@ impl Peer {
             max_ms: config.election_max_ms,
             finalize_ms: config.election_finalize_ms,
         };
-        // An observer does not offer itself; as upstream, it sends the smallest numbers.
-        let (epoch, zxid) =
-            self.base.owed().unwrap_or((self.base.epochs().current, self.base.votable_zxid()));
-        let offer = match self.base.is_observer() {
-            true => (Zxid(i64::MIN), i64::MIN),
-            false => (zxid, i64::from(epoch.get())),
-        };
+        self.take_census(parts);
+        let offer = self.offer();
         let now = parts.now.mono;
+        self.next_census = now.plus_ms(self.base.config.tick_ms);
         self.read_only.expect(&self.base, now);
         let candidacy = self.candidacy(now);
         let mut election = Election::start(self.base.my_id(), candidacy, intervals, self.round, offer, now);
@@ -209,8 +210,18 @@ impl Peer {
         self.round = election.round();
         self.role = RoleState::Looking(Box::new(election));
         self.role_changed(parts.out, Role::Looking, self.base.epochs().current);
+        if self.base.standing.unsure().is_some() {
+            self.ask_all(parts);
+        }
         self.perform(parts, actions);
         self.replay_kept_votes(parts);
+    }
+
+    /// The zxid and the epoch of this member's first vote. An observer sends the smallest numbers, as upstream.
+    pub(super) fn offer(&self) -> (Zxid, i64) {
+        let (epoch, zxid) =
+            self.base.standing.owed().unwrap_or((self.base.epochs().current, self.base.votable_zxid()));
+        if self.base.is_observer() { (Zxid(i64::MIN), i64::MIN) } else { (zxid, i64::from(epoch.get())) }
     }
 
     pub(super) fn decided(&mut self, parts: &mut CtxParts<'_>, outcome: Outcome) {

@@ -38,18 +38,16 @@ impl Peer {
         self.waiting.refuse_all(parts.out);
         self.kept_votes.clear();
         self.base.journal.mark_dirty();
-        self.base.forget_tree();
+        self.base.standing.forget_tree();
         if let Some(damage) = &damage {
-            self.base.found_fence(damage.fence.clone());
+            self.base.standing.found_fence(damage.fence.clone());
         }
         let diverged = damage.as_ref().is_some_and(|damage| damage.diverged);
-        let short_copy = damage.as_ref().and_then(|damage| damage.short_copy);
         let (claim, committed) =
             damage.map_or((Claim::Unknown, Zxid::ZERO), |damage| (damage.claim, damage.committed));
         let committed = if mutant!("damaged_member_forgets_its_commits") { Zxid::ZERO } else { committed };
         let may_refill = claim != Claim::Unknown && !diverged && !mutant!("logs_not_refilled");
-        let refilling =
-            may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim, short_copy)));
+        let refilling = may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim)));
         let heals_at = may_heal.then_some(parts.now.mono);
         self.role = RoleState::Unusable(Unusable {
             why: why.into(),
@@ -113,19 +111,14 @@ impl Peer {
         let is_free = self.offers_its_logs();
         let Some(refilling) = self.role.refilling().filter(|_| is_free) else { return };
         if refilling.stored(&mut parts.ctx(&mut self.base), result) {
-            let why = if refilling.short_copy.is_some() {
-                "no member that has answered has more than these copied files, so this member goes on with them"
-            } else {
-                "the other members have refilled the logs"
-            };
             self.drop_own_act();
-            self.leave(parts, why);
+            self.leave(parts, "the other members have refilled the logs");
         }
     }
 
     /// When [`Self::heal`] is due. A resync would remove a fence, so a fenced member waits.
     fn heal_deadline(&self) -> Option<Instant> {
-        let is_free = self.acting.is_none() && self.base.fence().is_none();
+        let is_free = self.acting.is_none() && self.base.standing.fence().is_none();
         if is_free { self.unusable()?.heals_at } else { None }
     }
 

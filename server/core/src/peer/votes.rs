@@ -30,6 +30,7 @@ impl Peer {
         if self.members_announced(parts, from, notification) {
             return;
         }
+        self.hear_report(parts, from, notification);
         self.act_heard(parts, from, notification);
         if notification.state == PeerState::Looking {
             self.hurry_refill(parts);
@@ -166,8 +167,16 @@ impl Peer {
 
     /// Asks a voter for its state; see [`super::inquiry`].
     pub(super) fn ask(&self, parts: &mut CtxParts<'_>, to: ServerId) {
+        self.send_without_vote(parts, to, PeerState::Looking);
+    }
+
+    /// Tells a voter of data that this member cannot vote with. No member answers an observer, or counts it.
+    pub(super) fn tell_report(&self, parts: &mut CtxParts<'_>, to: ServerId) {
+        self.send_without_vote(parts, to, PeerState::Observing);
+    }
+
+    fn send_without_vote(&self, parts: &mut CtxParts<'_>, to: ServerId, state: PeerState) {
         let leader = self.base.my_id();
-        let state = PeerState::Looking;
         let owed = self.unusable().and_then(Unusable::promised);
         let peer_epoch = owed.map_or(0, |(epoch, _)| i64::from(epoch.get()));
         let question = Vote { leader, zxid: Zxid::NONE, peer_epoch, round: Round::NONE, state, version: 2 };
@@ -176,10 +185,14 @@ impl Peer {
 
     fn send_vote(&self, parts: &mut CtxParts<'_>, to: ServerId, vote: Vote, state: PeerState) {
         // A member that set its files aside for this candidate could lose the only right copy.
-        let in_doubt = self.base.contradicts_log() && !self.base.is_trusted();
+        let in_doubt = self.base.standing.contradicts_log() && !self.base.standing.is_trusted();
         let warns = in_doubt && vote.leader == self.base.my_id() && !mutant!("candidate_in_doubt_covers");
         let leaves = self.base.members().seen.as_ref().is_some_and(|seen| !seen.is_voter(self.base.my_id()));
-        let notification = Remark::Leaving.add_if(leaves, self.notification(vote, state));
+        let notification = self.notification(vote, state);
+        // With a leader, the history still grows.
+        let notification =
+            if self.serves().is_some() { notification } else { self.report_for(to).add_to(notification) };
+        let notification = Remark::Leaving.add_if(leaves, notification);
         let notification = Remark::Unreliable.add_if(warns, notification);
         parts.out.emit(Effect::SendVote { to, notification });
     }

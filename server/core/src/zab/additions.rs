@@ -6,9 +6,10 @@
 
 use std::marker::PhantomData;
 
-use zk_jute::Zxid;
+use zk_jute::epochs::{EpochTable, Point};
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::records::Id;
+use zk_jute::{ServerId, Zxid};
 
 use crate::shared::Extensions;
 use crate::time::Instant;
@@ -78,6 +79,10 @@ pub(super) const GAP_NEXT: Flag = Flag("gap-next");
 pub(super) const CLAIM_EPOCH: Figure<u64> = Figure::named("claim-epoch");
 pub(super) const CLAIM_ZXID: Figure<Zxid> = Figure::named("claim-zxid");
 
+const EPOCH_END: Figure<Zxid> = Figure::named("epoch-end");
+const EPOCH_TIME: Figure<u64> = Figure::named("epoch-time");
+const FLOOR_OF: Figure<u64> = Figure::named("floor-of");
+const FLOOR: Figure<Zxid> = Figure::named("floor");
 const TREE_ZXID: Figure<Zxid> = Figure::named("tree-zxid");
 const TREE_DIGEST: Figure<u64> = Figure::named("tree-digest");
 const TREE_REST: Figure<u64> = Figure::named("tree-rest");
@@ -111,9 +116,37 @@ impl<T: Number> Figure<T> {
 
     /// `None` if the packet lacks it, or it is no number.
     pub(super) fn read(&self, packet: &QuorumPacket) -> Option<T> {
-        let id = packet.auth_info.iter().flatten().find(|id| &*id.scheme == self.0)?;
-        id.id.parse().ok().map(T::from_wire)
+        self.all(packet).next()
     }
+
+    fn all(&self, packet: &QuorumPacket) -> impl Iterator<Item = T> {
+        let ids = packet.auth_info.iter().flatten().filter(|id| &*id.scheme == self.0);
+        ids.map_while(|id| id.id.parse().ok().map(T::from_wire))
+    }
+}
+
+/// SNAP: the leader's table of epochs. A time that it does not know is 0.
+pub(super) fn add_epochs(packet: QuorumPacket, epochs: &EpochTable) -> QuorumPacket {
+    let add = |packet, row: &Point| {
+        EPOCH_TIME.add(EPOCH_END.add(packet, row.zxid), row.began_ms.unwrap_or(0).cast_unsigned())
+    };
+    epochs.rows().iter().fold(packet, add)
+}
+
+pub(super) fn read_epochs(packet: &QuorumPacket) -> EpochTable {
+    let rows = EPOCH_END.all(packet).zip(EPOCH_TIME.all(packet));
+    rows.map(|(zxid, time)| Point { zxid, began_ms: (time != 0).then_some(time.cast_signed()) }).collect()
+}
+
+/// One PING of a leader in each tick: the floors of the voters that it has.
+pub(super) fn add_floors(packet: QuorumPacket, floors: &[(ServerId, Zxid)]) -> QuorumPacket {
+    floors.iter().fold(packet, |packet, (voter, floor)| {
+        FLOOR.add(FLOOR_OF.add(packet, voter.0.cast_unsigned()), *floor)
+    })
+}
+
+pub(super) fn read_floors(packet: &QuorumPacket) -> impl Iterator<Item = (ServerId, Zxid)> {
+    FLOOR_OF.all(packet).map(|voter| ServerId(voter.cast_signed())).zip(FLOOR.all(packet))
 }
 
 /// An addition that is 1 or absent. Earlier releases read some of them by their presence.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use zk_jute::Zxid;
 use zk_jute::damage::Gap;
+use zk_jute::epochs::EpochTable;
 use zk_jute::txn::{LoggedTxn, Txn};
 
 use crate::input::Recovery;
@@ -47,9 +48,6 @@ impl Size {
     }
 }
 
-/// How many changes of epoch the journal remembers from before its window.
-const EPOCH_CHANGES_MAX: usize = 64;
-
 /// Bounds of the applied transactions that stay in memory. The last one stays in any case.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WindowLimit {
@@ -77,10 +75,8 @@ pub(crate) struct Journal {
     window: VecDeque<Arc<LoggedTxn>>,
     window_weight: usize,
     window_base: Zxid,
-    /// The changes of epoch that have left `window`: the zxids before and after each. Bound: [`EPOCH_CHANGES_MAX`].
-    epoch_changes: VecDeque<(Zxid, Zxid)>,
-    /// Those of [`Recovery::epoch_ends`] that were before the window at the load.
-    loaded_ends: Vec<Zxid>,
+    /// Of all that is appended.
+    epochs: EpochTable,
     window_max: WindowLimit,
     /// A learner will need all of `window`, so it may grow to [`KEPT_MAX`] and to twice its weight.
     keeps_window: bool,
@@ -103,8 +99,7 @@ impl Journal {
             window: VecDeque::new(),
             window_weight: 0,
             window_base: Zxid::ZERO,
-            epoch_changes: VecDeque::new(),
-            loaded_ends: Vec::new(),
+            epochs: EpochTable::default(),
             window_max,
             keeps_window: false,
             dirty: false,
@@ -184,7 +179,12 @@ impl Journal {
         self.committed = applied;
         self.window_base = applied;
         self.appended = applied;
-        self.loaded_ends = recovery.epoch_ends.iter().copied().filter(|end| *end < applied).collect();
+        let (from, replayed) = (recovery.replayed.from, recovery.replayed.epochs.rows());
+        // Such a log proves nothing about the zxids before it.
+        let is_partial =
+            from == Zxid::ZERO && replayed.first().map_or(applied > from, |row| row.began_ms.is_none());
+        let earlier = if is_partial { EpochTable::default() } else { recovery.lineage.epochs.at(from) };
+        self.epochs = earlier.rows().iter().chain(replayed).copied().collect();
         for txn in std::mem::take(&mut recovery.tail) {
             self.push(Arc::new(txn));
         }
@@ -195,23 +195,20 @@ impl Journal {
         self.durable = self.appended;
     }
 
-    /// After [`Self::reset`]: the load has applied transactions with these changes of epoch, of which only those up to
-    /// `committed` are known to be committed.
-    pub(crate) fn replayed(&mut self, committed: Zxid, epoch_changes: &[(Zxid, Zxid)]) {
+    /// After [`Self::reset`]: of the transactions that the load has applied, only those up to `committed` are known to be committed.
+    pub(crate) const fn replayed(&mut self, committed: Zxid) {
         self.committed = committed;
-        self.epoch_changes = epoch_changes.iter().rev().take(EPOCH_CHANGES_MAX).rev().copied().collect();
     }
 
     /// The history is replaced by a snapshot that ends at `zxid`. The tree follows when the snapshot is durable.
-    pub(crate) fn replace_history(&mut self, zxid: Zxid) {
+    pub(crate) fn replace_history(&mut self, zxid: Zxid, epochs: &EpochTable) {
         self.entries.clear();
         self.entries_size = Size::default();
         self.unlogged.clear();
         self.unlogged_size = Size::default();
         self.window.clear();
         self.window_weight = 0;
-        self.epoch_changes.clear();
-        self.loaded_ends.clear();
+        self.epochs = epochs.at(zxid);
         self.window_base = zxid;
         self.appended = zxid;
         self.durable = self.durable.min(zxid);
@@ -247,6 +244,7 @@ impl Journal {
     pub(crate) fn push(&mut self, txn: Arc<LoggedTxn>) {
         assert!(self.accepts(txn.header.zxid), "{} does not follow {}", txn.header.zxid, self.appended);
         self.appended = txn.header.zxid;
+        self.epochs.note(self.appended, txn.header.time);
         self.entries_size.add(Size::of(&txn));
         self.entries.push_back(txn);
     }
@@ -307,6 +305,7 @@ impl Journal {
             self.unlogged_size.remove(cut.size);
         }
         self.appended = self.entries.back().map_or(self.applied, |txn| txn.header.zxid);
+        self.epochs = self.epochs.at(self.appended);
         self.durable = self.durable.min(self.appended);
         self.committed = self.committed.min(self.appended);
         self.dirty = true;
@@ -406,31 +405,13 @@ impl Journal {
             && let Some(oldest) = self.window.pop_front()
         {
             self.window_weight -= oldest.weight();
-            self.move_window_base(oldest.header.zxid);
+            self.window_base = oldest.header.zxid;
         }
         Some(txn)
     }
 
-    fn move_window_base(&mut self, next: Zxid) {
-        if next.epoch() != self.window_base.epoch() {
-            if self.epoch_changes.len() == EPOCH_CHANGES_MAX {
-                self.epoch_changes.pop_front();
-            }
-            self.epoch_changes.push_back((self.window_base, next));
-        }
-        self.window_base = next;
-    }
-
-    /// The last zxid of this history before `zxid`, if memory proves that the history has no transaction `zxid`.
-    pub(crate) fn last_before_missing(&self, zxid: Zxid) -> Option<Zxid> {
-        let last = if zxid < self.window_base {
-            let change = self.epoch_changes.iter().find(|(before, after)| *before < zxid && zxid < *after);
-            let loaded = || self.loaded_ends.iter().copied().find(|end| end.epoch() == zxid.epoch());
-            change.map(|(before, _)| *before).or_else(loaded)?
-        } else {
-            self.last_not_after(zxid)
-        };
-        (last < zxid && zxid.counter() != 0).then_some(last)
+    pub(crate) const fn epochs(&self) -> &EpochTable {
+        &self.epochs
     }
 
     /// Sets whether a learner will need the transactions that are in memory now.

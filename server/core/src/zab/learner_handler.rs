@@ -305,9 +305,17 @@ impl LearnerHandler {
                     Box::new(ctx.base.healed_tree(committed).unwrap_or_else(|| ctx.base.applied_tree()));
                 let zxid = image.last_processed();
                 // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
-                let lacks_after = journal.last_before_missing(self.owed_commit.unwrap_or(self.last_logged));
+                let theirs =
+                    journal.epochs().point(self.owed_commit.unwrap_or(self.last_logged).max(Zxid::ZERO));
+                let lacks_after = journal.epochs().lacks_after(theirs);
                 let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
-                self.send(QuorumPacket { data, ..first(PacketType::Snap, zxid) }, ctx.out);
+                self.send(
+                    QuorumPacket {
+                        data,
+                        ..super::additions::add_epochs(first(PacketType::Snap, zxid), journal.epochs())
+                    },
+                    ctx.out,
+                );
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }
@@ -458,7 +466,9 @@ impl LearnerHandler {
 /// A DIFF that says what a learner must know of this leader's data. TRUNC and SNAP say the same.
 fn first_packet(ctx: &Ctx<'_>, tree: Option<TreeReport>) -> QuorumPacket {
     let diverged = ctx.base.has_diverged() && !mutant!("divergence_not_admitted");
-    let is_open = ctx.base.doubt().is_some() && !ctx.base.is_trusted() && !mutant!("doubted_history_sent");
+    let is_open = ctx.base.standing.doubt().is_some()
+        && !ctx.base.standing.is_trusted()
+        && !mutant!("doubted_history_sent");
     let packet = COMPARES.add_if(bare(PacketType::Diff, Zxid::ZERO), tree.is_some());
     IN_DOUBT.add_if(DIVERGED.add_if(packet, diverged), is_open && tree.is_some_and(|tree| !tree.fits_log))
 }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use zk_jute::txn::LoggedTxn;
+use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, OpCode, Zxid};
 
 use super::base::{Base, Refutation};
@@ -40,7 +40,7 @@ impl OwnHistory {
             committed: base.known_committed().max(logged).max(journal.applied()),
             tentative: base.is_tentative(),
             tail,
-            refuted: base.refuted,
+            refuted: base.standing.refuted(),
         }
     }
 
@@ -95,8 +95,9 @@ impl OwnHistory {
 
     fn tail_after(&self, zxid: Zxid) -> Option<Keep> {
         let after = self.tail.iter().filter(|txn| txn.zxid() > zxid);
-        let txns: Vec<_> = after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect();
-        (!txns.is_empty()).then_some(Keep::Tail(txns))
+        // The transaction of a handover is no write, and neither is a failed request.
+        let has_write = after.clone().any(|txn| !matches!(txn.txn, Txn::Error { .. }));
+        has_write.then(|| Keep::Tail(after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect()))
     }
 }
 

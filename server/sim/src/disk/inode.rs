@@ -26,9 +26,17 @@ pub enum Tear {
     Sectors(usize),
 }
 
+/// When a file was created and last written, in operations of its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Times {
+    pub born: u64,
+    pub written: u64,
+}
+
 /// The contents of one file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inode {
+    pub(super) times: Times,
     cached: Vec<u8>,
     durable: Vec<u8>,
     dirty: Vec<Dirty>,
@@ -37,6 +45,10 @@ pub(super) struct Inode {
 }
 
 impl Inode {
+    pub(super) fn born_at(born: u64) -> Self {
+        Self { times: Times { born, written: born }, ..Self::default() }
+    }
+
     pub(super) fn cached(&self) -> &[u8] {
         &self.cached
     }
@@ -117,6 +129,7 @@ impl Inode {
     /// The same file if the power went now and everything unsynced was lost.
     pub(super) fn durable_only(&self) -> Self {
         Self {
+            times: self.times,
             cached: self.durable.clone(),
             durable: self.durable.clone(),
             dirty: Vec::new(),

@@ -106,7 +106,7 @@ impl Model {
         }
         let inode = self.next_inode;
         self.next_inode += 1;
-        self.inodes.insert(inode, Inode::default());
+        self.inodes.insert(inode, Inode::born_at(self.operations));
         self.names.insert(path.to_owned(), inode);
         self.changes.push(NameChange::Put(path.to_owned(), inode));
         Ok(self.opened(inode))
@@ -166,6 +166,7 @@ impl Model {
         if writes_nothing_anew() && file.reads_as(at, bytes) {
             return Ok(());
         }
+        file.times.written = self.operations;
         let growth = file.growth(at, bytes.len());
         if growth <= room {
             file.write(at, bytes);
@@ -338,7 +339,8 @@ impl Model {
     pub(super) fn place(&mut self, path: &str, bytes: &[u8]) {
         let inode = self.next_inode;
         self.next_inode += 1;
-        let mut file = Inode::default();
+        self.operations += 1;
+        let mut file = Inode::born_at(self.operations);
         file.write(0, bytes);
         file.sync();
         self.inodes.insert(inode, file);
@@ -352,6 +354,10 @@ impl Model {
         self.durable_names = self.names.clone();
         self.inodes.values_mut().for_each(Inode::sync);
         self.forget_unreachable();
+    }
+
+    pub(super) fn file(&mut self, path: &str) -> Option<&mut Inode> {
+        self.inodes.get_mut(self.names.get(path)?)
     }
 
     pub(super) fn overwrite(&mut self, path: &str, bytes: &[u8]) {

@@ -72,6 +72,8 @@ pub struct Oracles {
     pub members: Members,
     /// The members whose tree a scenario has changed in memory. They serve it until they notice.
     pub damaged: std::collections::BTreeSet<i64>,
+    /// These oracles know one history. [`crate::admin`] replaces histories, and has oracles of its own.
+    pub are_off: bool,
     violation: Option<Violation>,
 }
 
@@ -90,6 +92,7 @@ impl Oracles {
     pub fn check(&mut self, result: Result<(), Violation>) {
         if let Err(violation) = result
             && self.violation.is_none()
+            && (!self.are_off || violation.oracle == "StepBound")
         {
             self.violation = Some(violation);
         }

@@ -43,12 +43,12 @@ impl World {
     }
 
     /// Members whose process exists.
-    pub(super) fn up(&self) -> Vec<i64> {
+    pub(crate) fn up(&self) -> Vec<i64> {
         self.options.machines().filter(|id| self.node(*id).is_up()).collect()
     }
 
     /// Members that serve as leader.
-    pub(super) fn leaders(&self) -> Vec<i64> {
+    pub(crate) fn leaders(&self) -> Vec<i64> {
         let leads = |facts: &Facts| facts.serving && matches!(facts.role, Role::Leading | Role::Standalone);
         self.up().into_iter().filter(|id| self.facts(*id).is_some_and(|facts| leads(&facts))).collect()
     }
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Checks that every running member serves the same state under one leader. The error says what is missing.
-    pub(super) fn settled(&self) -> Result<(), String> {
+    pub(crate) fn settled(&self) -> Result<(), String> {
         let leaders = self.leaders();
         let [leader] = leaders[..] else { return Err(format!("leaders {leaders:?}")) };
         let led = self.facts(leader).unwrap_or_default();

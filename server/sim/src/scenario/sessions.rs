@@ -153,7 +153,7 @@ impl Player {
 }
 
 /// A create of `path` with the given flags and some data.
-pub(super) fn create(path: &str, flags: i32) -> Request {
+pub(crate) fn create(path: &str, flags: i32) -> Request {
     Request::Create(CreateRequest {
         op: OpCode::Create,
         path: Arc::from(path),

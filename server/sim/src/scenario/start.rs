@@ -1,7 +1,7 @@
 //! `start`: the ensemble of a script.
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
-//! [max-buffer BYTES] [replay-bytes BYTES] [unapplied-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare]
+//! [max-buffer BYTES] [replay-bytes BYTES] [unapplied-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare] [autocreate]
 //! [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
@@ -62,6 +62,7 @@ impl Player {
                     options.slowness = Some(Slowness { bytes_a_second, node_time });
                 }
                 "no-hold" => options.hold_connections = false,
+                "autocreate" => options.autocreate = true,
                 "purge" => options.purge = true,
                 "volume" => (options.volume, options.prealloc) = (Some(number(words.next())?), 0),
                 "keeper" => options.keeper = true,
@@ -95,7 +96,7 @@ pub(super) fn number(word: Option<&str>) -> Result<u64, String> {
 }
 
 /// Options without any chance in them. The tick allows sessions of 4 s, which outlive a failover.
-fn plain(voters: u64) -> Options {
+pub(crate) fn plain(voters: u64) -> Options {
     Options {
         voters,
         observers: 0,

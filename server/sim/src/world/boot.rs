@@ -37,9 +37,7 @@ impl World {
         node.halted = None;
         node.paused_until = None;
         node.may_resync = false;
-        // `db.autocreate=false` everywhere: only the marker of the first bootstrap lets an empty directory vote.
-        let storage =
-            Storage::open(&node.disk, false, options.purge, (options.replay_bytes, options.prealloc));
+        let storage = Storage::open(&node.disk, &options);
         let shared = Shared::new();
         let mut effects = Vec::new();
         let peer = Peer::new(

@@ -157,19 +157,23 @@ impl World {
         disk.write_back();
         if self.may_move(id) && (self.now() / MS + id.unsigned_abs()).is_multiple_of(2) {
             disk.copy_files();
+            self.node_mut(id).damage.looks_copied = true;
             self.note(&format!("the files of {id} are copied"));
         }
         true
     }
 
     /// A copy need not keep a write that was never committed, so only the files of a stopped member without one move. A
-    /// short copy needs the claims of all voters, and a damaged Java server has none.
+    /// short copy needs the claims of all voters, and a damaged Java server has none. A quorum of short copies is a restore, which
+    /// [`crate::admin`] plays.
     fn may_move(&self, id: i64) -> bool {
         let committed = self.oracles.committed.last();
         let is_committed =
             |ledger: &Ledger| ledger.last().epoch() == committed.epoch() && ledger.last() <= committed;
         self.options.java_like.is_none_or(|java| java != id && !self.node(java).damage.struck)
             && !self.node(id).is_up()
+            && self.nodes.iter().filter(|node| node.id != id && node.damage.looks_copied).count()
+                < self.oracles.committed.voters().len() / 2
             && self.oracles.ledgers.get(&id).is_some_and(is_committed)
     }
 
@@ -300,6 +304,7 @@ impl World {
             && let Some(earlier) = self.node(id).damage.earlier.get(&record)
         {
             disk.overwrite(&record, earlier);
+            self.node_mut(id).damage.looks_copied = true;
             self.note(&format!("damage {harm:?} {id} {record}"));
         }
         let damage = &mut self.node_mut(id).damage;

@@ -219,15 +219,16 @@ fn describe(input: &Input) -> String {
         }
         Input::Persisted { io, result } => match result {
             Ok(zk_core::input::Persisted::Loaded(found)) => format!(
-                "Persisted {io:?} Loaded image {} last {} epochs {}/{} no_history {}",
+                "Persisted {io:?} Loaded image {} last {} epochs {}/{} {:?}",
                 found.tree.last_processed(),
                 found.last_logged,
                 found.accepted,
                 found.current,
-                found.no_history
+                found.history
             ),
             Ok(zk_core::input::Persisted::Done) => format!("Persisted {io:?}"),
             Ok(zk_core::input::Persisted::Refill(refill)) => format!("Persisted {io:?} {refill:?}"),
+            Ok(zk_core::input::Persisted::Trusted(trusted)) => format!("Persisted {io:?} {trusted:?}"),
             Err(error) => format!("Persisted {io:?} {error}"),
         },
         other => format!("{other:?}"),

@@ -50,8 +50,8 @@ impl World {
             }
             Effect::CloseAllClients => self.close_clients(id),
             Effect::SendVote { to, mut notification } => {
-                // A Java server skips the first comment, and does not send the second.
-                for (java, comment) in [(to.0, &b"#proposed "[..]), (id, b"#empty")] {
+                // A Java server skips the first comment, and does not send the others.
+                for (java, comment) in [(to.0, &b"#proposed "[..]), (id, b"#empty"), (id, b"#history")] {
                     if self.options.java_like == Some(java) {
                         notification.config =
                             notification.config.map(|text| wire::without_comment(&text, comment));
@@ -193,11 +193,13 @@ impl World {
                 }
                 self.step_taken(Step::Synchronizing, id, Some(peer.0));
             }
+            Observation::Unconfirmed(_) => self.counters.unconfirmed += 1,
             Observation::RoleChanged { .. } => {
                 self.node_mut(id).proc.iter_mut().for_each(|process| process.led = None);
                 self.step_taken(Step::RoleChanged, id, None);
             }
             Observation::LeftRole { why, .. } => {
+                self.node_mut(id).left_because.clone_from(why);
                 self.oracles.check(self.oracles.busy.left_role(id, why));
                 if let Some(process) = &mut self.node_mut(id).proc {
                     process.led = process.leading.take();
@@ -316,6 +318,7 @@ fn observation_line(observation: &Observation) -> String {
         Observation::Committed { zxid } => format!("committed {zxid}"),
         Observation::Acknowledged { by, zxid } => format!("{by} has {zxid}"),
         Observation::MemoryGuard { full, .. } => format!("memory is full: {full}"),
+        Observation::Unconfirmed(absent) => format!("goes on without {absent:?}"),
         Observation::Note(text) => text.to_string(),
     }
 }

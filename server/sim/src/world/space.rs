@@ -4,14 +4,14 @@
 //! must stay clear of the critical state while its volume has the size that the documentation asks for.
 
 use zk_core::input::Input;
-use zk_core::space::{Room, Space, Volume};
+use zk_core::space::Room;
+use zk_executor::disk_error;
 use zk_jute::Zxid;
-use zk_store::{MIN_RETAIN, StoreConfig, StoreError, footprint};
+use zk_store::{MIN_RETAIN, StoreError};
 
 use super::World;
-use crate::disk::SimDisk;
 use crate::oracle::Violation;
-use crate::storage::{DATA_DIR, disk_error};
+use crate::storage::measure;
 
 impl World {
     /// Purges if the volume of `id` is short, and tells its peer of the space.
@@ -42,22 +42,5 @@ impl World {
             )));
         }
         self.input_only(id, Input::Space(Box::new(measure(&disk, total))));
-    }
-}
-
-fn measure(disk: &SimDisk, total: u64) -> Space {
-    let volume = Volume { total, free: total.saturating_sub(disk.used() as u64) };
-    let files = footprint(disk, &StoreConfig::new(DATA_DIR));
-    Space {
-        logs: volume,
-        snapshots: volume,
-        log_bytes: files.logs,
-        snapshot_bytes: files.snapshots,
-        newest_snapshot_bytes: files.newest_snapshot,
-        snapshot_count: files.snapshot_count,
-        low: None,
-        critical: None,
-        retain: MIN_RETAIN as u64,
-        damaged_periods: 0,
     }
 }

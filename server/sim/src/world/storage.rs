@@ -5,7 +5,7 @@ use zk_core::acts::Mark;
 use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Input, Persisted, Recovery};
 use zk_jute::Zxid;
-use zk_jute::damage::Refill;
+use zk_jute::damage::{History, Refill};
 
 use super::World;
 use crate::event::Event;
@@ -33,7 +33,10 @@ impl World {
         // A note of the commit has no fsync.
         if matches!(
             process.storage.running,
-            Some(Running::One(_, PersistOp::Keep(_) | PersistOp::Mark(Mark::Committed(_))))
+            Some(Running::One(
+                _,
+                PersistOp::Keep(_) | PersistOp::Mark(Mark::Committed(_) | Mark::Lineage(_))
+            ))
         ) {
             return self.storage_done(id);
         }
@@ -160,7 +163,7 @@ impl World {
     /// Recovery must find what was promised and nothing else, and make it durable before the member uses it.
     fn recovered(&mut self, id: i64, found: &Recovery) {
         self.oracles.check(self.oracles.epochs.found(id, found.current));
-        if found.resync.is_some() && found.no_history {
+        if found.resync.is_some() && matches!(found.history, History::Owing(_) | History::Blank) {
             // It may have served once more since the mark was asked for.
             self.node_mut(id).wiped = true;
             return self.oracles.set_aside(id);
@@ -174,7 +177,17 @@ impl World {
         let relied_on = |path: &String| path.contains("/version-2/log.");
         let undurable =
             node.disk.paths().into_iter().find(|path| relied_on(path) && node.disk.is_dirty(path));
+        // Such a member claims nothing yet. If it then votes with too little, a leader lacks a commit.
+        let is_unsure = matches!(found.history, History::Unsure(_));
+        if is_unsure && !node.damage.struck {
+            self.oracles
+                .check(Err(Violation::new("OwnDataIsReadable", format!("{id} doubts its intact files"))));
+        }
         let ledger = self.oracles.ledgers.entry(id).or_default();
+        if is_unsure && found.last_logged < ledger.durable_last() {
+            self.oracles.committed.lost.insert(id, ledger.clone());
+            ledger.doubt = Some(Doubt::Truncate(found.last_logged));
+        }
         let mut result = check_recovery(ledger, base, &tail)
             .map_err(|violation| Violation::new(violation.oracle, format!("{id}: {}", violation.text)));
         if let Some(path) = undurable {
@@ -183,6 +196,7 @@ impl World {
         }
         ledger.recovered(base, tail);
         self.oracles.check(result);
+        self.node_mut(id).wiped |= is_unsure;
     }
 
     /// Checks the durable epochs.
@@ -213,10 +227,10 @@ impl World {
         let copy = self.node(id).disk.durable_copy();
         // The mark of a resync can become durable together with an append. The files that it sets aside must have that append.
         copy.wipe(RESYNC);
-        let mut storage = Storage::open(&copy, false, false, (usize::MAX, 0));
+        let mut storage = Storage::open(&copy, &self.options);
         let found = match storage.carry_out(&PersistOp::Load { unapplied: None, readers: false }) {
             Ok(Persisted::Loaded(found)) => found.last_logged,
-            Ok(Persisted::Done | Persisted::Refill(_)) => return,
+            Ok(_) => return,
             Err(error) => {
                 let text = format!("{id} acknowledges {zxid} with a disk that cannot be read: {error}");
                 return self.oracles.check(Err(Violation::new("DurableBeforeAck", text)));

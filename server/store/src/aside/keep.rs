@@ -1,6 +1,6 @@
 //! Keeps what a leader never had, before a synchronization removes it.
 //!
-//! A whole history is copied to `kept-NAME` beside `version-2`. No code removes such a directory. It gets its name only
+//! A whole history is copied to `kept-NAME` beside `version-2`. Only a person removes such a directory. It gets its name only
 //! when it is complete and durable, and the original does not change before that.
 //!
 //! Transactions that are not known to be committed go to the file `cut.ZXID` beside the logs. It has the format of a
@@ -17,7 +17,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
-use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, ORIGIN, QUARANTINE};
+use crate::names::{self, ACCEPTED_EPOCH, COVERED, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, QUARANTINE};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -27,11 +27,30 @@ impl<D: Disk> Store<D> {
     /// As [`Store::sync`]. The history is unchanged.
     pub fn keep_history(&mut self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
         self.roll()?;
-        let dirs = self.layout.data_dirs();
-        let kept = dirs.iter().map(|dir| self.keep_directory(dir, name)).collect::<Result<Vec<_>, _>>();
+        let kept = self.keep_as(&format!("{KEPT}{name}"));
         // The copy has them now, and they do not belong to the history that comes next.
         let kept = kept.and_then(|kept| self.remove_cuts().map(|()| kept));
         self.fail_on_error(kept)
+    }
+
+    pub(crate) fn keep_as(&self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
+        self.layout.data_dirs().iter().map(|dir| self.keep_directory(dir, name)).collect()
+    }
+
+    /// Notes that a leader has all transactions of the quarantine of the resync that is under way. Without the note, it stays.
+    ///
+    /// # Errors
+    /// Only [`StoreError::SyncFailed`].
+    pub fn cover_quarantine(&mut self) -> Result<(), StoreError> {
+        let Ok(Some(resync)) = read_resync(&self.disk, &self.layout) else { return Ok(()) };
+        match files::write_small(
+            &self.disk,
+            &self.layout.in_quarantine(&resync.quarantine).in_snap_dir(COVERED),
+            "",
+        ) {
+            failed @ Err(StoreError::SyncFailed { .. }) => self.fail_on_error(failed),
+            _ => Ok(()),
+        }
     }
 
     /// Renames the quarantine of the resync that is under way to a kept directory. Returns the new names.
@@ -102,7 +121,7 @@ impl<D: Disk> Store<D> {
 
     fn keep_directory(&self, dir: &Path, name: &str) -> Result<PathBuf, StoreError> {
         let parent = dir.parent().unwrap_or(Path::new(""));
-        let (partial, kept) = (parent.join(KEEPING), parent.join(format!("{KEPT}{name}")));
+        let (partial, kept) = (parent.join(KEEPING), parent.join(name));
         if !files::exists(&self.disk, &kept)? {
             // An earlier process may have renamed this directory without an fsync. A power cut must not undo that later.
             files::sync_dir(&self.disk, parent)?;
@@ -137,9 +156,8 @@ impl<D: Disk> Store<D> {
         // The history went on without the cuts of earlier epochs.
         let newest = all.iter().filter_map(|name| names::parse_cut(name)).max().map(|first| first.epoch());
         for name in all {
-            let is_history = names::parse_log(&name).is_some()
-                || names::parse_snapshot(&name).is_some()
-                || [ACCEPTED_EPOCH, CURRENT_EPOCH, ORIGIN].contains(&name.as_str());
+            let is_history =
+                names::is_history(&name) || [ACCEPTED_EPOCH, CURRENT_EPOCH].contains(&name.as_str());
             let copy = match names::parse_cut(&name) {
                 // A TRUNC came before the proof that the leader has another history. The copy gets its end back.
                 Some(first) if first > self.last_durable && Some(first.epoch()) == newest => {

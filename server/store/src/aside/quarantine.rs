@@ -19,7 +19,7 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zk_jute::damage::Promised;
+use zk_jute::damage::{Promised, Quarantined};
 use zk_jute::{Epoch, Zxid};
 
 use crate::config::StoreConfig;
@@ -28,12 +28,12 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log::padding;
 use crate::names::{
-    self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC,
+    self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC, UNSURE,
 };
 use crate::read_errors::ReadErrors;
 use crate::record::epoch_file::{EpochFile, read_epoch};
-use crate::record::promise_files;
 use crate::record::promises::{Promises, Stage};
+use crate::record::{lineage, promise_files};
 use crate::store::Store;
 use crate::utc::utc;
 
@@ -50,6 +50,9 @@ pub struct Resync {
     /// Id of the member that requested it, if known. For another member the mark has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<i64>,
+    /// The last transaction of the old data. Earlier releases leave it out.
+    #[serde(default)]
+    last: i64,
 }
 
 pub(crate) fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, StoreError> {
@@ -88,15 +91,27 @@ impl<D: Disk> Store<D> {
             {
                 let is_learned = epoch < promises.current || zxid > promises.durable;
                 // Until the data is aside, a recovery needs the rest of the record to find the damage again.
-                self.begin_promises(Promises {
+                self.begin_debt(Promises {
+                    stage: Stage::Owing,
                     owed_epoch: is_learned.then_some(epoch.min(promises.current)).or(promises.owed_epoch),
                     durable: promises.durable.max(zxid),
                     ..promises
                 })?;
             }
             let reason = names::shortened(reason).to_owned();
-            let member = self.cfg.my_id;
-            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
+            let last = if self.ready().is_ok() {
+                self.last_appended
+            } else {
+                self.last_intact().unwrap_or_default()
+            };
+            self.write_resync(&Resync {
+                quarantine,
+                since_ms,
+                reason,
+                moved: false,
+                member: self.cfg.my_id,
+                last: last.0,
+            })
         });
         self.fail_unless_full(marked)
     }
@@ -113,7 +128,7 @@ impl<D: Disk> Store<D> {
         self.ready_for_marks()?;
         let marked = self.free_name(KEPT, since_ms).and_then(|quarantine| {
             let (reason, member) = ("a user chose the data of another member".to_owned(), self.cfg.my_id);
-            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member })
+            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, last: 0 })
         });
         self.fail_unless_full(marked)
     }
@@ -128,13 +143,51 @@ impl<D: Disk> Store<D> {
         self.fail_on_error(removed).map(drop)
     }
 
+    /// How far the data of `resync` went, whatever the member may claim.
+    pub(crate) fn quarantined(&self, resync: &Resync) -> Quarantined {
+        let old = self.layout.in_quarantine(&resync.quarantine);
+        let owed = self.record.promises.clone().filter(|record| record.stage == Stage::Owing);
+        let record =
+            owed.or_else(|| Some(promise_files::read(&self.disk, &old)?.promises)).unwrap_or_default();
+        let epochs = lineage::read(&self.disk, &old).epochs;
+        // The member may have logged more behind the mark.
+        let last = if resync.last > 0 { record.durable.max(Zxid(resync.last)) } else { Zxid::ZERO };
+        Quarantined { committed: epochs.point(record.committed), last: epochs.point(last) }
+    }
+
+    /// Copies the old data back if no leader has replaced it yet, and returns the ends of its epochs.
+    pub(crate) fn take_quarantine_back(&self) -> Result<Option<Vec<Zxid>>, StoreError> {
+        let owes = self.record.promises.as_ref().is_some_and(|record| record.stage == Stage::Owing);
+        let lacks_data = owes || self.ready().is_ok() && !self.has_history;
+        let Some(resync) = read_resync(&self.disk, &self.layout)?.filter(|_| lacks_data) else {
+            return Ok(None);
+        };
+        let old = self.layout.in_quarantine(&resync.quarantine);
+        for (from, to) in old.data_dirs().iter().zip(self.layout.data_dirs()) {
+            // A user may have deleted the quarantine.
+            for name in files::list(&self.disk, from)
+                .unwrap_or_default()
+                .iter()
+                .filter(|name| names::is_history(name))
+            {
+                files::copy_file(
+                    &self.disk,
+                    files::Window::open_lenient(&self.disk, &from.join(name))?,
+                    &to.join(name),
+                )?;
+            }
+            files::sync_dir(&self.disk, &to)?;
+        }
+        Ok(promise_files::read(&self.disk, &old).map(|found| found.promises.epoch_ends))
+    }
+
     fn write_resync(&mut self, resync: &Resync) -> Result<(), StoreError> {
         let text = serde_json::to_string(resync).expect("a resync is plain JSON");
         self.write_reserved(&self.layout.data_root.join(RESYNC), &text)
     }
 
     /// A new name for a directory beside `version-2`.
-    fn free_name(&self, prefix: &str, since_ms: i64) -> Result<String, StoreError> {
+    pub(crate) fn free_name(&self, prefix: &str, since_ms: i64) -> Result<String, StoreError> {
         let time: String = utc(since_ms).chars().filter(char::is_ascii_alphanumeric).collect();
         let mut name = format!("{prefix}{time}");
         while files::exists(&self.disk, &self.layout.data_root.join(&name))?
@@ -239,7 +292,8 @@ impl<D: Disk> Store<D> {
         for (name, epoch) in [(CURRENT_EPOCH, current), (ACCEPTED_EPOCH, accepted)] {
             files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
         }
-        match record.filter(|record| record.stage == Stage::Owing) {
+        let is_unsure = files::exists(&self.disk, &old.in_snap_dir(UNSURE))?;
+        match record.filter(|record| record.stage == Stage::Owing && !is_unsure) {
             Some(owed) => self.begin_promises(Promises {
                 accepted,
                 diverged: false,
@@ -264,32 +318,6 @@ pub fn quarantines<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<String>, 
     found.sort_unstable();
     found.dedup();
     Ok(found)
-}
-
-/// Removes a quarantine with all its files. May run on any thread, because no other code uses a quarantine.
-///
-/// # Errors
-/// [`StoreError::Config`] if there is none of that name, or its member still begins again; else [`StoreError::Io`].
-pub fn remove_quarantine<D: Disk>(disk: &D, cfg: &StoreConfig, name: &str) -> Result<(), StoreError> {
-    if !quarantines(disk, cfg)?.iter().any(|known| known == name) {
-        return Err(StoreError::Config { what: format!("there is no quarantine {name:?}") });
-    }
-    let marked = files::read_small(disk, &cfg.data_dir.join(RESYNC))?;
-    if marked.is_some_and(|content| content.contains(name)) {
-        let what = format!("{name} is what this member had before the resync that is under way");
-        return Err(StoreError::Config { what });
-    }
-    for dir in Layout::new(cfg).in_quarantine(name).data_dirs() {
-        if !files::exists(disk, &dir)? {
-            continue;
-        }
-        for file in files::list(disk, &dir)? {
-            files::remove(disk, &dir.join(file))?;
-        }
-        disk.remove_dir(&dir).map_err(StoreError::io(&dir, "remove"))?;
-        files::sync_dir(disk, dir.parent().unwrap_or(Path::new("")))?;
-    }
-    Ok(())
 }
 
 /// An estimate of the bytes that a resync needs: the newest snapshot, everything logged since it began, and the next

@@ -107,7 +107,7 @@ pub(crate) fn walk<D: Disk>(
 /// Whether damage between `last` and the next record, `zxid`, swallowed nothing: `zxid` is the very next number. The
 /// first of a new epoch proves nothing about the end of the old one; only a record that was never whole (`cut_short`) was
 /// never acknowledged either.
-pub(crate) fn nothing_lost(last: Zxid, zxid: Zxid, cut_short: bool) -> bool {
+fn nothing_lost(last: Zxid, zxid: Zxid, cut_short: bool) -> bool {
     last.0.checked_add(1) == Some(zxid.0) || cut_short && zxid.epoch() > last.epoch()
 }
 

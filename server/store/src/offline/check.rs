@@ -1,8 +1,7 @@
 //! Offline verification of a data directory; never writes (`zk-server check`).
 //!
-//! It reports all problems instead of stopping at the first, and checks all files, not only those that a start would
-//! read. Checks that need the tree (digests) are left to callers that replay the log; see
-//! [`crate::log::dump::for_each_txn`].
+//! The code of a start decides whether the directory is usable. The check also reads the files that a start does not need, and
+//! warns of their faults. Callers that replay the log check the digests; see [`crate::dump::for_each_txn`].
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -16,16 +15,12 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Marker};
-use crate::log::chain::nothing_lost;
 use crate::log::dump::{LogFileEnd, dump_log};
 use crate::names::{self, ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, INSTALLING, Layout, Named};
-use crate::record::epoch_file::{EpochFile, describe, read_epoch};
-use crate::record::promise_files;
-use crate::recovery::log_volume;
-use crate::recovery::promises::Binding;
+use crate::record::epoch_file::{describe, epoch_in, read_epoch};
 use crate::recovery::start::check_not_mixed;
-use crate::recovery::stop::{ends_before_stop, is_restored};
 use crate::snapshot::reader::load_within;
+use crate::store::Store;
 
 /// How bad a [`Problem`] is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -85,9 +80,6 @@ pub struct CheckReport {
     pub last_zxid: Option<String>,
     /// The marker of an orderly stop, in hexadecimal.
     pub clean: Option<String>,
-    /// A start takes the epochs from the record of promises, whatever their files hold.
-    #[serde(skip)]
-    pub has_recorded_epochs: bool,
 }
 
 impl CheckReport {
@@ -101,23 +93,30 @@ impl CheckReport {
         serde_json::to_value(self).expect("a report is plain data")
     }
 
-    fn add(&mut self, severity: Severity, file: &Path, offset: Option<u64>, what: impl Into<String>) {
-        self.problems.push(Problem { severity, file: file.to_owned(), offset, what: what.into() });
+    fn warn(&mut self, file: &Path, offset: Option<u64>, what: impl Into<String>) {
+        self.problems.push(Problem {
+            severity: Severity::Warning,
+            file: file.to_owned(),
+            offset,
+            what: what.into(),
+        });
     }
 
-    /// Records an error as a problem, unless the file could not be read at all.
-    fn absorb(&mut self, error: StoreError) -> Result<(), StoreError> {
-        match error {
+    /// Records an error as a problem, unless the file could not be read at all. It replaces a warning about the same place.
+    fn absorb(&mut self, severity: Severity, error: StoreError) -> Result<(), StoreError> {
+        let (file, offset, what) = match error {
             StoreError::Corrupt { file, offset, what } | StoreError::Unreadable { file, offset, what } => {
-                self.add(Severity::Error, &file, Some(offset), what);
-                Ok(())
+                (file, Some(offset), what)
             }
-            StoreError::Config { what } => {
-                self.add(Severity::Error, Path::new(""), None, what);
-                Ok(())
-            }
-            other => Err(other),
-        }
+            StoreError::Refused { file, what } | StoreError::Incomplete { file, what } => (file, None, what),
+            StoreError::Gap { ref file, .. } => (file.clone(), None, error.to_string()),
+            StoreError::Config { what } => (PathBuf::new(), None, what),
+            other => return Err(other),
+        };
+        self.problems
+            .retain(|problem| offset.is_none() || (&problem.file, problem.offset) != (&file, offset));
+        self.problems.push(Problem { severity, file, offset, what });
+        Ok(())
     }
 }
 
@@ -165,47 +164,67 @@ impl fmt::Display for CheckReport {
 pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, StoreError> {
     let layout = Layout::new(cfg);
     let mut report = CheckReport::default();
-    if layout.split()
-        && let Err(error) = check_not_mixed(disk, &layout)
-    {
-        report.absorb(error)?;
+    let (snapshot, mut last) = (check_snapshots(disk, &layout, cfg.max_record, &mut report)?, None);
+    for log in &files::list_logs(disk, &layout)? {
+        check_log(disk, log, &mut last, &mut report)?;
     }
-    // A running server logs more while this check reads its files.
-    let promised = promise_files::read(disk, &layout).map_or(Zxid::ZERO, |found| found.promises.durable);
-    let snapshots = check_snapshots(disk, &layout, cfg.max_record, &mut report)?;
-    let LogWalk { last: logged, mut epoch_ends, .. } = check_logs(disk, &layout, snapshots, &mut report)?;
-    let last = logged.max(snapshots);
-    report.last_zxid = last.map(|zxid| zxid.to_string());
-    let binding = Binding::of(disk, cfg, last.unwrap_or_default())?;
-    match binding.as_ref().filter(|binding| binding.promises.accepted.get() > 0) {
-        Some(binding) => compare_epochs(binding, &layout, &mut report),
-        None => check_epochs(disk, &layout, last, &mut report)?,
-    }
-    check_record(binding.as_ref(), (promised, last.unwrap_or_default()), &layout, &mut report);
-    let stop_explains_end = check_markers(disk, &layout, last, &mut report)?;
-    match log_volume::check(disk, &layout) {
-        Err(StoreError::Refused { .. }) if stop_explains_end => {}
-        Err(StoreError::Refused { file, what }) => {
-            report.add(
-                Severity::Error,
-                &file,
-                None,
-                format!("{what}. This command takes dataLogDir as --log-dir"),
-            );
-        }
-        other => other?,
-    }
-    if report.is_usable()
-        && let Some(mut binding) = binding
-    {
-        binding.promises.lower_to(promised);
-        let (from, last) = (snapshots.unwrap_or_default(), last.unwrap_or_default());
-        epoch_ends.push(from);
-        if let Err(StoreError::Refused { file, what }) = binding.check(&layout, (from, last), &epoch_ends) {
-            report.add(Severity::Error, &file, None, what);
+    report.last_zxid = last.max(snapshot).map(|zxid| zxid.to_string());
+    [report.accepted_epoch, report.current_epoch] = [ACCEPTED_EPOCH, CURRENT_EPOCH]
+        .map(|name| Some(epoch_in(disk, layout.in_snap_dir(name)).ok()??.get()));
+    match files::read_marker(disk, layout.in_snap_dir(CLEAN))? {
+        Marker::Absent => {}
+        Marker::At(zxid) => report.clean = Some(zxid.to_string()),
+        Marker::Unreadable { path, content } => {
+            report.warn(&path, Some(0), format!("{content:?} is not a zxid"))
         }
     }
+    for name in files::list(disk, &layout.snap_dir)?.iter().filter(|name| names::is_leftover(name)) {
+        report.warn(&layout.in_snap_dir(name), None, "left by an interrupted write; a start removes it");
+    }
+    check_start(disk, cfg, &mut report).or_else(|refusal| report.absorb(Severity::Error, refusal))?;
     Ok(report)
+}
+
+/// Returns the refusal of a start, or reports what that would repair.
+fn check_start<D: Disk>(disk: &D, cfg: &StoreConfig, report: &mut CheckReport) -> Result<(), StoreError> {
+    let (layout, store) = (Layout::new(cfg), Store::open(disk.clone(), cfg.clone()));
+    if layout.split() {
+        check_not_mixed(disk, &layout)?;
+    }
+    let installing = layout.in_snap_dir(INSTALLING);
+    if files::exists(disk, &installing)? {
+        report.warn(&installing, None, "the installation of a snapshot was interrupted; a start finishes it");
+        return Ok(());
+    }
+    if let Some((from, to)) = store.find_download()? {
+        report.snapshots.retain(|snapshot| snapshot.file != from);
+        report.warn(&from, None, format!("a start renames it to {}", to.display()));
+        return Ok(());
+    }
+    let accepted = store.dry_run()?;
+    for (name, epoch) in accepted.epochs.corrections() {
+        let path = layout.in_snap_dir(name);
+        report.warn(
+            &path,
+            None,
+            format!("{}; a start writes {epoch}", describe(&read_epoch(disk, path.clone())?)),
+        );
+    }
+    if let Some(lost) = accepted.record.and_then(|found| found.lost) {
+        report.warn(
+            &lost,
+            None,
+            "this copy of the record of promises is damaged or missing; a start writes it from the other one",
+        );
+    }
+    if accepted.unsure.is_some() {
+        let logged = accepted.evidence.logged();
+        let what = format!(
+            "the files look restored, and the member had logged {logged}. In an ensemble, it first asks the other voters"
+        );
+        report.warn(&layout.log_dir, None, what);
+    }
+    Ok(())
 }
 
 #[derive(Default)]
@@ -239,7 +258,7 @@ fn check_snapshots<D: Disk>(
         let valid = loaded.is_ok();
         let digest = loaded.as_ref().ok().and_then(|tail| tail.digest);
         if let Err(error) = loaded {
-            report.absorb(error)?;
+            report.absorb(Severity::Warning, error)?;
         } else if newest.is_none() {
             newest = Some(snapshot.zxid);
         }
@@ -255,236 +274,43 @@ fn check_snapshots<D: Disk>(
     Ok(newest)
 }
 
-fn check_logs<D: Disk>(
-    disk: &D,
-    layout: &Layout,
-    snapshot: Option<Zxid>,
-    report: &mut CheckReport,
-) -> Result<LogWalk, StoreError> {
-    let mut walk = LogWalk::default();
-    for log in &files::list_logs(disk, layout)? {
-        check_log(disk, log, snapshot, &mut walk, report)?;
-    }
-    if let Some(doubt) = walk.doubt.take() {
-        let severity = if doubt.durable { Severity::Error } else { Severity::Warning };
-        report.add(severity, &doubt.file, Some(doubt.offset), doubt.what);
-    }
-    Ok(walk)
-}
-
-/// The logs so far.
-#[derive(Default)]
-struct LogWalk {
-    last: Option<Zxid>,
-    /// The transactions after which a new epoch begins.
-    epoch_ends: Vec<Zxid>,
-    doubt: Option<Doubt>,
-}
-
-/// How the last log with a record ends, if that is in damage: how bad it is shows in what comes next.
-struct Doubt {
-    file: PathBuf,
-    offset: u64,
-    what: String,
-    durable: bool,
-    cut_short: bool,
-}
-
-impl LogWalk {
-    /// Another log begins with `zxid`: a start accepts damage before it if nothing can be missing.
-    fn enter(&mut self, zxid: Zxid, report: &mut CheckReport) {
-        let Some(doubt) = self.doubt.take() else { return };
-        let last = self.last.unwrap_or(Zxid::ZERO);
-        let harmless = nothing_lost(last, zxid, doubt.cut_short);
-        let severity = if harmless { Severity::Warning } else { Severity::Error };
-        report.add(severity, &doubt.file, Some(doubt.offset), doubt.what);
-    }
-}
-
+/// `last` is the highest zxid of the logs so far.
 fn check_log<D: Disk>(
     disk: &D,
     log: &Named,
-    snapshot: Option<Zxid>,
-    walk: &mut LogWalk,
+    last: &mut Option<Zxid>,
     report: &mut CheckReport,
 ) -> Result<(), StoreError> {
-    let mut seen: Option<(Zxid, Zxid)> = None;
-    let (mut records, mut repeated) = (0, 0);
-    let mut jumps = Vec::new();
+    let (mut seen, mut records, mut repeated) = (None::<(Zxid, Zxid)>, 0, 0);
     let end = dump_log(disk, &log.path, &mut |offset, txn| {
-        if txn.borrows_zxid(walk.last) {
+        if txn.borrows_zxid(*last) {
             return;
         }
         let zxid = txn.zxid();
-        if seen.is_none() {
-            walk.enter(zxid, report);
-        }
         records += 1;
         seen = Some((seen.map_or(zxid, |(first, _)| first), zxid));
-        match walk.last {
+        match *last {
             Some(previous) if zxid <= previous => repeated += 1,
-            Some(previous) if !zxid.follows(previous) => jumps.push((offset, previous, zxid)),
-            Some(_) => {}
-            // What came before the first log is in the snapshot.
-            None => jumps
-                .extend(snapshot.filter(|at| zxid > *at && !zxid.follows(*at)).map(|at| (offset, at, zxid))),
+            Some(previous) if !zxid.follows(previous) => {
+                report.warn(&log.path, Some(offset), format!("{zxid} does not follow {previous}"))
+            }
+            _ => {}
         }
-        walk.epoch_ends.extend(walk.last.filter(|last| last.epoch() < zxid.epoch()));
-        walk.last = walk.last.max(Some(zxid));
+        *last = (*last).max(Some(zxid));
     });
-    for (offset, previous, zxid) in jumps {
-        // A snapshot that a leader sent bridges a hole in the logs.
-        let bridged = snapshot.is_some_and(|at| at >= previous && (zxid <= at || zxid.follows(at)));
-        let severity = if bridged { Severity::Warning } else { Severity::Error };
-        report.add(severity, &log.path, Some(offset), format!("{zxid} does not follow {previous}"));
-    }
     if repeated > 0 {
-        report.add(Severity::Warning, &log.path, None, format!("{repeated} records repeat earlier ones"));
+        report.warn(&log.path, None, format!("{repeated} records repeat earlier ones"));
     }
-    if let Some((first, _)) = seen
-        && first != log.zxid
-    {
-        report.add(Severity::Warning, &log.path, None, format!("the file begins with {first}"));
+    if let Some((first, _)) = seen.filter(|(first, _)| *first != log.zxid) {
+        report.warn(&log.path, None, format!("the file begins with {first}"));
     }
     match end {
         Ok(LogFileEnd::Clean { .. }) => {}
-        Ok(LogFileEnd::Headless) => report.add(Severity::Warning, &log.path, Some(0), "there is no header"),
-        Ok(LogFileEnd::Damaged { offset, what, durable, cut_short }) => {
-            if seen.is_none() && walk.last.is_some_and(|last| last.epoch() == log.zxid.epoch()) {
-                walk.enter(log.zxid, report);
-            }
-            walk.doubt.get_or_insert(Doubt { file: log.path.clone(), offset, what, durable, cut_short });
-        }
-        Err(error) => report.absorb(error)?,
+        Ok(LogFileEnd::Headless) => report.warn(&log.path, Some(0), "there is no header"),
+        Ok(LogFileEnd::Damaged { offset, what, .. }) => report.warn(&log.path, Some(offset), what),
+        Err(error) => report.absorb(Severity::Warning, error)?,
     }
-    report.logs.push(LogFacts {
-        file: log.path.clone(),
-        first: seen.map(|(first, _)| first.to_string()),
-        last: seen.map(|(_, last)| last.to_string()),
-        records,
-    });
+    let (first, last) = seen.map(|(first, last)| (first.to_string(), last.to_string())).unzip();
+    report.logs.push(LogFacts { file: log.path.clone(), first, last, records });
     Ok(())
-}
-
-/// A check does not know the other voters, so it cannot say how such a start ends.
-fn check_record(
-    binding: Option<&Binding>,
-    (promised, last): (Zxid, Zxid),
-    layout: &Layout,
-    report: &mut CheckReport,
-) {
-    if let Some(lost) = binding.and_then(|binding| binding.lost.as_ref()) {
-        let what = "this copy of the record of promises is damaged or missing; a start writes it from the other one. If a log \
-                    has a torn end too, a member may first ask the other voters";
-        report.add(Severity::Warning, lost, None, what.to_owned());
-    } else if binding.is_none() && last < promised {
-        let what = format!(
-            "the history ends at {last}, and the record of promises has {promised}, so the files were copied or replaced, \
-             or the logs have gone back. A member may first ask the other voters whether they have more"
-        );
-        report.add(Severity::Warning, &layout.log_dir, None, what);
-    }
-}
-
-fn compare_epochs(binding: &Binding, layout: &Layout, report: &mut CheckReport) {
-    let recorded = [(ACCEPTED_EPOCH, binding.promises.accepted), (CURRENT_EPOCH, binding.promises.current)];
-    for ((name, epoch), file) in recorded.into_iter().zip(&binding.epoch_files) {
-        if *file != EpochFile::Holds(epoch) {
-            let what = format!("{}; a start writes {epoch} from the record of promises", describe(file));
-            report.add(Severity::Warning, &layout.in_snap_dir(name), None, what);
-        }
-    }
-    let held = |file: &EpochFile| if let EpochFile::Holds(epoch) = file { Some(epoch.get()) } else { None };
-    [report.accepted_epoch, report.current_epoch] = binding.epoch_files.each_ref().map(held);
-    report.has_recorded_epochs = true;
-}
-
-fn check_epochs<D: Disk>(
-    disk: &D,
-    layout: &Layout,
-    last: Option<Zxid>,
-    report: &mut CheckReport,
-) -> Result<(), StoreError> {
-    let exists = |name| !matches!(read_epoch(disk, layout.in_snap_dir(name)), Ok(EpochFile::Missing));
-    // A standalone server writes no epoch files while it is in epoch 0.
-    let expected =
-        last.is_some_and(|last| last.epoch().get() > 0 || exists(ACCEPTED_EPOCH) || exists(CURRENT_EPOCH));
-    report.accepted_epoch = check_epoch(disk, layout, ACCEPTED_EPOCH, expected, report)?;
-    report.current_epoch = check_epoch(disk, layout, CURRENT_EPOCH, expected, report)?;
-    let Some(accepted) = report.accepted_epoch else { return Ok(()) };
-    let path = layout.in_snap_dir(ACCEPTED_EPOCH);
-    if let Some(current) = report.current_epoch.filter(|current| *current > accepted) {
-        report.add(
-            Severity::Warning,
-            &path,
-            None,
-            format!("{accepted} is lower than currentEpoch {current}"),
-        );
-    }
-    if let Some(last) = last.filter(|last| last.epoch().get() > accepted) {
-        let what = format!("{accepted} is lower than the epoch of the last zxid {last}");
-        report.add(Severity::Warning, &path, None, what);
-    }
-    Ok(())
-}
-
-fn check_epoch<D: Disk>(
-    disk: &D,
-    layout: &Layout,
-    name: &str,
-    expected: bool,
-    report: &mut CheckReport,
-) -> Result<Option<u32>, StoreError> {
-    let path = layout.in_snap_dir(name);
-    match read_epoch(disk, path.clone())? {
-        EpochFile::Holds(epoch) => return Ok(Some(epoch.get())),
-        EpochFile::Missing if expected => {
-            report.add(Severity::Warning, &path, None, "the file is missing");
-        }
-        EpochFile::Missing => {}
-        EpochFile::Unreadable(content) => {
-            report.add(Severity::Error, &path, Some(0), format!("{content:?} is not an epoch"));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns true if the history ends at the last orderly stop, or is a backup that replaced it.
-fn check_markers<D: Disk>(
-    disk: &D,
-    layout: &Layout,
-    last: Option<Zxid>,
-    report: &mut CheckReport,
-) -> Result<bool, StoreError> {
-    let (path, last) = (layout.in_snap_dir(CLEAN), last.unwrap_or(Zxid::ZERO));
-    let mut explained = false;
-    match files::read_marker(disk, path.clone())? {
-        Marker::Absent => {}
-        Marker::At(zxid) => {
-            report.clean = Some(zxid.to_string());
-            explained = last == zxid || last < zxid && is_restored(disk, layout)?;
-            if last < zxid && !explained {
-                report.add(Severity::Error, &path, None, ends_before_stop(last, zxid));
-            } else if last != zxid {
-                report.add(
-                    Severity::Warning,
-                    &path,
-                    None,
-                    format!("a clean stop at {zxid}, but history differs"),
-                );
-            }
-        }
-        Marker::Unreadable { content, .. } => {
-            report.add(Severity::Warning, &path, Some(0), format!("{content:?} is not a zxid"));
-        }
-    }
-    if files::exists(disk, &layout.in_snap_dir(INSTALLING))? {
-        let what = "the installation of a snapshot was interrupted; a start finishes it";
-        report.add(Severity::Warning, &layout.in_snap_dir(INSTALLING), None, what);
-    }
-    for name in files::list(disk, &layout.snap_dir)?.iter().filter(|name| names::is_leftover(name)) {
-        let what = "left by an interrupted write; a start removes it";
-        report.add(Severity::Warning, &layout.in_snap_dir(name), None, what);
-    }
-    Ok(explained)
 }

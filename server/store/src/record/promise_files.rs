@@ -13,7 +13,7 @@ use zk_jute::Zxid;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::names::{Layout, PROMISES, PROMISES_COPY};
+use crate::names::{LINEAGE, Layout, PROMISES, PROMISES_COPY, UNSURE};
 use crate::record::promises::{LEN, PromiseWriter, Promises, Stage};
 use crate::store::Store;
 use crate::{files, mutants};
@@ -23,7 +23,7 @@ pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
 }
 
 /// The later of the two copies.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Found {
     pub(crate) promises: Promises,
     pub(crate) path: PathBuf,
@@ -39,10 +39,8 @@ fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
     Promises::decode(&files::read_small_bytes(disk, path).ok()??)
 }
 
-/// An echo of an earlier generation may have a zxid that the member has taken back.
-fn read_echo<D: Disk>(disk: &D, second: &Found) -> Option<Promises> {
-    let (echo, _) = Promises::decode(files::read_small_bytes(disk, &second.path).ok()??.get(LEN..)?)?;
-    (echo.generation == second.promises.generation).then_some(echo)
+fn read_echo<D: Disk>(disk: &D, second: &Path) -> Option<Promises> {
+    Some(Promises::decode(files::read_small_bytes(disk, second).ok()??.get(LEN..)?)?.0)
 }
 
 /// Generations begin again on an emptied disk, so a record from before that can have a higher one.
@@ -60,13 +58,22 @@ pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
         let is_copied = disk.identity(path).is_some_and(|identity| identity != file);
         Some(Found { promises, path: path.clone(), is_first, is_copied, lost: None })
     });
-    let Some(second) = second else { return first.map(|first| Found { lost: Some(second_path), ..first }) };
-    let second = match read_echo(disk, &second) {
-        Some(echo) if first.is_none() || !mutants::is_active("first_record_goes_back") => {
-            Found { promises: echo, ..second }
-        }
-        _ => second,
+    let Some(second) = second else {
+        // A power cut can tear the first copy and the head of the second together.
+        let echo = || {
+            let (promises, path) = (read_echo(disk, &second_path)?, second_path.clone());
+            Some(Found { promises, path, is_first: false, is_copied: false, lost: Some(first_path) })
+        };
+        return first.map(|first| Found { lost: Some(second_path.clone()), ..first }).or_else(echo);
     };
+    // An echo of an earlier generation may have a zxid that the member has taken back.
+    let second =
+        match read_echo(disk, &second_path).filter(|echo| echo.generation == second.promises.generation) {
+            Some(echo) if first.is_none() || !mutants::is_active("first_record_goes_back") => {
+                Found { promises: echo, ..second }
+            }
+            _ => second,
+        };
     let Some(first) = first else { return Some(Found { lost: Some(first_path), ..second }) };
     Some(match first.promises.generation.cmp(&second.promises.generation) {
         cmp::Ordering::Less => second,
@@ -93,7 +100,8 @@ pub fn sync_promises<D: Disk>(disk: &D, cfg: &StoreConfig) -> io::Result<()> {
         let mut second = disk.open(&second, true)?;
         if is_whole { second.write_at(LEN as u64, &record).and_then(|()| second.sync()) } else { Ok(()) }
     };
-    match sync(paths(&Layout::new(cfg))) {
+    let layout = Layout::new(cfg);
+    match sync(paths(&layout)).and_then(|()| disk.open(&layout.in_snap_dir(LINEAGE), true)?.sync()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         synced => synced,
     }
@@ -187,6 +195,11 @@ impl<D: Disk> Store<D> {
     pub(crate) fn promise_epoch_end(&mut self, end: Zxid) -> Result<(), StoreError> {
         self.record.promises.iter_mut().for_each(|promises| promises.add_epoch_end(end));
         if self.log.is_closed() { self.promise(|_| {}) } else { Ok(()) }
+    }
+
+    /// Starts the record of a damaged member whose claim is exact from now on.
+    pub(crate) fn begin_debt(&mut self, promises: Promises) -> Result<(), StoreError> {
+        self.begin_promises(promises).and_then(|()| self.remove_marks(&[UNSURE]))
     }
 
     /// Starts a record, or goes on with one. With `forceSync=no` it removes the files, which would fall behind.

@@ -90,6 +90,12 @@ impl Promises {
         self.epoch_ends.retain(|end| *end < zxid);
     }
 
+    /// The member owes nothing, and its history ends at `last`.
+    pub(crate) fn run_from(&mut self, last: Zxid) {
+        self.lower_to(last);
+        (self.stage, self.durable, self.owed_epoch) = (Stage::Running, last, None);
+    }
+
     /// `file`: see [`crate::Disk::identity`].
     pub(crate) fn encode(&self, file: i64) -> Vec<u8> {
         let body = Writer::build(|writer| {

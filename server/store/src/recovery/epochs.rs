@@ -15,7 +15,7 @@
 use zk_jute::{Epoch, Zxid};
 
 use crate::disk::Disk;
-use crate::error::{REPLACE, StoreError};
+use crate::error::StoreError;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use crate::record::epoch_file::{EpochFile, describe, read_epoch};
 use crate::record::promises::Promises;
@@ -25,8 +25,8 @@ use crate::store::Store;
 /// Values to go on with, and the files to write for them, in this order.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Judged {
-    accepted: Epoch,
-    current: Epoch,
+    pub(crate) accepted: Epoch,
+    pub(crate) current: Epoch,
     writes: Vec<(&'static str, Epoch, Change)>,
 }
 
@@ -41,23 +41,33 @@ enum Change {
     },
 }
 
+impl Judged {
+    /// The files that a start corrects, and their new values.
+    pub(crate) fn corrections(&self) -> impl Iterator<Item = (&'static str, Epoch)> {
+        self.writes
+            .iter()
+            .filter(|(.., change)| *change != Change::Standalone)
+            .map(|(name, value, _)| (*name, *value))
+    }
+}
+
 impl<D: Disk> Store<D> {
     pub(crate) fn judge_epochs(
         &self,
         last: Zxid,
-        record: Option<(&Promises, &[EpochFile; 2])>,
+        record: Option<&Promises>,
+        epoch_files: &[EpochFile; 2],
     ) -> Result<Judged, StoreError> {
-        if let Some(judged) = record.and_then(by_record) {
+        if let Some(judged) = record.and_then(|record| by_record(record, epoch_files)) {
             return Ok(judged);
         }
         let accepted = read_epoch(&self.disk, self.layout.in_snap_dir(ACCEPTED_EPOCH))?;
         let current = read_epoch(&self.disk, self.layout.in_snap_dir(CURRENT_EPOCH))?;
         judge(accepted, current, last.epoch(), self.has_history).map_err(|(name, what)| {
-            let what = format!(
-                "{what}. Put the file back as it was. A standalone server also starts without both epoch files. \
-                 If the file of a member is lost: {REPLACE}"
-            );
-            StoreError::refused(&self.layout.in_snap_dir(name), what)
+            StoreError::incomplete(
+                &self.layout.in_snap_dir(name),
+                format!("{what}. Put the file back as it was"),
+            )
         })
     }
 
@@ -87,7 +97,7 @@ impl<D: Disk> Store<D> {
 }
 
 /// `None` for a member that has not written an epoch yet.
-fn by_record((promises, epoch_files): (&Promises, &[EpochFile; 2])) -> Option<Judged> {
+fn by_record(promises: &Promises, epoch_files: &[EpochFile; 2]) -> Option<Judged> {
     const WHY: &str = "the record of promises has this value";
     let (accepted, current) = (promises.accepted, promises.current);
     if accepted == Epoch::ZERO && epoch_files[0] == EpochFile::Missing {

@@ -4,12 +4,12 @@
 //! one mark beside the snapshots and one beside the logs. Directories without the first mark are taken as they are.
 
 use crate::disk::Disk;
-use crate::error::{NOT_ON_A_MEMBER, StoreError};
+use crate::error::StoreError;
 use crate::files;
-use crate::names::{CLEAN, Layout, ORIGIN};
+use crate::names::{Layout, ORIGIN};
 
 /// Beside the snapshots; holds `dataLogDir`.
-const LOGS_ELSEWHERE: &str = "logs-elsewhere";
+pub(crate) const LOGS_ELSEWHERE: &str = "logs-elsewhere";
 /// Beside the logs. A history may have no log, so their absence alone proves nothing.
 const LOGS_HERE: &str = "logs-here";
 
@@ -24,14 +24,11 @@ pub(crate) fn check<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError
     if same || !had_history {
         return Ok(());
     }
-    let clean = if files::exists(disk, &layout.in_snap_dir(CLEAN))? { " and `clean` beside it" } else { "" };
     let what = format!(
         "the directory has no transaction log, and is not the one that the last start used in dataLogDir {before:?}. \
-         Set dataLogDir to the directory with the log.* files, or mount the volume that has them. If they are lost, a standalone \
-         server can start without the writes after the newest snapshot: remove {}{clean}. {NOT_ON_A_MEMBER}",
-        mark.display()
+         Set dataLogDir to the directory with the log.* files, or mount the volume that has them"
     );
-    Err(StoreError::refused(&layout.log_dir, what))
+    Err(StoreError::incomplete(&layout.log_dir, what))
 }
 
 /// Leaves the marks. A full disk does without them.

@@ -1,10 +1,14 @@
 //! What a start reads, judges and repairs.
 
+mod download;
 pub(crate) mod earlier_digest;
 pub(crate) mod epochs;
+pub(crate) mod evidence;
 pub(crate) mod initialize;
+pub(crate) mod judge;
 pub(crate) mod log_volume;
 pub(crate) mod logs;
-pub(crate) mod promises;
+mod notes;
+mod renewal;
 pub(crate) mod start;
-pub(crate) mod stop;
+mod trust;

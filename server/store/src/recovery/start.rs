@@ -7,6 +7,8 @@
 
 use std::time::{Duration, Instant};
 
+use zk_jute::damage::{History, Quarantined};
+use zk_jute::epochs::Lineage;
 use zk_jute::image::{LogSink, SnapshotSink, UnappliedTail};
 use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::LoggedTxn;
@@ -21,13 +23,15 @@ use crate::log::chain::{FilledLog, Walked};
 use crate::log::reader::HEADER_LEN;
 use crate::log::replay::LogReplay;
 use crate::names::{self, Layout, Named, ORIGIN};
+use crate::record::lineage;
 use crate::record::promise_files;
 use crate::record::promises::PromiseWriter;
 use crate::recovery::earlier_digest::{changes_nothing, earlier_digest};
+use crate::recovery::evidence::Accepted;
+use crate::recovery::judge::Fault;
 use crate::recovery::log_volume;
-use crate::recovery::promises::{Binding, refusal_of_diverged};
 use crate::repair::Repair;
-use crate::snapshot::reader::load_within;
+use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::{State, Store};
 
 /// Snapshots that are tried before giving up (upstream's number).
@@ -50,16 +54,10 @@ pub struct Recovered<T> {
     pub committed: Zxid,
     pub accepted: Epoch,
     pub current: Epoch,
-    /// There is no history, and nothing says that there should not be: this member must not vote as if it had one
-    /// (invariant 9; upstream offers zxid -1).
-    pub no_history: bool,
-    /// With `no_history`: the current epoch and the last zxid of the damaged history that was set aside. The member may
-    /// vote for a candidate that has as much.
-    pub owed: Option<(Epoch, Zxid)>,
-    /// With `owed`: how much of that history the member knew to be committed.
-    pub owed_commit: Zxid,
-    /// The last transactions of some earlier epochs of this history, also from before the snapshot.
-    pub epoch_ends: Vec<Zxid>,
+    pub history: History,
+    /// Zero unless a resync is under way.
+    pub quarantined: Quarantined,
+    pub lineage: Lineage,
     /// The logs may have records that [`Store::refill`] took from other members.
     pub is_refilled: bool,
     /// See [`Store::mark_copy`].
@@ -78,7 +76,7 @@ pub struct Recovered<T> {
 }
 
 /// History as the first phase found it.
-struct History<T> {
+struct Read<T> {
     image: T,
     snapshot: Option<(Zxid, SnapshotTail)>,
     tail: Vec<LoggedTxn>,
@@ -153,7 +151,7 @@ impl<D: Disk> Store<D> {
         let recovered = self.recover_closed(unapplied, new_sink, open);
         let recovered = self.fail_on_error(recovered).inspect_err(|error| {
             if error.is_about_data() {
-                self.state = State::Unusable { why: error.to_string() };
+                self.state = State::Unusable { why: error.to_string(), may_be_damage: error.may_be_damage() };
             }
             if error.may_be_damage() {
                 self.damage = self.assess_damage();
@@ -170,26 +168,30 @@ impl<D: Disk> Store<D> {
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
         let resync = self.prepare_directories()?;
-        let found = promise_files::read(&self.disk, &self.layout).map(|found| found.promises);
-        self.record = PromiseWriter::of(found.clone());
+        self.read_record();
         let mut repairs = self.finish_install()?;
-        let history = self.read_history(unapplied, new_sink, open)?;
-        let last_logged = history.walked.last;
-        self.check_nothing_lost(last_logged)?;
-        self.has_history = history.snapshot.is_some() || history.walked.first.is_some();
-        let binding = Binding::of(&self.disk, &self.cfg, last_logged)?;
-        let record = binding.as_ref().map(|binding| (&binding.promises, &binding.epoch_files));
-        let epochs = self.judge_epochs(last_logged, record)?;
-        let clean = self.judge_stop(&history.walked, &mut repairs)?;
-        let from = history.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid);
-        if let Some(binding) = &binding {
-            binding.check(&self.layout, (from, last_logged), &history.walked.epoch_ends)?;
-            history.walked.torn.iter().try_for_each(|torn| binding.check_torn_end(torn))?;
-        } else if let Some(found) = found.filter(|found| found.durable > last_logged) {
-            repairs.push(Repair::PromisesDropped { promised: found.durable, last: last_logged });
+        if let Some((from, to)) = self.find_download()? {
+            files::rename(&self.disk, &from, &to)
+                .and_then(|()| files::sync_dir(&self.disk, &self.layout.snap_dir))?;
+            repairs.push(Repair::SnapshotRenamed { from, to });
         }
+        let (history, accepted) = self.examine(unapplied, new_sink, open)?;
+        let last_logged = history.walked.last;
+        let clean = self.read_clean_marker(&mut repairs)?.filter(|clean| *clean <= last_logged);
 
-        self.repair_logs(&history.walked, from, &mut repairs)?;
+        self.adopt_epochs(&accepted.epochs);
+        // The torn end of a log is evidence until the record says that the member is unsure.
+        let renew = |store: &mut Self, repairs: &mut _| {
+            store.renew_promises(&accepted, &history.walked, resync.as_ref(), repairs)
+        };
+        let unsure = (accepted.unsure.is_some() && self.cfg.asks_voters)
+            .then(|| renew(self, &mut repairs))
+            .transpose()?;
+        self.repair_logs(
+            &history.walked,
+            history.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid),
+            &mut repairs,
+        )?;
         self.make_durable(&history.walked, clean)?;
         if let (None, Some(first), true) = (&history.snapshot, history.walked.first, self.cfg.trust_empty) {
             // Vouched for once is enough: `snapshot.trust.empty` is for one start.
@@ -198,11 +200,8 @@ impl<D: Disk> Store<D> {
         self.remove_leftovers(&mut repairs)?;
         crate::log::padding::cut_closed(&self.disk, &self.layout)?;
         self.reject_snapshots(history.skipped, &mut repairs);
-        self.adopt_epochs(&epochs);
-        let no_history = self.check_initialize(resync.is_some())?;
-        let owed =
-            self.renew_promises(binding, &history.walked, (no_history, resync.as_ref()), &mut repairs)?;
-        self.repair_epochs(epochs, &mut repairs)?;
+        let standing = unsure.map_or_else(|| renew(self, &mut repairs), Ok)?;
+        self.repair_epochs(accepted.epochs, &mut repairs)?;
         let fence = self.read_fence()?;
         self.read_notes();
         self.ensure_reserve();
@@ -219,10 +218,9 @@ impl<D: Disk> Store<D> {
             committed: self.read_committed(last_logged)?,
             accepted: self.accepted,
             current: self.current,
-            no_history,
-            owed,
-            owed_commit: self.record.promises.as_ref().map_or(Zxid::ZERO, |promises| promises.committed),
-            epoch_ends: self.record.promises.iter().flat_map(|record| &record.epoch_ends).copied().collect(),
+            history: standing,
+            quarantined: resync.as_ref().map(|resync| self.quarantined(resync)).unwrap_or_default(),
+            lineage: lineage::read(&self.disk, &self.layout),
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
             is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
             fence,
@@ -234,12 +232,39 @@ impl<D: Disk> Store<D> {
         })
     }
 
+    fn read_record(&mut self) {
+        self.record =
+            PromiseWriter::of(promise_files::read(&self.disk, &self.layout).map(|found| found.promises));
+    }
+
+    /// The first phase of a recovery.
+    fn examine<S: SnapshotSink, L: LogSink>(
+        &mut self,
+        unapplied: Option<UnappliedTail>,
+        new_sink: impl FnMut() -> S,
+        open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
+    ) -> Result<(Read<L::Database>, Accepted), StoreError> {
+        let evidence = self.read_evidence()?;
+        let read = self.read_history(unapplied, new_sink, open)?;
+        self.check_nothing_lost(read.walked.last)?;
+        self.has_history = read.snapshot.is_some() || read.walked.first.is_some();
+        let accepted =
+            self.accept(evidence, read.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid), &read.walked)?;
+        Ok((read, accepted))
+    }
+
+    /// What a start would make of the files, apart from their digests. A new store writes nothing for that.
+    pub(crate) fn dry_run(mut self) -> Result<Accepted, StoreError> {
+        self.read_record();
+        Ok(self.examine(None, || NullSink, |image, _| Ok(Unchanged(image)))?.1)
+    }
+
     /// Carries out a resync that is due, and returns the one that is under way.
     fn prepare_directories(&mut self) -> Result<Option<Resync>, StoreError> {
         self.drop_stale_initialize()?;
         let resync = self.set_aside()?;
         if self.diverged {
-            return Err(refusal_of_diverged(&self.layout));
+            return Err(StoreError::incomplete(&self.layout.snap_dir, Fault::Diverged.to_string()));
         }
         self.check_directories().map(|()| resync)
     }
@@ -275,7 +300,7 @@ impl<D: Disk> Store<D> {
         unapplied: Option<UnappliedTail>,
         mut new_sink: impl FnMut() -> S,
         mut open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
-    ) -> Result<History<L::Database>, StoreError> {
+    ) -> Result<Read<L::Database>, StoreError> {
         let logs = files::list_logs(&self.disk, &self.layout)?;
         let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
         let mut skipped: Vec<(Named, String)> = Vec::new();
@@ -301,7 +326,7 @@ impl<D: Disk> Store<D> {
                         Ok(image) => {
                             self.verified.insert(named.path);
                             let log_took = began.elapsed();
-                            return Ok(History {
+                            return Ok(Read {
                                 image,
                                 snapshot,
                                 tail,
@@ -323,7 +348,7 @@ impl<D: Disk> Store<D> {
         let (tail, walked) = self.read_tail(None, &logs, &skipped, unapplied, &mut sink)?;
         let image = sink.finish(&tail).map_err(unusable)?;
         let (snapshot_took, log_took) = (Duration::ZERO, began.elapsed());
-        Ok(History { image, snapshot: None, tail, walked, skipped, snapshot_took, log_took })
+        Ok(Read { image, snapshot: None, tail, walked, skipped, snapshot_took, log_took })
     }
 
     /// Gives `sink` what was logged after the snapshot at `after`, and returns the end that stays. Of `skipped` nothing
@@ -517,7 +542,7 @@ pub(crate) fn check_not_mixed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), 
 }
 
 /// The refusal of logs that begin with `first` and have no snapshot before them.
-pub fn without_snapshot(first: Zxid) -> String {
+fn without_snapshot(first: Zxid) -> String {
     let trust = match first.counter() {
         1 => {
             "If this is the data of ZooKeeper 3.4, which may have none, set snapshot.trust.empty=true for one start"

@@ -69,8 +69,7 @@ impl<D: Disk> Store<D> {
         };
         let (until, epoch_ends) = (owed.durable, owed.epoch_ends.clone());
         // A record that is older than all other files would count as one from before a restore.
-        self.begin_promises(Promises { refilled: true, ..owed })?;
-        self.is_mended |= self.damage.as_ref().is_some_and(|(damage, _)| damage.short_copy.is_some());
+        self.begin_debt(Promises { refilled: true, ..owed })?;
         Refiller::new(&self.disk, &self.cfg, (base, until), epoch_ends)
     }
 }

@@ -140,13 +140,13 @@ impl Ctx<'_> {
                 let first = tree.contradiction().unwrap_or(Mismatch { zxid, expected, actual });
                 self.begin_doubt(Doubt::ContradictsLog(first));
             }
-        } else if txn.digest.is_some() && self.base.compared.is_some_and(|compared| compared < zxid) {
-            self.base.trusted = false;
+        } else if txn.digest.is_some() {
+            self.base.standing.digest_fits(zxid);
         }
     }
 
     fn tell_applied(&mut self, txn: &LoggedTxn, mut applied: Applied, shared: &Shared) {
-        if self.base.doubt.is_none() {
+        if self.base.standing.doubt().is_none() {
             std::mem::take(&mut applied.events).deliver(&shared.backlog, |conn, delivery| {
                 Clients::tell(conn, ClientMessage::of_events(txn.zxid(), delivery), self.out);
             });

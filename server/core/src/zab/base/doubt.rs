@@ -13,25 +13,6 @@ use crate::watch::WatchManager;
 use crate::zab::additions::TreeReport;
 
 impl Base {
-    pub(crate) const fn doubt(&self) -> Option<Doubt> {
-        self.doubt
-    }
-
-    /// True if the tree lacks the last digest in the own log.
-    pub(crate) const fn contradicts_log(&self) -> bool {
-        matches!(self.doubt, Some(Doubt::ContradictsLog(_)))
-    }
-
-    /// A person says that this member's tree counts. False if it is in no doubt.
-    pub(crate) const fn trust(&mut self) -> bool {
-        self.trusted |= self.doubt.is_some();
-        self.doubt.is_some()
-    }
-
-    pub(crate) const fn is_trusted(&self) -> bool {
-        self.trusted
-    }
-
     /// False with `digest.enabled=false`, and for a standalone server.
     pub(crate) const fn compares_trees(&self) -> bool {
         self.config.rules.digest_enabled && self.config.membership.is_some()
@@ -66,30 +47,24 @@ impl Base {
 
     /// `tree` is this member's at `zxid`.
     pub(crate) fn report_of(&self, tree: &DataTree, zxid: Zxid) -> Option<TreeReport> {
-        let (fits_log, trusted) = (tree.contradiction().is_none(), self.trusted);
-        Some(TreeReport { zxid, fingerprint: tree.fingerprint()?, fits_log, trusted, is_copy: self.is_copy })
+        let (fits_log, trusted) = (tree.contradiction().is_none(), self.standing.is_trusted());
+        Some(TreeReport {
+            zxid,
+            fingerprint: tree.fingerprint()?,
+            fits_log,
+            trusted,
+            is_copy: self.standing.is_copy(),
+        })
     }
 
     /// The applied tree, if this member serves in a role that has compared it with others.
     pub(crate) fn confirmed_report(&self) -> Option<TreeReport> {
-        self.compared.and_then(|_| self.report_at(self.journal.applied()))
-    }
-
-    /// The member has given up the tree that it had.
-    pub(crate) const fn forget_tree(&mut self) {
-        self.trusted = false;
-        self.end_doubt(None);
-    }
-
-    /// The comparison is over, and this member may serve. If its role compares trees, a mismatch after the zxid in
-    /// `compared` begins a new doubt. Otherwise the member only reports a mismatch.
-    pub(crate) const fn end_doubt(&mut self, compared: Option<Zxid>) {
-        (self.doubt, self.compared) = (None, compared);
+        self.standing.compared().and_then(|_| self.report_at(self.journal.applied()))
     }
 
     /// True if a mismatch at `zxid` begins a doubt. A resync has a comparison of its own, and a lone voter has no witness.
     pub(super) fn doubts_mismatch_at(&self, zxid: Zxid) -> bool {
-        self.compared.is_some_and(|compared| compared < zxid)
+        self.standing.compared().is_some_and(|compared| compared < zxid)
             && !self.is_proving_resync()
             && !self.quorum.is_quorum([self.my_id()])
     }
@@ -105,9 +80,6 @@ impl Ctx<'_> {
     pub(super) fn examine_tree(&mut self) {
         let contradiction =
             self.base.tree_at(self.base.journal.appended()).and_then(|tree| tree.contradiction());
-        // Only a comparison ends a dispute.
-        self.base.doubt.take_if(|doubt| self.base.no_history || matches!(doubt, Doubt::ContradictsLog(_)));
-        self.base.compared = None;
         if let Some(first @ Mismatch { zxid, expected, actual }) = contradiction {
             self.base.digest_mismatches += 1;
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
@@ -117,15 +89,14 @@ impl Ctx<'_> {
 
     /// See [`Mark::Copy`].
     pub(crate) fn mark_copy(&mut self, is_copy: bool) {
-        if self.base.is_copy != is_copy && !mutant!("copy_becomes_witness") {
-            self.base.is_copy = is_copy;
+        if !mutant!("copy_becomes_witness") && self.base.standing.set_copy(is_copy) {
             self.base.io.submit(PersistOp::Mark(Mark::Copy(is_copy)), self.out);
         }
     }
 
     /// Closes all connections without a farewell, because the watches in it may have missed events.
     pub(crate) fn begin_doubt(&mut self, doubt: Doubt) {
-        if self.base.doubt.replace(doubt).is_none() {
+        if self.base.standing.raise_doubt(doubt) {
             self.base.shared.interrupt_events();
             self.base.shared.set_serving(false);
             self.forget_clients();

@@ -5,21 +5,14 @@ use std::sync::Arc;
 
 use zk_jute::Zxid;
 
+use super::Ctx;
 use super::load_state::LoadState;
-use super::{Base, Ctx};
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::input::Recovery;
 use crate::mutants::mutant;
 use crate::zab::io_stream::{Completed, IoKind};
 use crate::zab::resync_state::Resync;
-
-impl Base {
-    /// The disk was read, and nothing of it can be used but the fence.
-    pub(crate) fn found_fence(&mut self, fence: Option<Arc<str>>) {
-        self.fence = fence;
-    }
-}
 
 impl Ctx<'_> {
     /// Updates the state in memory to what is durable now (invariant 3), whichever role asked for the operation.
@@ -38,8 +31,12 @@ impl Ctx<'_> {
                 base.epochs.current = *epoch;
                 self.out.emit(Effect::Observe(Observation::EpochCurrent(*epoch)));
             }
-            IoKind::Mark(Mark::Fence { reason }) => base.fence = Some(Arc::clone(reason)),
-            IoKind::Mark(Mark::Unfence) => base.fence = None,
+            IoKind::Mark(Mark::Fence { reason }) => base.standing.found_fence(Some(Arc::clone(reason))),
+            IoKind::Mark(Mark::Unfence) => base.standing.found_fence(None),
+            IoKind::Mark(Mark::Confirmed(current)) => {
+                base.epochs.current = *current;
+                base.standing.become_whole();
+            }
             IoKind::Mark(Mark::Resync { since_ms, .. }) => base.resync = Some(Resync::begun(*since_ms)),
             IoKind::Mark(Mark::Resynced) => {
                 if let Some(resync) = &mut base.resync {
@@ -48,7 +45,7 @@ impl Ctx<'_> {
             }
             IoKind::Members(members) => base.configured(Arc::clone(members), self.out),
             IoKind::Load
-            | IoKind::Mark(Mark::GiveUp { .. })
+            | IoKind::Mark(Mark::GiveUp { .. } | Mark::Trust { .. } | Mark::Lineage(_))
             | IoKind::Keep
             | IoKind::Refill
             | IoKind::Truncate
@@ -59,18 +56,18 @@ impl Ctx<'_> {
         }
         if matches!(done.kind, IoKind::Install { .. }) {
             base.committed_before = Zxid::ZERO;
-            base.refuted = None;
+            base.standing.need_no_image();
+            base.floors.forget_file();
         }
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current
         {
             base.load = LoadState::default();
-            base.forget_tree();
+            base.standing.forget_tree();
             base.adopt_tree((**image).clone(), self.now);
             base.journal.installed(image.last_processed(), *end);
             base.snapshots.lacks(false);
-            base.needs_image = false;
-            base.no_history = false;
+            base.standing.become_whole();
             if let Some(resync) = &mut base.resync {
                 resync.installed();
             }
@@ -89,6 +86,7 @@ impl Ctx<'_> {
             self.base.recorded_commit = committed;
             self.base.io.submit(PersistOp::Mark(Mark::Committed(committed)), self.out);
         }
+        self.record_lineage();
     }
 
     /// Starts again from what was read from disk.
@@ -96,11 +94,9 @@ impl Ctx<'_> {
         let base = &mut *self.base;
         base.epochs.accepted = recovery.accepted;
         base.epochs.current = recovery.current;
-        (base.no_history, base.owed, base.owed_commit) =
-            (recovery.no_history, recovery.owed, recovery.owed_commit);
-        base.is_copy = recovery.is_copy;
-        base.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
-        base.resync = Resync::found(recovery.resync.take(), recovery.no_history, base.resync.take());
+        base.standing.loaded(&mut recovery);
+        base.floors.loaded(&recovery.lineage);
+        base.resync = Resync::found(recovery.resync.take(), base.standing.no_history(), base.resync.take());
         base.snapshots.lacks(!recovery.tail.is_empty());
         base.committed_before = base.committed_before.max(recovery.committed).min(recovery.last_logged);
         base.journal.reset(&mut recovery);

@@ -9,11 +9,13 @@ mod disk_lag;
 mod doubt;
 mod durable;
 mod extensions;
+mod floors;
 mod hold;
 mod load_state;
 mod local_sessions;
 mod long_txn;
 mod space;
+mod standing;
 mod tentative;
 
 use std::collections::BTreeMap;
@@ -23,8 +25,11 @@ use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use self::disk_lag::DiskLag;
+use self::floors::Floors;
 use self::load_state::{LoadState, TreePlace};
 pub(crate) use self::long_txn::LongTxn;
+use self::standing::Standing;
+pub(crate) use self::standing::{Ballot, Refutation};
 use super::clients::Clients;
 use super::io_stream::IoStream;
 use super::journal::{Journal, WindowLimit};
@@ -35,9 +40,8 @@ use super::trail::Trail;
 use crate::Shared;
 use crate::acts::Mark;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
-use crate::doubt::Doubt;
 use crate::effect::{Effect, EndCause, Observation, PersistOp, Sink};
-use crate::input::{LinkId, Promised, Room};
+use crate::input::{LinkId, Room};
 use crate::mutants::mutant;
 use crate::session::LocalSessions;
 use crate::shared::Extensions;
@@ -85,15 +89,6 @@ pub(crate) struct Epochs {
     pub current: Epoch,
 }
 
-/// What has proven that a leader has another history than this member.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Refutation {
-    /// A TRUNC or the digest of a transaction.
-    Log,
-    /// The comparison of the trees, which sees more than their digests.
-    Fingerprint,
-}
-
 /// State common to all roles.
 #[derive(Debug)]
 pub(crate) struct Base {
@@ -126,18 +121,8 @@ pub(crate) struct Base {
     digest_mismatches: u64,
     /// `digest_mismatches` when the present tree was adopted.
     mismatches_before_tree: u64,
-    doubt: Option<Doubt>,
-    /// See [`crate::acts::Act::Trust`].
-    trusted: bool,
-    /// See [`Mark::Copy`].
-    is_copy: bool,
-    /// See [`Self::end_doubt`].
-    compared: Option<Zxid>,
-    no_history: bool,
-    /// Counts only with `no_history`.
-    owed: Option<Promised>,
-    owed_commit: Zxid,
-    fence: Option<Arc<str>>,
+    pub standing: Standing,
+    pub floors: Floors,
     /// Room on the disk.
     pub room: Room,
     /// [`crate::space::Space::for_data`], less the transactions that the measurement did not see.
@@ -145,9 +130,6 @@ pub(crate) struct Base {
     pub memory: Memory,
     /// Set if the data was set aside, now or before the last start.
     pub resync: Option<Resync>,
-    needs_image: bool,
-    /// A leader had another history than this member. That holds until the member has a snapshot, or serves.
-    pub refuted: Option<Refutation>,
     /// What was known to be committed before the disk was read. The journal starts again at the snapshot then.
     committed_before: Zxid,
     /// See [`Ctx::record_commit`].
@@ -204,20 +186,12 @@ impl Base {
             snapshots: SnapshotPolicy::new(config.seed, log_limit),
             digest_mismatches: 0,
             mismatches_before_tree: 0,
-            doubt: None,
-            trusted: false,
-            is_copy: false,
-            compared: None,
-            no_history: false,
-            owed: None,
-            owed_commit: Zxid::ZERO,
-            fence: None,
+            standing: Standing::default(),
+            floors: Floors::default(),
             room: Room::Enough,
             space_for_data: u64::MAX,
             memory: Memory::new(config.memory),
             resync: None,
-            needs_image: false,
-            refuted: None,
             committed_before: Zxid::ZERO,
             recorded_commit: Zxid::ZERO,
             load: LoadState::default(),
@@ -254,27 +228,6 @@ impl Base {
         self.digest_mismatches > self.mismatches_before_tree
     }
 
-    /// True if this member may claim no history, not even an empty one, and therefore does not vote (invariant 9).
-    pub(crate) const fn no_history(&self) -> bool {
-        self.no_history
-    }
-
-    /// What this member had promised before it set its damaged data aside, until it has a leader's (invariant 26).
-    pub(crate) fn owed(&self) -> Option<Promised> {
-        let owed = self.owed.filter(|_| self.no_history && !mutant!("damaged_members_do_not_vote"))?;
-        Some(if mutant!("damaged_members_vote_for_any") { Promised::default() } else { owed })
-    }
-
-    /// How much of [`Self::owed`] this member knew to be committed.
-    pub(crate) fn owed_commit(&self) -> Zxid {
-        if mutant!("debtor_forgets_its_commits") { Zxid::ZERO } else { self.owed_commit }
-    }
-
-    /// The reason of an operator's fence, as durable on disk.
-    pub(crate) const fn fence(&self) -> Option<&Arc<str>> {
-        self.fence.as_ref()
-    }
-
     /// The last transaction of the log that is known to be committed.
     pub(crate) fn known_committed(&self) -> Zxid {
         self.committed_before.max(self.journal.committed().min(self.journal.durable()))
@@ -286,21 +239,10 @@ impl Base {
         self.journal.mark_dirty();
     }
 
-    /// True if only a whole snapshot helps: this log cannot be cut as a leader asked (invariant 10), or the leader may
-    /// have another history (invariant 19).
-    pub(crate) const fn needs_image(&self) -> bool {
-        self.needs_image
-    }
-
-    /// The next synchronization must bring a whole snapshot.
-    pub(crate) const fn require_image(&mut self) {
-        self.needs_image = true;
-    }
-
     /// A synchronization is complete: memory equals disk, and this member has the leader's history.
     pub(crate) const fn synchronized(&mut self) {
         self.journal.mark_clean();
-        self.no_history = false;
+        self.standing.become_whole();
     }
 
     /// A role begins with a log that may lack the last expiry.
@@ -332,16 +274,17 @@ impl Base {
         ticks.saturating_mul(self.config.tick_ms)
     }
 
-    /// The zxid that this member votes with: the end of what is durable (invariant 5), or none without history
+    /// The zxid that this member votes with: the end of what is durable (invariant 5), or none
     /// (invariant 9).
     pub(crate) fn votable_zxid(&self) -> Zxid {
         let lax = mutant!("empty_voter_votes") || mutant!("resyncing_votes") && self.resync.is_some();
-        if self.no_history && !lax { Zxid::NONE } else { self.journal.durable() }
+        if self.standing.ballot() != Ballot::Own && !lax { Zxid::NONE } else { self.journal.durable() }
     }
 
-    /// True if this member votes, and has neither logged anything nor synchronized with a leader.
+    /// True if this member may claim a history, and has neither logged anything nor synchronized with a leader.
     pub(crate) fn has_empty_history(&self) -> bool {
-        (self.epochs.current, self.votable_zxid()) == (Epoch::ZERO, Zxid::ZERO)
+        (self.epochs.current, self.journal.durable()) == (Epoch::ZERO, Zxid::ZERO)
+            && !self.standing.no_history()
     }
 
     /// Makes `tree` the database.
@@ -435,7 +378,7 @@ impl Ctx<'_> {
     /// written, if the disk is so full that the log needs the rest, or if the tree is released, tentative or in doubt.
     pub(crate) fn snapshot_now(&mut self) -> Option<Zxid> {
         if self.base.snapshots.is_in_flight()
-            || self.base.doubt.is_some()
+            || self.base.standing.doubt().is_some()
             || self.base.room == Room::Critical && !self.base.snapshots.fits()
         {
             return None;
@@ -458,7 +401,7 @@ impl Ctx<'_> {
             self.base.io.submit(PersistOp::Mark(Mark::Resynced), self.out);
         }
         // A quorum has the history of this member now, so it needs no snapshot.
-        (self.base.needs_image, self.base.refuted) = (false, None);
+        self.base.standing.need_no_image();
         (self.base.load.unapplied, self.base.lonely_attempts) = (None, 0);
         self.end_hold(epoch, clients);
         self.begin_local_sessions();

@@ -67,7 +67,7 @@ impl Base {
         if replayed.count == 0 || alone || applied.epoch() < end.epoch() || mutant!("replay_is_committed") {
             return applied;
         }
-        let earlier_epochs = replayed.epoch_changes.last().map_or(Zxid::ZERO, |(before, _)| *before);
+        let earlier_epochs = replayed.epochs.rows().iter().nth_back(1).map_or(Zxid::ZERO, |row| row.zxid);
         replayed.from.max(earlier_epochs).max(self.committed_before).min(applied)
     }
 }
@@ -82,7 +82,7 @@ impl Ctx<'_> {
             return;
         }
         base.committed_before = base.known_committed();
-        base.journal.replace_history(base.journal.durable());
+        base.journal.replace_history(base.journal.durable(), &Default::default());
         base.release_tree();
         base.load.tree = TreePlace::Released;
         let readers = base.config.rules.read_only_mode && base.config.membership.is_some();
@@ -92,7 +92,7 @@ impl Ctx<'_> {
     /// Takes the tree of a load. The journal has started again at its zxid.
     pub(super) fn take_loaded(&mut self, tree: DataTree, mut replayed: Replayed) {
         let base = &mut *self.base;
-        base.journal.replayed(base.proven(&replayed), &replayed.epoch_changes);
+        base.journal.replayed(base.proven(&replayed));
         base.adopt_tree(replayed.snapshot.take().unwrap_or_default(), self.now);
         base.load.tree = TreePlace::Tentative(Box::new(tree));
         base.load.replayed = replayed;

@@ -6,7 +6,7 @@ use zk_jute::{ServerId, Zxid};
 use super::Leader;
 use crate::mutants::mutant;
 use crate::pipeline::NextLeaders;
-use crate::zab::additions::{PROVEN, TreeReport};
+use crate::zab::additions::{PROVEN, TreeReport, add_floors};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
@@ -27,6 +27,16 @@ impl Leader {
             self.rounds.next_report = ctx.now.mono.plus_ms(ctx.base.config.tick_ms);
             ping = TreeReport::add_some(ping, ctx.base.confirmed_report());
             ping = PROVEN.add_if(ping, self.comparison.is_proven());
+            let (journal, synced) = (
+                &ctx.base.journal,
+                self.handlers.values().filter(|handler| handler.follower && handler.is_synced()),
+            );
+            let logged = synced
+                .map(|handler| (handler.sid, handler.acked))
+                .chain([(ctx.base.my_id(), journal.durable())]);
+            let floors: Vec<_> = logged.map(|(voter, last)| (voter, last.min(journal.committed()))).collect();
+            ping = add_floors(ping, &floors);
+            ctx.base.note_floors(floors);
         }
         for handler in self.handlers.values_mut().filter(|handler| handler.state == HandlerState::Serving) {
             handler.ping(ctx, ping.clone());

@@ -347,7 +347,7 @@ impl Leader {
     fn begin_broadcast(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
         self.phase = Phase::Broadcast;
         self.vote.peer_epoch = i64::from(self.epoch.get());
-        ctx.base.end_doubt(ctx.base.compares_trees().then_some(self.initial_end));
+        ctx.base.standing.end_doubt(ctx.base.compares_trees().then_some(self.initial_end));
         ctx.base.journal.commit_to(self.initial_end);
         ctx.apply_all();
         ctx.base.publish_configuration(ctx.now);

@@ -183,7 +183,7 @@ impl Comparison {
     /// The member is about to apply the leader's history, and to serve.
     pub(super) fn end(&self, ctx: &mut Ctx<'_>) {
         let compared = self.report().map_or(Zxid::ZERO, |own| own.zxid);
-        ctx.base.end_doubt(self.leader_compares.then_some(compared));
+        ctx.base.standing.end_doubt(self.leader_compares.then_some(compared));
     }
 
     /// The history is applied. A member that could not compare its tree does so in its next role, if it has a reason.
@@ -209,7 +209,7 @@ impl Comparison {
 
     /// For a PING of this member.
     pub(super) fn fits_until(&self, ctx: &Ctx<'_>) -> Option<Zxid> {
-        let fits = ctx.base.doubt().is_none() && !ctx.base.is_proving_resync();
+        let fits = ctx.base.standing.doubt().is_none() && !ctx.base.is_proving_resync();
         self.leader_compares.then_some(if fits { ctx.base.journal.applied() } else { Zxid::ZERO })
     }
 }
@@ -217,8 +217,7 @@ impl Comparison {
 /// Ends the role, so that the next synchronization brings a snapshot to compare with. `refuted`: what proves that this
 /// leader has another history.
 pub(super) fn ask_for_image(ctx: &mut Ctx<'_>, refuted: Option<Refutation>, why: &str) -> RoleEnd {
-    ctx.base.require_image();
-    ctx.base.refuted = ctx.base.refuted.max(refuted);
+    ctx.base.standing.require_image(refuted);
     RoleEnd::because(format!(
         "{why}: the leader may have another history, so this member asks for its snapshot"
     ))

@@ -9,7 +9,7 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
-use crate::zab::additions::{FITS_UNTIL, ROUND, WANTS_TO_LEAD};
+use crate::zab::additions::{FITS_UNTIL, ROUND, WANTS_TO_LEAD, read_floors};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::Heartbeat;
 use crate::zab::packets::with_data;
@@ -24,6 +24,7 @@ impl Learner {
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
         ctx.base.memory.heard_offer(ping);
         ctx.base.follow_extensions(ping);
+        ctx.base.note_floors(read_floors(ping));
         self.comparison.pinged(ctx, ping);
         self.contact.heartbeat = Heartbeat::read(ping);
         self.contact.lacks_leases = false;

@@ -45,7 +45,8 @@ use crate::time::Instant;
 use crate::tree::DataTree;
 
 const NEWER_HISTORY: &str = "stop this member now: it wins the next election, and its data then replaces the data of the ensemble. \
-    It cannot join, because its data is of a newer epoch than the leader's. See \"Data that the leader never had\" in docs/server.md";
+    It cannot join, because its data is of a newer epoch than the leader's. To give it the leader's data instead, run \
+    `zk-server resync`. See docs/data-directory.md";
 
 /// In ACKEPOCH, asks for a snapshot and still counts for the epoch. Leaders, Java's too, answer each negative zxid with
 /// SNAP, and leave only -1 out of the quorum.
@@ -152,6 +153,7 @@ pub(crate) struct Learner {
     replaced: Option<OutlinedHistory>,
     /// From SNAP: the leader has no transaction after this one, up to the end of this member's log.
     lacks_after: Option<Zxid>,
+    leaders_epochs: zk_jute::epochs::EpochTable,
     comparison: Comparison,
     /// Evicted transactions are on their way from the log.
     is_reading_back: bool,
@@ -192,6 +194,7 @@ impl Learner {
             image: None,
             replaced: None,
             lacks_after: None,
+            leaders_epochs: Default::default(),
             comparison: Comparison::default(),
             is_reading_back: false,
             skip_until: Zxid::ZERO,
@@ -349,8 +352,8 @@ impl Learner {
 
     fn acknowledge_epoch(&mut self, ctx: &mut Ctx<'_>, current: i32) {
         let last = self.claimed_zxid(ctx);
-        let is_debtor = ctx.base.owed().is_some();
-        let owes_more = is_debtor && last == Zxid::NONE && self.vote.zxid >= ctx.base.owed_commit();
+        let is_debtor = ctx.base.standing.owed().is_some();
+        let owes_more = is_debtor && last == Zxid::NONE && self.vote.zxid >= ctx.base.standing.owed_commit();
         // A leader that a debtor supports may be in an earlier epoch, and must not refuse it for that.
         let leaders = i32::try_from(self.vote.peer_epoch)
             .ok()
@@ -361,7 +364,8 @@ impl Learner {
         let last =
             if owes_more && !self.observer && ctx.base.quorum().is_even() { IMAGE_WANTED } else { last };
         let ack = OWES_MORE.add_if(with_data(PacketType::AckEpoch, last, data), owes_more);
-        self.send(ctx, OWES_COMMIT.add_some(ack, is_debtor.then(|| ctx.base.owed_commit())));
+        let commit = ctx.base.standing.quarantined().map(|aside| aside.committed.zxid);
+        self.send(ctx, OWES_COMMIT.add_some(ack, commit.filter(|commit| *commit > Zxid::ZERO)));
         self.stage = Stage::AwaitingSync;
     }
 
@@ -370,9 +374,9 @@ impl Learner {
     fn claimed_zxid(&self, ctx: &Ctx<'_>) -> Zxid {
         let last = ctx.base.votable_zxid();
         let leaders = (self.vote.peer_epoch, self.vote.zxid);
-        let ahead = match ctx.base.owed() {
+        let ahead = match ctx.base.standing.owed() {
             Some((epoch, zxid)) => !covers(leaders, (epoch.get().into(), zxid)),
-            None if ctx.base.needs_image() && last != Zxid::NONE => {
+            None if ctx.base.standing.needs_image() && last != Zxid::NONE => {
                 (ctx.base.epochs().current.get().into(), last) > leaders
             }
             None => return last,
@@ -478,7 +482,7 @@ impl Learner {
     fn join(&mut self, ctx: &mut Ctx<'_>) {
         ctx.base.publish_configuration(ctx.now);
         self.comparison.require_fit(ctx);
-        if ctx.base.doubt().is_none() {
+        if ctx.base.standing.doubt().is_none() {
             self.serve_if_proven(ctx);
         }
     }

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_jute::epochs::Contains;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Reader, Zxid};
@@ -21,7 +22,7 @@ use crate::config::Membership;
 use crate::effect::{Keep, PersistOp};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::additions::PROPOSED;
+use crate::zab::additions::{PROPOSED, read_epochs};
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::OwnHistory;
@@ -34,12 +35,18 @@ impl Learner {
     /// The first packet after ACKEPOCH: DIFF, TRUNC or SNAP.
     pub(super) fn begin_sync(&mut self, ctx: &mut Ctx<'_>, packet: &QuorumPacket) -> RoleResult {
         ctx.base.begin_synchronization();
-        let claimed_nothing = ctx.base.needs_image() || ctx.base.votable_zxid() == Zxid::NONE;
+        let claimed_nothing = ctx.base.standing.needs_image() || ctx.base.votable_zxid() == Zxid::NONE;
         match packet.kind {
             PacketType::Snap => {
                 self.require_epoch(ctx, packet.zxid)?;
+                self.leaders_epochs = read_epochs(packet);
+                let own = [ctx.base.known_committed(), ctx.base.journal.appended()]
+                    .map(|zxid| ctx.base.journal.epochs().point(zxid));
+                let own = own.into_iter().chain(ctx.base.standing.quarantined().map(|aside| aside.committed));
+                // An earlier release sends only its own answer.
+                let told = packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.lacks_after =
-                    packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
+                    own.filter_map(|point| self.leaders_epochs.lacks_after(point)).chain(told).min();
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 self.comparison = Comparison::begin(ctx, packet, false);
                 // A snapshot brings no watch events and no answers.
@@ -103,7 +110,7 @@ impl Learner {
         // The snapshot carries no zxid; the adapter took it from the SNAP packet.
         assert_eq!(image.last_processed(), zxid, "the image is the one that SNAP announced");
         self.image = Some(image);
-        ctx.base.journal.replace_history(zxid);
+        ctx.base.journal.replace_history(zxid, &self.leaders_epochs);
         self.sync_committed = zxid;
         self.stage = Stage::Syncing;
         Ok(())
@@ -121,14 +128,18 @@ impl Learner {
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
         if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
             // A member that has refuted the leader's history keeps its own whatever a load leaves out.
-            if matches!(keep, Keep::History { .. }) && ctx.base.refuted.is_none() {
+            if matches!(keep, Keep::History { .. }) && ctx.base.standing.refuted().is_none() {
                 let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
                 require_in_memory(ctx, shared)?;
             }
             ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         }
-        if ctx.base.owed().is_some() && self.lacks_after.is_some_and(|last| last < ctx.base.owed_commit()) {
-            ctx.base.io.submit(PersistOp::Keep(Keep::Quarantine(ctx.base.owed_commit())), ctx.out);
+        if let Some(aside) = ctx.base.standing.quarantined() {
+            if self.lacks_after.is_some_and(|last| last < aside.committed.zxid) {
+                ctx.base.io.submit(PersistOp::Keep(Keep::Quarantine(aside.committed.zxid)), ctx.out);
+            } else if ctx.base.journal.epochs().contains(aside.last) == Contains::Yes {
+                ctx.base.io.submit(PersistOp::Keep(Keep::Covered), ctx.out);
+            }
         }
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;

@@ -85,6 +85,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         leader_serves: true,
         hold_connections: true,
         observer_master: true,
+        autocreate: false,
         on_unusable: zk_core::config::OnUnusable::Wait,
         epoch_span: EpochSpan::default(),
         memory: MemoryBudget::default(),

@@ -1,0 +1,203 @@
+//! A member that cannot rely on its own history asks the other voters for theirs, and says why it waits.
+//! [`crate::election::census`] decides.
+
+use std::sync::Arc;
+
+use zk_jute::damage::Promised;
+use zk_jute::election::{Notification, PeerState};
+use zk_jute::{ServerId, Zxid};
+
+use super::inquiry::listed;
+use super::{CtxParts, Peer, RoleState};
+use crate::acts::Mark;
+use crate::effect::{Effect, Observation, PersistOp};
+use crate::election::census::{Cause, Consent, Finding, Part};
+use crate::election::{Kind, Report};
+use crate::mutants::mutant;
+use crate::zab::base::Ballot;
+
+const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
+    leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
+    members that have data, and if too few are left, run `zk-server trust` here. On Kubernetes, the operator does that";
+const SET_ASIDE: &str = "this member has set its data aside, and waits for a voter that has all its writes. Start the other \
+    voters. If they are lost, run `zk-server trust` here: the member then takes back the intact part of its data";
+
+impl Peer {
+    /// Why this member cannot rely on the history that it has loaded.
+    pub(super) fn cause(&self) -> Option<Cause> {
+        match self.base.standing.unsure() {
+            _ if self.base.standing.no_history() || !self.base.quorum().is_voter(self.base.my_id()) => None,
+            Some(unsure) => Some(if unsure.is_restored { Cause::WentBack } else { Cause::Unrecorded }),
+            None if self.base.has_empty_history() => Some(Cause::Empty),
+            None => (self.base.journal.durable() < self.census.floor()).then_some(Cause::WentBack),
+        }
+    }
+
+    /// What the loaded files prove. After a step back, they may lack a part of the history with which the current epoch began.
+    pub(super) fn shown_claim(&self) -> Promised {
+        let last = self.base.journal.durable();
+        (if self.cause().is_some() { last.epoch() } else { self.base.epochs().current }, last)
+    }
+
+    pub(super) fn report_for(&self, to: ServerId) -> Report {
+        let (standing, unknown) = (&self.base.standing, (Kind::Unknown, Promised::default()));
+        let (kind, claim) = match (&self.role, standing.quarantined(), self.cause()) {
+            (RoleState::Unusable(unusable), ..) => {
+                unusable.claim.known().map_or(unknown, |claim| (Kind::Withheld, claim))
+            }
+            (RoleState::Loading | RoleState::Resting(_), ..) => unknown,
+            (_, Some(aside), _) => (
+                Kind::Withheld,
+                standing.owed().unwrap_or((aside.committed.zxid.epoch(), aside.committed.zxid)),
+            ),
+            (RoleState::Fenced, ..) | (.., Some(Cause::Unrecorded)) => (Kind::Withheld, self.shown_claim()),
+            (.., Some(_)) => (Kind::WentBack, self.shown_claim()),
+            (.., None) => (Kind::Whole, self.shown_claim()),
+        };
+        Report { kind, claim, floor: self.base.floor_of(to) }
+    }
+
+    /// Call it before the election gets the notification, which may take this member's vote away.
+    pub(super) fn hear_report(
+        &mut self,
+        parts: &mut CtxParts<'_>,
+        from: ServerId,
+        notification: &Notification,
+    ) {
+        if matches!(notification.state, PeerState::Leading | PeerState::Following) {
+            return self.census.forget(from);
+        }
+        let told = Report::read(notification);
+        let report = told.or_else(|| Report::of_vote(notification, self.base.my_id()));
+        let Some(report) = report.filter(|_| self.base.quorum().is_voter(from)) else { return };
+        let is_new = self.census.hear(from, report, parts.now.mono);
+        match self.role {
+            RoleState::Looking(_) => {
+                self.reconsider(parts);
+                if is_new && self.cause().is_some() && self.base.standing.ballot() != Ballot::Own {
+                    self.ask(parts, from);
+                }
+            }
+            RoleState::Unusable(_) | RoleState::Fenced | RoleState::Loading | RoleState::Resting(_)
+                if notification.state == PeerState::Looking
+                    && told.is_some_and(|told| told.kind != Kind::Whole)
+                    && !mutant!("unusable_data_is_silent") =>
+            {
+                self.tell_report(parts, from);
+            }
+            _ => {}
+        }
+    }
+
+    /// Gives this member the ballot that the reports allow. Returns the finding, if the member depends on one.
+    pub(super) fn take_census(&mut self, parts: &mut CtxParts<'_>) -> Option<Finding> {
+        let (cause, own, unsure) = (self.cause(), self.shown_claim(), self.base.standing.unsure());
+        let judge =
+            |cause| self.census.judge(cause, own, &self.base.config, self.base.quorum(), parts.now.mono);
+        let finding = cause.map(judge);
+        let ballot = match finding.as_ref().map(|finding| finding.part) {
+            None if self.base.standing.no_history() || unsure.is_some() => return None,
+            None | Some(Part::Votes) => Ballot::Own,
+            Some(Part::Owes(most)) => Ballot::Owes(most),
+            Some(Part::Waits | Part::Confirms(_)) => {
+                unsure.and_then(|unsure| unsure.at_most).map_or(Ballot::Abstains, Ballot::Owes)
+            }
+        };
+        if let Some(Finding { part, absent, .. }) = &finding
+            && !absent.is_empty()
+            && (matches!(part, Part::Confirms(_))
+                || *part != Part::Waits && ballot != self.base.standing.ballot())
+            && !mutant!("goes_on_without_alarm")
+        {
+            parts.out.emit(Effect::Observe(Observation::Unconfirmed(absent.clone())));
+        }
+        self.base.standing.restrict(ballot);
+        finding
+    }
+
+    /// Acts on the reports during an election.
+    pub(super) fn reconsider(&mut self, parts: &mut CtxParts<'_>) -> Option<Finding> {
+        if !matches!(self.role, RoleState::Looking(_)) {
+            return None;
+        }
+        let (before, finding) = (self.base.standing.ballot(), self.take_census(parts));
+        if let Some(Finding { part: Part::Confirms((epoch, _)), absent, .. }) = finding {
+            // With its old epoch, the member would outrank an absent voter that has more.
+            let current = self.base.epochs().current;
+            let current = if absent.is_empty() && self.base.journal.durable() > Zxid::ZERO {
+                current
+            } else {
+                current.min(epoch)
+            };
+            self.base.io.submit(PersistOp::Mark(Mark::Confirmed(current)), parts.out);
+            self.census.consent = self.census.consent.max(Consent::Trusted);
+            self.leave(
+                parts,
+                "no voter that it has heard has more than these files, so this member goes on with them",
+            );
+            return None;
+        }
+        let (candidacy, offer) = (self.candidacy(parts.now.mono), self.offer());
+        if let RoleState::Looking(election) = &mut self.role
+            && before != self.base.standing.ballot()
+        {
+            let actions = election.recast(candidacy, offer, self.base.quorum(), parts.now.mono);
+            self.waits = None;
+            self.ask_all(parts);
+            self.perform(parts, actions);
+        }
+        finding
+    }
+
+    pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
+        for voter in self.base.quorum().voters().into_iter().filter(|voter| *voter != self.base.my_id()) {
+            self.ask(parts, voter);
+        }
+    }
+
+    /// Runs each tick while this member looks for a leader without its own vote.
+    pub(super) fn census_tick(&mut self, parts: &mut CtxParts<'_>) {
+        self.next_census = parts.now.mono.plus_ms(self.base.config.tick_ms);
+        let waits = match self.reconsider(parts) {
+            Some(finding) => {
+                self.ask_all(parts);
+                self.describe_wait(&finding)
+            }
+            None if self.base.standing.no_history() && !self.base.is_observer() => {
+                Some(if self.base.resync.is_some() { SET_ASIDE } else { NO_HISTORY }.into())
+            }
+            None => None,
+        };
+        if let Some(text) = waits.as_deref().filter(|_| waits != self.waits) {
+            parts.out.emit(Effect::Observe(Observation::Note(text.to_owned().into())));
+        }
+        self.waits = waits;
+    }
+
+    fn describe_wait(&self, Finding { part, absent, withholder }: &Finding) -> Option<Arc<str>> {
+        let last = self.base.journal.durable();
+        let cause = match self.cause()? {
+            Cause::Empty => "this member is empty, and another one has data".to_owned(),
+            Cause::WentBack => format!("the history of this member has gone back to {last}"),
+            Cause::Unrecorded => format!("the record of promises is damaged, and the history ends at {last}"),
+        };
+        let wait = match withholder {
+            Some(voter) => format!(
+                "server {voter}, which may have more and cannot lead. Do what the log of that server says. To go on without its \
+                 data, stop it and run `zk-server trust` here"
+            ),
+            None if *part != Part::Waits => return None,
+            None => {
+                let who = if absent.is_empty() {
+                    "that member".to_owned()
+                } else {
+                    format!("server {}", listed(absent))
+                };
+                format!(
+                    "{who}, which may have later writes. Start it. To give those writes up, run `zk-server trust` here"
+                )
+            }
+        };
+        Some(format!("{cause}, so it waits for {wait}").into())
+    }
+}

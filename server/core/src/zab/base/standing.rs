@@ -1,0 +1,191 @@
+//! How far a member may trust its data: whether it may vote, lead, serve or send a snapshot.
+
+use std::sync::Arc;
+
+use zk_jute::Zxid;
+use zk_jute::damage::{History, Promised, Quarantined, Unsure};
+
+use crate::doubt::Doubt;
+use crate::input::Recovery;
+use crate::mutants::mutant;
+
+/// What has proven that a leader has another history than this member.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Refutation {
+    /// A TRUNC or the digest of a transaction.
+    Log,
+    /// The comparison of the trees, which sees more than their digests.
+    Fingerprint,
+}
+
+/// The part of a member in elections.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Ballot {
+    /// It votes with its own history, and may lead.
+    #[default]
+    Own,
+    /// It votes only for another candidate that has this much.
+    Owes(Promised),
+    Abstains,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Standing {
+    history: History,
+    /// What `history` allows, until [`crate::peer`] has heard the other voters.
+    ballot: Ballot,
+    quarantined: Quarantined,
+    fence: Option<Arc<str>>,
+    doubt: Option<Doubt>,
+    /// See [`crate::acts::Act::Trust`].
+    trusted: bool,
+    /// See [`crate::acts::Mark::Copy`].
+    is_copy: bool,
+    /// See [`Self::end_doubt`].
+    compared: Option<Zxid>,
+    needs_image: bool,
+    refuted: Option<Refutation>,
+}
+
+impl Standing {
+    pub(super) fn loaded(&mut self, recovery: &mut Recovery) {
+        (self.history, self.quarantined, self.is_copy) =
+            (recovery.history, recovery.quarantined, recovery.is_copy);
+        self.ballot = match self.history {
+            History::Whole => Ballot::Own,
+            History::Owing(_) if mutant!("damaged_members_vote_for_any") => Ballot::Owes(Promised::default()),
+            History::Owing(owed) if !mutant!("damaged_members_do_not_vote") => Ballot::Owes(owed),
+            History::Owing(_) | History::Unsure(_) | History::Blank => Ballot::Abstains,
+        };
+        self.fence = recovery.fence.take().filter(|_| !mutant!("fence_forgotten"));
+        // Only a comparison ends a dispute.
+        self.doubt = if self.no_history() || self.contradicts_log() { None } else { self.doubt };
+        self.compared = None;
+    }
+
+    /// The member has a leader's history, or knows that no voter has more than its own.
+    pub(super) const fn become_whole(&mut self) {
+        (self.history, self.ballot) = (History::Whole, Ballot::Own);
+    }
+
+    pub(crate) const fn ballot(&self) -> Ballot {
+        self.ballot
+    }
+
+    /// Only a whole history gets its own vote back.
+    pub(crate) fn restrict(&mut self, ballot: Ballot) {
+        assert!(ballot != Ballot::Own || self.history == History::Whole, "{:?} may not vote", self.history);
+        self.ballot = ballot;
+    }
+
+    /// True if the member has no files to claim a history with, not even an empty one.
+    pub(crate) const fn no_history(&self) -> bool {
+        matches!(self.history, History::Owing(_) | History::Blank)
+    }
+
+    pub(crate) const fn unsure(&self) -> Option<Unsure> {
+        if let History::Unsure(unsure) = self.history { Some(unsure) } else { None }
+    }
+
+    pub(crate) const fn owed(&self) -> Option<Promised> {
+        if let Ballot::Owes(owed) = self.ballot { Some(owed) } else { None }
+    }
+
+    /// The part of its debt that half of the voters cannot outweigh.
+    pub(crate) fn owed_commit(&self) -> Zxid {
+        match self.quarantined() {
+            Some(_) if mutant!("debtor_forgets_its_commits") => Zxid::ZERO,
+            Some(quarantined) => quarantined.committed.zxid,
+            None => self.owed().unwrap_or_default().1,
+        }
+    }
+
+    /// The files that a resync has set aside, until the member has a leader's.
+    pub(crate) fn quarantined(&self) -> Option<Quarantined> {
+        self.no_history().then_some(self.quarantined)
+    }
+
+    /// The reason of an operator's fence, as durable on disk.
+    pub(crate) const fn fence(&self) -> Option<&Arc<str>> {
+        self.fence.as_ref()
+    }
+
+    pub(crate) fn found_fence(&mut self, fence: Option<Arc<str>>) {
+        self.fence = fence;
+    }
+
+    /// A member in doubt serves no client, and writes no snapshot.
+    pub(crate) const fn doubt(&self) -> Option<Doubt> {
+        self.doubt
+    }
+
+    /// Returns true if the member was in no doubt before.
+    pub(super) const fn raise_doubt(&mut self, doubt: Doubt) -> bool {
+        self.doubt.replace(doubt).is_none()
+    }
+
+    /// True if the tree lacks the last digest in the own log.
+    pub(crate) const fn contradicts_log(&self) -> bool {
+        matches!(self.doubt, Some(Doubt::ContradictsLog(_)))
+    }
+
+    /// The comparison is over, and this member may serve. If its role compares trees, a mismatch after the zxid in
+    /// `compared` begins a new doubt. Otherwise the member only reports a mismatch.
+    pub(crate) const fn end_doubt(&mut self, compared: Option<Zxid>) {
+        (self.doubt, self.compared) = (None, compared);
+    }
+
+    pub(super) const fn compared(&self) -> Option<Zxid> {
+        self.compared
+    }
+
+    /// A person says that this member's tree counts. False if it is in no doubt.
+    pub(crate) const fn trust(&mut self) -> bool {
+        self.trusted |= self.doubt.is_some();
+        self.doubt.is_some()
+    }
+
+    pub(crate) const fn is_trusted(&self) -> bool {
+        self.trusted
+    }
+
+    /// The tree fits the digest of `zxid`. After the comparison, that takes the place of a person's trust.
+    pub(super) fn digest_fits(&mut self, zxid: Zxid) {
+        self.trusted &= self.compared.is_none_or(|compared| compared >= zxid);
+    }
+
+    /// The member has given up the tree that it had.
+    pub(crate) const fn forget_tree(&mut self) {
+        self.trusted = false;
+        self.end_doubt(None);
+    }
+
+    pub(super) const fn is_copy(&self) -> bool {
+        self.is_copy
+    }
+
+    /// Returns true if that is a change.
+    pub(super) const fn set_copy(&mut self, is_copy: bool) -> bool {
+        std::mem::replace(&mut self.is_copy, is_copy) != is_copy
+    }
+
+    /// True if only a whole snapshot helps: this log cannot be cut as a leader asked (invariant 10), or the leader may
+    /// have another history (invariant 19).
+    pub(crate) const fn needs_image(&self) -> bool {
+        self.needs_image
+    }
+
+    /// A leader had another history than this member. That holds until the member has a snapshot, or serves.
+    pub(crate) const fn refuted(&self) -> Option<Refutation> {
+        self.refuted
+    }
+
+    pub(crate) fn require_image(&mut self, refuted: Option<Refutation>) {
+        (self.needs_image, self.refuted) = (true, self.refuted.max(refuted));
+    }
+
+    /// The member has installed a leader's snapshot, or a quorum has its history.
+    pub(super) const fn need_no_image(&mut self) {
+        (self.needs_image, self.refuted) = (false, None);
+    }
+}

@@ -1,0 +1,272 @@
+//! Carries out the disk operations of the core with the store. The server and the simulator share this code, so seeds run the
+//! server's decisions to keep and to delete. Threads, metrics and the grouping of appends stay with the [`Host`].
+
+use std::path::PathBuf;
+
+use tracing::{error, info, warn};
+use zk_core::acts::Mark;
+use zk_core::config::Membership;
+use zk_core::effect::{Keep, PersistOp};
+use zk_core::input::{DiskError, Persisted, Recovery};
+use zk_core::replay::Replayed;
+use zk_core::space::Space;
+use zk_core::tree::DataTree;
+use zk_jute::Zxid;
+use zk_jute::damage::History;
+use zk_jute::image::UnappliedTail;
+use zk_store::{Disk, MemberFiles, Recovered, Store, StoreError, discard_older_quarantines, stream_snapshot};
+
+pub const KEPT_REMEDY: &str = "The copy may be the wrong data, so first compare it with `zk-server diff`. To serve it, follow \
+    \"Serve a kept history\" in docs/data-directory.md. If you do not need it, run `zk-server discard NAME`";
+
+/// Takes the place of [`StoreError::remedy`], which is for a server that ends.
+const HEALS: &str = "the other voters can repair this member in a resync or a refill, so start them all, and change no file. With \
+    data.unusable=wait, then run `zk-server resync`. If none of them has the lost writes, run `zk-server trust` on each member that \
+    says this, beginning with the longest history";
+
+pub type Loaded = Recovered<(DataTree, Replayed)>;
+
+/// The program around the store.
+pub trait Host {
+    type Disk: Disk + Send + 'static;
+
+    fn store(&mut self) -> &mut Store<Self::Disk>;
+
+    /// `None` without `reconfigEnabled`.
+    fn member_files(&self) -> Option<&MemberFiles<Self::Disk>>;
+
+    /// The `text` of `zoo.cfg` with a `pointer` to the file of `members`.
+    fn point_to(&self, members: &Membership, text: &str, pointer: &str) -> String;
+
+    /// # Errors
+    /// Those of [`Store::recover_as`], which it calls.
+    fn recover(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Loaded, StoreError>;
+
+    /// A function that measures the volumes.
+    fn gauge(&self) -> Box<dyn Fn() -> Space>;
+
+    /// Runs work that takes longer than a write may wait.
+    fn spawn(&self, work: impl FnOnce() + Send + 'static);
+}
+
+/// # Errors
+/// Those of the store. The caller drops all operations up to the next load.
+pub fn carry_out(host: &mut impl Host, op: &PersistOp) -> Result<Persisted, StoreError> {
+    let store = host.store();
+    match op {
+        PersistOp::Load { unapplied, readers } => return load(host, *unapplied, *readers),
+        PersistOp::Refill(offer) => return store.refill(offer.as_deref()).map(Persisted::Refill),
+        PersistOp::Mark(what) => return mark(host, what),
+        PersistOp::Append { .. } => unreachable!("the host groups appends"),
+        PersistOp::WriteAcceptedEpoch(epoch) => store.write_accepted_epoch(*epoch)?,
+        PersistOp::WriteCurrentEpoch(epoch) => store.write_current_epoch(*epoch)?,
+        PersistOp::Keep(what) => keep(store, what)?,
+        PersistOp::Truncate { zxid } => store.truncate(*zxid)?,
+        PersistOp::InstallSnapshot { image, current, tail } => {
+            let log = tail.iter().map(|(_, body)| body.len() as u64).sum();
+            with_room(host, image, log, |store| {
+                store.install_snapshot(&**image, image.last_processed(), tail, *current)
+            })?;
+        }
+        PersistOp::RollLog => store.roll()?,
+        PersistOp::WriteMembers(members) => host.member_files().map_or(Ok(()), |files| {
+            let supersedes = |seen: &str| Membership::version_of(seen.as_bytes()) <= members.version;
+            files.write_committed(
+                members.version,
+                &members.to_file(false),
+                |text, to| host.point_to(members, text, to),
+                supersedes,
+            )
+        })?,
+        PersistOp::WriteSeenMembers(seen) => {
+            let text = seen.as_ref().map(|seen| seen.to_file(true));
+            host.member_files().map_or(Ok(()), |files| files.write_seen(text.as_deref()))?;
+        }
+        PersistOp::WriteCleanMarker { zxid, committed } => {
+            store.write_clean_marker(*zxid)?;
+            store.note_committed(*committed)?;
+        }
+    }
+    Ok(Persisted::Done)
+}
+
+fn load(
+    host: &mut impl Host,
+    unapplied: Option<UnappliedTail>,
+    readers: bool,
+) -> Result<Persisted, StoreError> {
+    let found = host.recover(unapplied, readers)?;
+    for repair in &found.repairs {
+        warn!(%repair, "recovery repaired the data directory");
+    }
+    let (tree, replayed) = found.image;
+    if found.snapshot_zxid.is_none() && found.tail.is_empty() && found.history == History::Whole {
+        // Upstream writes this file for a new database. Without it, a Java server could not start on this directory.
+        host.store().write_snapshot(&tree, Zxid::ZERO)?;
+    }
+    Ok(Persisted::Loaded(Box::new(Recovery {
+        tree,
+        replayed,
+        tail: found.tail,
+        last_logged: found.last_logged,
+        committed: found.committed,
+        accepted: found.accepted,
+        current: found.current,
+        history: found.history,
+        quarantined: found.quarantined,
+        lineage: found.lineage,
+        is_refilled: found.is_refilled,
+        is_copy: found.is_copy,
+        fence: found.fence.map(Into::into),
+        resync: found.resync.map(|resync| (resync.quarantine.into(), resync.since_ms)),
+    })))
+}
+
+fn mark(host: &mut impl Host, mark: &Mark) -> Result<Persisted, StoreError> {
+    let store = host.store();
+    match mark {
+        Mark::Trust { since_ms } => return store.trust(*since_ms).map(Box::new).map(Persisted::Trusted),
+        Mark::Fence { reason } => store.fence(reason)?,
+        Mark::Unfence => store.unfence()?,
+        Mark::Initialize => store.initialize()?,
+        Mark::Resync { since_ms, reason, owed } => {
+            if store.damage().is_some() {
+                warn!("the data is damaged: the member moves it into a quarantine and takes a leader's");
+            }
+            store.begin_resync(*since_ms, reason, *owed)?;
+        }
+        Mark::GiveUp { since_ms } => {
+            warn!(
+                "a user chose the data of another member: this member moves its files to kept-TIME, and begins empty"
+            );
+            store.give_up(*since_ms)?;
+        }
+        Mark::Confirmed(current) => store.confirm_history(*current)?,
+        Mark::Lineage(lineage) => store.note_lineage(lineage),
+        Mark::Diverged => store.mark_diverged()?,
+        Mark::Copy(is_copy) => store.mark_copy(*is_copy)?,
+        Mark::Committed(zxid) => store.record_committed(*zxid)?,
+        Mark::Resynced => {
+            store.end_resync()?;
+            let (disk, config) = store.directory();
+            host.spawn(move || match discard_older_quarantines(&disk, &config) {
+                Ok(removed) if removed.is_empty() => {}
+                Ok(removed) => info!(?removed, "removed the data of earlier resyncs"),
+                Err(error) => warn!(%error, "data of an earlier resync stays"),
+            });
+        }
+    }
+    Ok(Persisted::Done)
+}
+
+/// Until the new history is durable, the quarantine may have the only other copy of an old record. So it gives up only what the
+/// installation of `image` and `log` bytes needs, and makes room for later snapshots afterwards.
+fn with_room<H: Host>(
+    host: &mut H,
+    image: &DataTree,
+    log: u64,
+    install: impl FnOnce(&mut Store<H::Disk>) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    let (space, store) = (host.gauge(), host.store());
+    let Some(spare) = store.spare_files() else { return install(store) };
+    let bytes = stream_snapshot(image, image.last_processed(), &mut |_| Ok(()))?;
+    report_thinned(&store.remove_spare_files(&spare, bytes, &|| space().has_room_to_install(bytes, log))?);
+    install(store)?;
+    report_thinned(&store.remove_spare_files(&spare, 0, &|| space().has_room_for_history(bytes))?);
+    Ok(())
+}
+
+pub fn report_thinned(removed: &[PathBuf]) {
+    if !removed.is_empty() {
+        warn!(
+            ?removed,
+            "the space is short: removed older files from the quarantine, which keeps its last state"
+        );
+    }
+}
+
+fn keep<D: Disk>(store: &mut Store<D>, keep: &Keep) -> Result<(), StoreError> {
+    match keep {
+        Keep::Tail(txns) => {
+            let file = store.keep_tail(txns)?.unwrap_or_default();
+            let (file, transactions) = (file.display(), txns.len());
+            warn!(
+                %file,
+                transactions,
+                "the leader lacks the end of the log, which stays in a file until you delete it. \
+                 If a majority lost data or went back to older files, the file may be the only copy of acknowledged writes"
+            );
+        }
+        Keep::Quarantine(commit) => {
+            let directories = store.keep_quarantine()?;
+            error!(
+                ?directories,
+                %commit,
+                remedy = KEPT_REMEDY,
+                "acknowledged writes are lost: the leader lacks a commit that the damaged files of this member have"
+            );
+        }
+        Keep::Covered => store.cover_quarantine()?,
+        Keep::History { name, differs_at } => {
+            let directories = store.keep_history(name).inspect_err(|_| {
+                    error!(
+                        "the leader never had the data of this member, and the member joins only when it has a copy: \
+                         make room on the disk, or run `zk-server resync`"
+                    );
+                })?;
+            warn!(
+                ?directories,
+                differs_at = differs_at.as_deref(),
+                remedy = KEPT_REMEDY,
+                "the leader never had the data of this member: the member keeps a copy before it takes the leader's data"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The error of an operation as the core knows it. `heals`: the member stays up with damaged files, and has other voters.
+pub fn failure<D: Disk>(store: &Store<D>, error: &StoreError, heals: bool) -> DiskError {
+    match (disk_error(error), store.damage()) {
+        (DiskError::Corrupt(_), Some(damage)) if heals => {
+            DiskError::Damaged(format!("{HEALS}. Cause: {error}"), damage)
+        }
+        (DiskError::Corrupt(text), Some(damage)) => DiskError::Damaged(text, damage),
+        (other, _) => other,
+    }
+}
+
+pub fn disk_error(error: &StoreError) -> DiskError {
+    let text = error.remedy().map_or_else(|| error.to_string(), |remedy| format!("{error}. {remedy}"));
+    match error {
+        StoreError::NoSpace { .. } => DiskError::NoSpace(text),
+        StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
+        StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
+        StoreError::Access { .. }
+        | StoreError::Corrupt { .. }
+        | StoreError::Unreadable { .. }
+        | StoreError::Refused { .. }
+        | StoreError::Incomplete { .. }
+        | StoreError::Gap { .. }
+        | StoreError::TruncateImpossible { .. }
+        | StoreError::Config { .. } => DiskError::Corrupt(text),
+    }
+}
+
+/// `zk-server trust` on a member that is stopped. The inner error says why nothing was trusted.
+///
+/// # Errors
+/// Those of the store.
+pub fn trust_stopped<D: Disk>(
+    store: &mut Store<D>,
+    loaded: Result<Loaded, StoreError>,
+    now_ms: i64,
+) -> Result<Result<zk_jute::damage::Trusted, String>, StoreError> {
+    if loaded.is_ok_and(|found| found.history == History::Whole) {
+        return Ok(Err(
+            "a start accepts these files. If the member then waits, run this command while it runs"
+                .to_owned(),
+        ));
+    }
+    store.trust(now_ms)
+}

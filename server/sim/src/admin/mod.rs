@@ -1,0 +1,277 @@
+//! The administrator of an ensemble on hosts. It backs members up, stops them, changes their files, and starts them in any order and at any
+//! distance. It reads each refusal, and runs the command that the refusal names. `promise.rs` has the oracles.
+
+mod files;
+mod plan;
+mod promise;
+
+use std::collections::BTreeSet;
+
+use zk_core::acts::Act;
+use zk_core::effect::HaltReason;
+use zk_core::input::Input;
+use zk_executor::Host;
+
+use self::files::{Backup, Change};
+use self::plan::{Plan, Stop};
+use self::promise::{Outcome, Story};
+use crate::client::Link;
+use crate::clock::{MS, Nanos};
+use crate::disk::Tear;
+use crate::history::Outcome as Answer;
+use crate::oracle::Violation;
+use crate::prng::Prng;
+use crate::run::{Report, run_with};
+use crate::scenario::sessions::create;
+use crate::storage::{Storage, store_config};
+use crate::world::World;
+
+type Step<T = ()> = Result<T, Violation>;
+
+/// `initLimit` in these runs.
+const INIT_LIMIT: Nanos = 2_000 * MS;
+/// How long the administrator waits for service before it reads the messages.
+const PATIENCE: Nanos = 4 * INIT_LIMIT;
+
+/// Plays one seed.
+pub fn run(seed: u64, keep_trace: bool) -> Report {
+    run_with(plan::options(seed), keep_trace, |world| {
+        (world.supervised, world.oracles.are_off) = (false, true);
+        let mut prng = Prng::new(world.options.seed, "administrator");
+        let plan = Plan::draw(&world.options, &mut prng);
+        let result = Admin { world, prng, acked: BTreeSet::new(), writes: 0 }.play(&plan);
+        world.oracles.are_off = false;
+        world
+            .oracles
+            .check(result.map_err(|found| Violation::new(found.oracle, format!("{}; {plan:?}", found.text))));
+    })
+}
+
+struct Admin<'a> {
+    world: &'a mut World,
+    prng: Prng,
+    /// The paths of the creates that a client saw succeed.
+    acked: BTreeSet<String>,
+    writes: u64,
+}
+
+impl Admin<'_> {
+    fn play(&mut self, plan: &Plan) -> Step {
+        let all: Vec<i64> = self.world.options.machines().collect();
+        self.world.boot_all();
+        self.live()?;
+        let (saved, backup) = (self.acked.clone(), self.back_up(plan)?);
+        let volumes: Vec<_> = all.iter().map(|id| Backup::of_volume(&self.world.node(*id).disk)).collect();
+        self.live()?;
+        if let Some(laggard) = plan.laggard {
+            self.stop(&[laggard], plan.stop);
+            self.live()?;
+        }
+        self.write()?;
+        if plan.is_at_rest {
+            self.rest();
+        }
+        let held = all.iter().map(|id| promise::served(self.world, *id, &self.acked)).collect();
+        self.stop(&all, plan.stop);
+        for ((id, change), volume) in all.iter().zip(&plan.changes).zip(&volumes) {
+            self.change(*id, *change, if *change == Change::RollBack { volume } else { &backup });
+        }
+        let story = Story { plan, saved, acked: self.acked.clone(), held };
+        let outcome = self.start_again(plan, &backup)?;
+        story.judge_first_service(self.world, &outcome)?;
+        // The restored ensemble passes the zxids that it has lost.
+        self.live()?;
+        plan.gone.into_iter().for_each(|id| self.world.boot(id));
+        self.follow_advice(&all)?;
+        // A later resync deletes what the server takes for spare.
+        for id in all.iter().chain(&all).filter(|_| plan.resyncs) {
+            self.world.ask(*id, Act::Resync { reason: "routine".into() });
+            self.pass(500 * MS, |_| false);
+            self.follow_advice(&all)?;
+        }
+        story.judge_copies(self.world)
+    }
+
+    fn change(&mut self, id: i64, change: Change, backup: &Backup) {
+        self.world.note(&format!("administrator: {change:?} at {id}"));
+        change.apply(&self.world.node(id).disk, backup, &mut self.prng);
+    }
+
+    /// Returns true as soon as `done` is.
+    fn pass(&mut self, time: Nanos, done: impl Fn(&World) -> bool) -> bool {
+        let end = self.world.now() + time;
+        self.world.settle_network();
+        while !done(self.world) && self.world.now() < end && self.world.oracles.violation().is_none() {
+            self.world.run_until(end.min(self.world.now() + 10 * MS), |_| false);
+        }
+        done(self.world)
+    }
+
+    fn settle(&mut self) -> Step {
+        self.pass(PATIENCE, |world| world.settled().is_ok());
+        self.world.settled().map_err(|why| Violation::new("HealthyMembersServe", why))
+    }
+
+    fn write(&mut self) -> Step {
+        self.settle()?;
+        let client = self.world.add_client();
+        self.world.clients[client].scripted = true;
+        self.world.client_connects(client, self.world.leaders().first().copied());
+        for _ in 0..self.prng.between(1, 4) {
+            if self.pass(INIT_LIMIT, |world| world.clients[client].link == Link::Up) {
+                self.writes += 1;
+                let (path, number) =
+                    (format!("/write-{}-", self.writes), self.world.history.operations().len());
+                self.world.client_requests(client, create(&path, 0));
+                let succeeded = |world: &World| {
+                    matches!(world.history.operations()[number].outcome, Answer::Answered { err: 0, .. })
+                };
+                if self.pass(INIT_LIMIT, succeeded) {
+                    self.acked.insert(path);
+                }
+            }
+        }
+        self.settle()
+    }
+
+    /// Ordinary life: writes, and restarts that begin new logs and epochs.
+    fn live(&mut self) -> Step {
+        for _ in 0..self.prng.below(3) {
+            self.write()?;
+            let some: Vec<i64> = self.world.up().into_iter().filter(|_| self.prng.chance(600)).collect();
+            let how = Stop::draw(&mut self.prng);
+            self.stop(&some, how);
+            some.into_iter().for_each(|id| self.world.boot(id));
+        }
+        self.write().map(|()| self.rest())
+    }
+
+    /// The members store what they know of each other, and the kernel writes it back.
+    fn rest(&mut self) {
+        self.pass(4 * self.world.options.tick_ms * MS, |_| false);
+        for node in &self.world.nodes {
+            zk_store::sync_promises(&node.disk, &store_config(&self.world.options))
+                .expect("no fault is planned");
+            node.disk.write_back();
+        }
+    }
+
+    fn stop(&mut self, ids: &[i64], how: Stop) {
+        for id in ids {
+            match how {
+                Stop::Orderly => self.world.input(*id, Input::Drain),
+                Stop::Kill => self.world.kill(*id, 0),
+                Stop::PowerCut => self.world.power_cut(*id, 0, Tear::Sectors(512)),
+            }
+        }
+        self.pass(PATIENCE, |world| ids.iter().all(|id| !world.node(*id).is_up()));
+    }
+
+    /// Lists the files once, as rsync and `cp` do. If a purge takes one meanwhile, the tool fails, and the administrator repeats it.
+    fn back_up(&mut self, plan: &Plan) -> Step<Backup> {
+        let disk = self.world.node(plan.source).disk.clone();
+        if !plan.is_live {
+            self.stop(&[plan.source], Stop::Orderly);
+        }
+        let mut backup = Backup::default();
+        for path in files::in_any_order(&disk, &mut self.prng) {
+            if !backup.add(&disk, &path) {
+                backup = Backup::of_volume(&disk);
+                break;
+            }
+            if plan.is_live && self.prng.chance(300) {
+                self.write()?;
+            }
+        }
+        if !plan.is_live {
+            self.world.boot(plan.source);
+        }
+        self.settle().map(|()| backup)
+    }
+
+    fn start_again(&mut self, plan: &Plan, backup: &Backup) -> Step<Outcome> {
+        let (mut outcome, has_leader) = (Outcome::default(), |world: &World| !world.leaders().is_empty());
+        for (id, pause) in &plan.starts {
+            self.world.boot(*id);
+            let (is_early, end) = (outcome.leader.is_none(), self.world.now() + pause);
+            outcome.early.extend(is_early.then_some((*id, self.world.now())));
+            if self.pass(*pause, has_leader) && is_early {
+                outcome.note_leader(self.world);
+            }
+            self.pass(end.saturating_sub(self.world.now()), |_| false);
+        }
+        if let Some((id, change)) = plan.second_strike {
+            let delay = self.prng.below(400) * MS;
+            self.pass(delay, |_| false);
+            self.stop(&[id], Stop::PowerCut);
+            self.change(id, change, backup);
+            self.world.boot(id);
+        }
+        if outcome.leader.is_none() && self.pass(PATIENCE, has_leader) {
+            outcome.note_leader(self.world);
+        }
+        self.follow_advice(&plan.starts.iter().map(|(id, _)| *id).collect::<Vec<_>>())?;
+        Ok(outcome)
+    }
+
+    /// Promise 3: runs the commands that `members` name, until they all serve. Each member gets each message's command once.
+    fn follow_advice(&mut self, members: &[i64]) -> Step {
+        let mut followed = BTreeSet::new();
+        while !self.pass(PATIENCE, |world| world.up().len() == members.len() && world.settled().is_ok()) {
+            let mut said: Vec<_> =
+                members.iter().filter_map(|id| Some((*id, self.message_of(*id)?))).collect();
+            said.sort_by_key(|(id, text)| {
+                (
+                    text.contains("Do what the log of that server"),
+                    std::cmp::Reverse(files::last_zxid(self.world, *id)),
+                )
+            });
+            let Some((id, text)) =
+                said.first().filter(|message| followed.insert((*message).clone()) && followed.len() < 20)
+            else {
+                return Err(Violation::new("EachRefusalHasAWayOut", format!("the members say {said:?}")));
+            };
+            self.world.counters.commands += 1;
+            self.world.note(&format!("administrator reads at {id}: {text}"));
+            self.run_command(*id, text);
+        }
+        Ok(())
+    }
+
+    fn message_of(&self, id: i64) -> Option<String> {
+        let (node, Some(facts)) = (self.world.node(id), self.world.facts(id)) else {
+            let Some(HaltReason::CorruptData(text)) = &self.world.node(id).halted else { return None };
+            return Some(text.clone());
+        };
+        let left =
+            (!facts.serving && node.left_because.contains("`zk-server")).then(|| node.left_because.clone());
+        facts.unusable.or(facts.waits).map(|text| text.to_string()).or(left)
+    }
+
+    fn run_command(&mut self, id: i64, text: &str) {
+        let (is_up, names_trust) = (self.world.node(id).is_up(), text.contains("`zk-server trust`"));
+        if is_up && text.contains("`zk-server resync`") {
+            let done = self.world.counters.acts;
+            self.world.ask(id, Act::Resync { reason: "as the message says".into() });
+            if self.pass(INIT_LIMIT, |world| world.counters.acts > done) {
+                return;
+            }
+        }
+        if is_up {
+            return names_trust.then(|| self.world.ask(id, Act::Trust)).unwrap_or_default();
+        }
+        let mut storage = Storage::open(&self.world.node(id).disk, &self.world.options);
+        let (loaded, now_ms) = (storage.recover(None, false), (self.world.now() / MS).cast_signed());
+        let answer = match names_trust {
+            true => {
+                zk_executor::trust_stopped(&mut storage.store, loaded, now_ms).expect("no fault is planned")
+            }
+            false => Err(text.to_owned()),
+        };
+        drop(storage);
+        if answer.is_err_and(|text| text.contains("move version-2 away")) {
+            self.change(id, Change::Empty, &Backup::default());
+        }
+        self.world.boot(id);
+    }
+}

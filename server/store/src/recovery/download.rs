@@ -1,0 +1,57 @@
+//! Finds a snapshot that a user has put into a directory without a history, under a name without its zxid.
+
+use std::path::PathBuf;
+
+use zk_jute::Zxid;
+
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+use crate::names::is_leftover;
+use crate::snapshot::reader::{NullSink, load_within};
+use crate::store::Store;
+
+impl<D: Disk> Store<D> {
+    /// The file `snapshot` or `snapshot.0`, and the path that it needs. A snapshot with any other name is refused, because a user
+    /// may have renamed it to take it out of use.
+    pub(crate) fn find_download(&self) -> Result<Option<(PathBuf, PathBuf)>, StoreError> {
+        let Self { disk, layout, .. } = self;
+        if files::list_snapshots(disk, layout)?
+            .iter()
+            .chain(&files::list_logs(disk, layout)?)
+            .any(|file| file.zxid > Zxid::ZERO)
+        {
+            return Ok(None);
+        }
+        for name in files::list(disk, &layout.snap_dir)?.iter().filter(|name| !is_leftover(name)) {
+            let path = layout.in_snap_dir(name);
+            if name != "snapshot"
+                && !files::read_small_bytes(disk, &path)
+                    .ok()
+                    .flatten()
+                    .is_some_and(|head| head.starts_with(b"ZKSN"))
+            {
+                continue;
+            }
+            let footer = load_within(disk, &path, self.cfg.max_record, &mut NullSink);
+            let zxid = footer.map(|footer| footer.last_processed.or(footer.digest.map(|(zxid, ..)| zxid)));
+            let remedy = match (name.as_str(), zxid) {
+                ("snapshot" | "snapshot.0", Ok(Some(zxid))) if zxid > Zxid::ZERO => {
+                    return Ok(Some((path, layout.snapshot(zxid))));
+                }
+                ("snapshot.0", _) | (_, Ok(Some(Zxid::ZERO))) => continue,
+                (_, Ok(Some(zxid))) => format!("To load it, rename it to snapshot.{:x}", zxid.0),
+                (_, Ok(None)) => {
+                    "To load it, rename it to snapshot.ZXID, with its last zxid in hexadecimal".to_owned()
+                }
+                (_, Err(error)) => format!("Copy it again, because {error}"),
+            };
+            let what = format!(
+                "the server would start empty beside {}. {remedy}. To start without it, move it out of version-2",
+                path.display()
+            );
+            return Err(StoreError::Config { what });
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,158 @@
+//! Reads the [`Evidence`] of a directory, and has it judged. Nothing here writes.
+
+use std::path::Path;
+
+use zk_jute::Zxid;
+use zk_jute::damage::{Claim, Damage, Unsure};
+
+use super::epochs::Judged;
+use super::judge::{Evidence, Loaded, LogEnd, Record, Standing, judge};
+use super::log_volume;
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files::{self, Marker};
+use crate::log::chain::Walked;
+use crate::log::dump::{LogFileEnd, dump_log};
+use crate::log::reader::LogReader;
+use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Named, RESYNC, UNSURE};
+use crate::record::epoch_file::{EpochFile, read_epoch};
+use crate::record::promise_files::{self, Found};
+use crate::record::promises::{Promises, Stage};
+use crate::snapshot::reader::{NullSink, load_snapshot};
+use crate::store::Store;
+
+/// Why a start may use a directory.
+pub(crate) struct Accepted {
+    pub(crate) evidence: Evidence,
+    /// See [`Evidence::binding`].
+    pub(crate) record: Option<Found>,
+    pub(crate) epochs: Judged,
+    pub(crate) unsure: Option<Unsure>,
+}
+
+impl<D: Disk> Store<D> {
+    /// Call it before the logs are read, because a running server logs more meanwhile.
+    pub(crate) fn read_evidence(&self) -> Result<Evidence, StoreError> {
+        let Self { disk, layout, .. } = self;
+        let (clean_path, logs) = (layout.in_snap_dir(CLEAN), files::list_logs(disk, layout)?);
+        let marker = files::read_marker(disk, clean_path.clone());
+        let mut evidence = Evidence {
+            record: Record::Absent,
+            epoch_files: [ACCEPTED_EPOCH, CURRENT_EPOCH].map(|name| {
+                read_epoch(disk, layout.in_snap_dir(name))
+                    .unwrap_or_else(|error| EpochFile::Unreadable(error.to_string()))
+            }),
+            clean: if let Ok(Marker::At(zxid)) = marker { Some(zxid) } else { None },
+            unsure: files::read_small(disk, &layout.in_snap_dir(UNSURE)).unwrap_or(Some(String::new())),
+            is_same_boot: false,
+            has_resync: files::exists(disk, &layout.data_root.join(RESYNC))?,
+            is_replaced: false,
+            is_unmarked: false,
+        };
+        let Some(mut found) = promise_files::read(disk, layout) else {
+            // A crash during the first write of a record leaves one file without content.
+            let [first, second] = promise_files::paths(layout);
+            if files::exists(disk, &first)? && files::exists(disk, &second)? {
+                evidence.record = Record::Unreadable;
+            }
+            return Ok(Evidence { is_replaced: self.is_replaced_since(&clean_path)?, ..evidence });
+        };
+        // A standalone server of another release goes on in the old epoch, and begins a log for that.
+        found.promises.cut &= !logs.iter().any(|log| found.promises.has_dropped(log.zxid));
+        let is_new_volume = layout.split() && !found.is_first && logs.is_empty();
+        Ok(Evidence {
+            is_same_boot: disk.boot() == Some(found.promises.boot),
+            // The time of a copy says nothing about the other files.
+            is_replaced: !found.is_copied && self.is_replaced_since(&found.path)?,
+            is_unmarked: is_new_volume
+                || found.promises.stage == Stage::Stopped && matches!(marker, Ok(Marker::Absent)),
+            record: Record::Found(found),
+            ..evidence
+        })
+    }
+
+    fn is_replaced_since(&self, mark: &Path) -> Result<bool, StoreError> {
+        let Self { disk, layout, .. } = self;
+        let (snapshots, logs) = (files::list_snapshots(disk, layout)?, files::list_logs(disk, layout)?);
+        let paths: Vec<_> = snapshots.iter().chain(&logs).map(|named| named.path.clone()).collect();
+        if snapshots.is_empty() || !disk.replaced_since(mark, &paths) {
+            return Ok(false);
+        }
+        // A program that cuts all files gives them new times too. It creates none, and it leaves damage.
+        let loads = |snapshot: &Named| load_snapshot(disk, &snapshot.path, &mut NullSink).is_ok();
+        let is_clean =
+            |log: &Named| matches!(dump_log(disk, &log.path, &mut |_, _| {}), Ok(LogFileEnd::Clean { .. }));
+        Ok(paths.iter().all(|path| disk.created_since(mark, path))
+            || snapshots.iter().all(loads) && logs.iter().all(is_clean))
+    }
+
+    /// Refuses the history that was `walked` after the snapshot `from`, unless a start may use it.
+    pub(crate) fn accept(
+        &self,
+        evidence: Evidence,
+        from: Zxid,
+        walked: &Walked,
+    ) -> Result<Accepted, StoreError> {
+        let (last, record) = (walked.last, evidence.binding(walked.last));
+        let epochs =
+            self.judge_epochs(last, record.as_ref().map(|found| &found.promises), &evidence.epoch_files)?;
+        if evidence.clean != Some(last) && !evidence.is_replaced {
+            log_volume::check(&self.disk, &self.layout)?;
+        }
+        let end = if walked.torn.is_some() { LogEnd::Torn } else { LogEnd::Clean };
+        let mut loaded = Loaded { from, last, epoch_ends: &walked.epoch_ends, end };
+        // This reads the log again, and only other voters can fill a hole.
+        if end == LogEnd::Torn
+            && self.cfg.asks_voters
+            && judge(&evidence, &loaded) != Standing::Whole
+            && self.last_intact()? > last
+        {
+            loaded.end = LogEnd::Holed;
+        }
+        let unsure = match judge(&evidence, &loaded) {
+            Standing::Whole => None,
+            // A server without other voters is its own majority.
+            Standing::Unsure(_, unsure) if self.cfg.asks_voters || unsure.is_restored => Some(unsure),
+            Standing::Unsure(fault, _) | Standing::Damaged(fault) => {
+                // A log that has lost even its header is the first to blame.
+                let emptied = walked.empty.iter().find(|log| log.headless).map(|log| (&log.file, 0));
+                return Err(match emptied.or(walked.torn.as_ref().map(|torn| (&torn.file, torn.offset))) {
+                    Some((file, offset)) => StoreError::corrupt(file, offset, fault.to_string()),
+                    None => StoreError::incomplete(&self.layout.log_dir, fault.to_string()),
+                });
+            }
+        };
+        Ok(Accepted { evidence, record, epochs, unsure })
+    }
+
+    /// What is known of the damage after a recovery was refused. `None` if the cause may be a wrong setting.
+    pub fn damage(&self) -> Option<Damage> {
+        self.damage.as_ref().map(|(damage, _)| damage.clone())
+    }
+
+    /// Returns the damage, and the record that the member keeps when it sets its data aside or refills it.
+    pub(crate) fn assess_damage(&self) -> Option<(Damage, Option<Promises>)> {
+        log_volume::check(&self.disk, &self.layout).ok()?;
+        let (evidence, fence) = (self.read_evidence().ok()?, self.read_fence().ok()?.map(Into::into));
+        let damage = Damage { claim: Claim::Unknown, committed: Zxid::ZERO, fence, diverged: self.diverged };
+        let Some((claim, promises)) = evidence.debt(self.last_intact().ok()) else {
+            return (self.diverged || matches!(evidence.record, Record::Unreadable))
+                .then_some((damage, None));
+        };
+        let (committed, diverged) = (promises.committed, self.diverged || promises.diverged);
+        Some((Damage { claim, committed, diverged, ..damage }, Some(promises)))
+    }
+
+    /// The highest zxid of a snapshot or of an intact record, also behind damage.
+    pub(crate) fn last_intact(&self) -> Result<Zxid, StoreError> {
+        let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
+        let mut last = Zxid::ZERO;
+        for log in files::list_logs(&self.disk, &self.layout)?.iter().rev() {
+            if last == Zxid::ZERO {
+                last =
+                    LogReader::open_damaged(&self.disk, &log.path, self.cfg.max_record)?.0.last_intact()?;
+            }
+        }
+        Ok(snapshots.first().map_or(last, |newest| newest.zxid.max(last)))
+    }
+}

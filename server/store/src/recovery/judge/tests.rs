@@ -1,0 +1,84 @@
+//! Enumerates the evidence of a member that has acknowledged 1/5.
+
+use std::path::PathBuf;
+
+use zk_jute::Epoch;
+
+use super::*;
+
+const EPOCH: Epoch = Epoch::new(1);
+const ACKED: Zxid = Zxid::new(EPOCH, 5);
+const EARLIER: Zxid = Zxid::new(EPOCH, 3);
+const ENDS: [LogEnd; 3] = [LogEnd::Clean, LogEnd::Torn, LogEnd::Holed];
+
+fn all_evidence() -> impl Iterator<Item = Evidence> {
+    (0..3 * 3 * 4 * 3 * 3 * 128).map(|mut number: usize| {
+        let mut pick = |choices: usize| (number % choices, number /= choices).0;
+        let stage = [Stage::Running, Stage::Stopped, Stage::Owing][pick(3)];
+        let clean = [None, Some(ACKED), Some(Zxid::new(EPOCH, 9))][pick(3)];
+        let unsure = [None, Some(""), Some("restored"), Some("restored exact")][pick(4)].map(str::to_owned);
+        let files = [EpochFile::Holds(EPOCH), EpochFile::Missing, EpochFile::Holds(Epoch::ZERO)];
+        let epoch_files = [files[pick(3)].clone(), files[pick(3)].clone()];
+        let [diverged, is_first, is_copied, is_same_boot, has_resync, is_replaced, is_unmarked] =
+            [(); 7].map(|()| pick(2) == 1);
+        let promises = Promises {
+            stage,
+            diverged,
+            accepted: EPOCH,
+            current: EPOCH,
+            durable: ACKED,
+            ..Promises::default()
+        };
+        let lost = (!is_first).then(PathBuf::new);
+        let record = Record::Found(Found { promises, path: PathBuf::new(), is_first, is_copied, lost });
+        Evidence { record, epoch_files, clean, unsure, is_same_boot, has_resync, is_replaced, is_unmarked }
+    })
+}
+
+fn standing(evidence: &Evidence, last: Zxid, end: LogEnd) -> Standing {
+    judge(evidence, &Loaded { from: Zxid::ZERO, last, epoch_ends: &[], end })
+}
+
+#[test]
+fn no_guess_and_no_further_damage_makes_a_short_history_whole() {
+    for (evidence, end) in all_evidence().flat_map(|evidence| ENDS.map(|end| (evidence.clone(), end))) {
+        assert_ne!(standing(&evidence, EARLIER, end), Standing::Whole, "{evidence:?}");
+        let unrecorded = Evidence { record: Record::Unreadable, ..evidence };
+        assert_ne!(standing(&unrecorded, EARLIER, end), Standing::Whole, "{unrecorded:?}");
+    }
+}
+
+#[test]
+fn a_guess_never_decides_whether_a_history_is_whole() {
+    for (evidence, end) in all_evidence().flat_map(|evidence| ENDS.map(|end| (evidence.clone(), end))) {
+        let is_whole = |evidence: &Evidence| standing(evidence, ACKED, end) == Standing::Whole;
+        let facts = Evidence { is_replaced: false, is_unmarked: false, ..evidence.clone() };
+        assert_eq!(is_whole(&evidence), is_whole(&facts), "{evidence:?}");
+    }
+}
+
+#[test]
+fn no_exact_claim_is_below_what_the_member_has_acknowledged() {
+    for evidence in all_evidence() {
+        let (claim, _) = evidence.debt(Some(EARLIER)).expect("a record");
+        assert_eq!(claim.known(), Some((EPOCH, ACKED)), "{evidence:?}");
+        if let Standing::Unsure(_, unsure) = standing(&evidence, EARLIER, LogEnd::Clean) {
+            assert_eq!(unsure.at_most, claim.exact(), "{evidence:?}");
+        }
+    }
+}
+
+#[test]
+fn a_healthy_member_is_whole_after_a_stop_a_kill_and_a_power_cut() {
+    for evidence in
+        all_evidence().filter(|evidence| evidence.unsure.is_none() && evidence.clean <= Some(ACKED))
+    {
+        let found = evidence.binding(ACKED).expect("a record");
+        for end in ENDS
+            .into_iter()
+            .filter(|_| !found.promises.diverged && (found.is_first || !evidence.is_same_boot))
+        {
+            assert_eq!(standing(&evidence, ACKED, end), Standing::Whole, "{evidence:?}");
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! A person overrules a refusal: the member goes on with the intact beginning of its history.
+//!
+//! The store copies the files before it cuts any, and writes the record after that. So after a crash, the member refuses again.
+
+use std::path::PathBuf;
+
+use zk_jute::Zxid;
+use zk_jute::damage::Trusted;
+
+use super::log_volume::LOGS_ELSEWHERE;
+use crate::disk::{Disk, DiskFile};
+use crate::error::{REPLACE, StoreError};
+use crate::files;
+use crate::log::chain::{self, Seen};
+use crate::log::reader::record_len;
+use crate::names::{ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, RESYNC, UNSURE};
+use crate::record::epoch_file::EpochFile;
+use crate::record::promises::Promises;
+use crate::snapshot::reader::{NullSink, load_within};
+use crate::store::{State, Store};
+
+/// The longest history that loads.
+struct Intact {
+    snapshot: Option<Zxid>,
+    last: Zxid,
+    /// The log with the last transaction after the snapshot, and where that record ends.
+    end: Option<(PathBuf, u64)>,
+    /// The files have more, or damage that a start does not cut.
+    has_rest: bool,
+}
+
+impl<D: Disk> Store<D> {
+    /// Makes the next recovery accept the directory. Call it after a recovery that has refused the files, or has found no whole history.
+    /// The inner error says why the store has not done so.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn trust(&mut self, now_ms: i64) -> Result<Result<Trusted, String>, StoreError> {
+        if let State::Unusable { why, may_be_damage: false } = &self.state {
+            return Ok(Err(format!("no data is known to be lost, so correct the cause: {why}")));
+        }
+        self.ready_for_marks()?;
+        match self.keep_intact(now_ms) {
+            Err(error) if error.is_about_data() => Ok(Err(error.to_string())),
+            done => self.fail_on_error(done).map(Ok),
+        }
+    }
+
+    fn keep_intact(&mut self, now_ms: i64) -> Result<Trusted, StoreError> {
+        let epoch_ends = self.take_quarantine_back()?;
+        let (evidence, seen) = (self.read_evidence()?, self.last_intact()?);
+        let record = self.record.promises.clone().unwrap_or_default();
+        let intact = self.find_intact(&epoch_ends.unwrap_or(record.epoch_ends), seen)?;
+        let (last, is_empty) = (intact.last, intact.snapshot.is_none() && intact.end.is_none());
+        if is_empty && intact.has_rest && !(self.cfg.asks_voters && self.record.promises.is_some()) {
+            let what = format!(
+                "no snapshot can be loaded, so the server would start empty. To replace the data: {REPLACE}"
+            );
+            return Err(StoreError::refused(&self.layout.snap_dir, what));
+        }
+        self.last_durable = self.last_durable.max(seen);
+        let kept = intact.has_rest.then(|| self.free_name(KEPT, now_ms)).transpose()?;
+        if let Some(name) = &kept {
+            self.keep_as(name)?;
+            self.cut_rest(&intact)?;
+        }
+        let logged = evidence.logged().max(self.last_durable);
+        // With the epoch that it had, the member would outrank a voter that has more.
+        let current = last.epoch();
+        let accepted = evidence
+            .epoch_files
+            .iter()
+            .map(EpochFile::or_zero)
+            .fold(record.accepted.max(logged.epoch()), Ord::max);
+        let (generation, committed) = (record.generation, record.committed.min(last));
+        self.begin_promises(Promises {
+            generation,
+            accepted,
+            current,
+            committed,
+            durable: last,
+            ..Promises::default()
+        })?;
+        self.write_epoch(ACCEPTED_EPOCH, accepted)?;
+        self.write_epoch(CURRENT_EPOCH, current)?;
+        self.remove_marks(&[INSTALLING, LOGS_ELSEWHERE, COMMITTED, CLEAN, UNSURE])?;
+        if is_empty {
+            self.write_reserved(&self.layout.initialize(), "")?;
+        }
+        files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC))?;
+        (self.last_durable, self.diverged, self.damage) = (last, false, None);
+        Ok(Trusted { last, logged, kept })
+    }
+
+    /// `seen` is the highest zxid in any file.
+    fn find_intact(&self, epoch_ends: &[Zxid], seen: Zxid) -> Result<Intact, StoreError> {
+        let Self { disk, layout, cfg, .. } = self;
+        let is_damage = |error: &StoreError| error.may_be_damage() || self.read_errors.is_lasting(error);
+        let mut intact = Intact { snapshot: None, last: Zxid::ZERO, end: None, has_rest: false };
+        for named in files::list_snapshots(disk, layout)? {
+            match load_within(disk, &named.path, cfg.max_record, &mut NullSink) {
+                Ok(_) if !self.rejected.contains(&named.path) => {
+                    (intact.snapshot, intact.last) = (Some(named.zxid), named.zxid);
+                    break;
+                }
+                Err(error) if !is_damage(&error) => return Err(error),
+                _ => intact.has_rest = true,
+            }
+        }
+        let (logs, after) = (files::list_logs(disk, layout)?, intact.snapshot);
+        let walked = chain::walk(
+            disk,
+            chain::needed_after(&logs, intact.last),
+            cfg.max_record,
+            after,
+            &mut |file, offset, seen| {
+                let Seen::New(txn) = seen else { return Ok(()) };
+                let lacks_beginning =
+                    after.is_none() && intact.end.is_none() && !self.begins_at(txn.zxid())?;
+                if lacks_beginning || epoch_ends.iter().any(|end| intact.last < *end && *end < txn.zxid()) {
+                    return Err(StoreError::Gap {
+                        after: intact.last,
+                        found: Some(txn.zxid()),
+                        file: file.to_owned(),
+                    });
+                }
+                (intact.last, intact.end) =
+                    (txn.zxid(), Some((file.to_owned(), offset + record_len(&txn.bytes))));
+                Ok(())
+            },
+        );
+        match walked {
+            Err(error) if !is_damage(&error) => Err(error),
+            walked => {
+                Ok(Intact { has_rest: intact.has_rest || walked.is_err() || seen > intact.last, ..intact })
+            }
+        }
+    }
+
+    fn cut_rest(&self, Intact { snapshot, end, .. }: &Intact) -> Result<(), StoreError> {
+        let (snapshots, logs) =
+            (files::list_snapshots(&self.disk, &self.layout)?, files::list_logs(&self.disk, &self.layout)?);
+        let later_logs =
+            logs.iter().rev().take_while(|log| end.as_ref().is_none_or(|(last, _)| *last != log.path));
+        // Without a log, nothing leads from an older snapshot to the intact one.
+        let others = snapshots
+            .iter()
+            .filter(|named| Some(named.zxid) > *snapshot || Some(named.zxid) < *snapshot && end.is_none());
+        later_logs
+            .chain(others)
+            .try_for_each(|file| files::remove_durably(&self.disk, &file.path).map(drop))?;
+        let Some((path, len)) = end else { return Ok(()) };
+        let mut log = self.open_log(path)?;
+        log.set_len(*len).map_err(StoreError::io(path, "cut"))?;
+        log.sync().map_err(StoreError::sync(path))
+    }
+}
