@@ -93,6 +93,25 @@ tests:
       - alertname: WritesCut
         eval_time: 70m
 
+  - name: HistoryUnconfirmed
+    interval: 1m
+    input_series:
+      - series: 'last_unconfirmed_timestamp_seconds{instance="zk1:8080"}'
+        values: '0x5 360x70'
+    alert_rule_test:
+      - alertname: HistoryUnconfirmed
+        eval_time: 4m
+      - alertname: HistoryUnconfirmed
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "zk1:8080" }
+            exp_annotations:
+              summary: ZooKeeper server zk1:8080 went on without hearing every voter.
+              description: It was emptied or restored, or went back to older data. Writes that only an absent voter has may be lost. Start that voter.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historyunconfirmed
+      - alertname: HistoryUnconfirmed
+        eval_time: 70m
+
   - name: WritesLost
     interval: 1m
     input_series:

@@ -25,6 +25,7 @@ from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 NOT_RUN = {
+    'echo srvr | nc "$HOST" 2181': "only members without the operator raise that alert",
     """kubectl logs "$POD" -n "$NAMESPACE" | grep 'sequential names'""": "tests/incidents/test_trust.py finds that line",
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",

@@ -1,5 +1,5 @@
 # The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
-# FilesDamaged, WritesCut, HighFsyncTime, OutstandingRequests, SequenceRunsOut and CertificateExpires use the metrics of the servers. All others use those of the operator.
+# FilesDamaged, WritesCut, HistoryUnconfirmed, HighFsyncTime, OutstandingRequests, SequenceRunsOut and CertificateExpires use the metrics of the servers. All others use those of the operator.
 groups:
   - name: zkensemble
     rules:
@@ -50,6 +50,15 @@ groups:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} set aside writes that its leader lacks.
           description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writescut
+
+      - alert: HistoryUnconfirmed
+        expr: time() - last_unconfirmed_timestamp_seconds < 3600 and last_unconfirmed_timestamp_seconds > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} went on without hearing every voter.
+          description: It was emptied or restored, or went back to older data. Writes that only an absent voter has may be lost. Start that voter.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historyunconfirmed
 
       - alert: WritesLost
         expr: max by (namespace, ensemble) (zk_ensemble_writes_lost) > 0
