@@ -4742,7 +4742,9 @@ spec:
                 nullable: true
                 type: string
               awaitedZxid:
-                description: The last committed zxid, while no member with a leader has shown it.
+                description: >-
+                  What an earlier operator wrote in place of `lastCommit`. This operator only
+                  reads it.
                 nullable: true
                 type: string
               backup:
@@ -5017,6 +5019,22 @@ spec:
                     format: int32
                     type: integer
                 type: object
+              lastCommit:
+                description: "The last transaction that the operator saw committed. A hint: it only rises, until `lostWrites` reports its loss."
+                nullable: true
+                properties:
+                  beganMs:
+                    description: >-
+                      The time in the first transaction of its epoch, in Unix milliseconds. It tells
+                      two epochs with the same number apart.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  zxid:
+                    default: ""
+                    description: Its zxid.
+                    type: string
+                type: object
               lastRequests:
                 additionalProperties:
                   type: string
@@ -5036,7 +5054,7 @@ spec:
                     type: string
                   found:
                     default: ""
-                    description: The last zxid of the quorum afterwards.
+                    description: The zxid from which the quorum went on.
                     type: string
                 type: object
               members:

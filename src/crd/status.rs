@@ -49,7 +49,10 @@ pub struct ZkEnsembleStatus {
     /// The leader's last committed zxid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zxid: Option<String>,
-    /// The last committed zxid, while no member with a leader has shown it.
+    /// The last transaction that the operator saw committed. A hint: it only rises, until `lostWrites` reports its loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_commit: Option<LastCommit>,
+    /// What an earlier operator wrote in place of `lastCommit`. This operator only reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited_zxid: Option<String>,
     /// A loss of committed writes that no user has acknowledged.
@@ -194,13 +197,24 @@ pub struct VolumesStatus {
     pub log: Option<String>,
 }
 
+/// A committed transaction.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LastCommit {
+    /// Its zxid.
+    pub zxid: String,
+    /// The time in the first transaction of its epoch, in Unix milliseconds. It tells two epochs with the same number apart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub began_ms: Option<i64>,
+}
+
 /// A quorum served without a transaction that the ensemble had committed.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LostWrites {
     /// The last committed zxid that the operator had seen.
     pub committed: String,
-    /// The last zxid of the quorum afterwards.
+    /// The zxid from which the quorum went on.
     pub found: String,
 }
 
@@ -411,6 +425,13 @@ impl ZkEnsembleStatus {
     #[must_use]
     pub fn is_unseen(&self) -> bool {
         self.observed_generation == Some(UNSEEN)
+    }
+
+    /// `last_commit`, or what the status of an earlier operator has in its place.
+    #[must_use]
+    pub fn known_commit(&self) -> Option<LastCommit> {
+        let earlier = self.awaited_zxid.as_ref().or(self.zxid.as_ref());
+        self.last_commit.clone().or_else(|| Some(LastCommit { zxid: earlier?.clone(), began_ms: None }))
     }
 
     /// Sets `Stalled` from the other conditions.

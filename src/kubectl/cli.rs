@@ -207,6 +207,22 @@ pub(super) enum Command {
         /// The id of a member, or the name of its pod.
         member: String,
     },
+    /// List the old data that the members have set aside.
+    ///
+    /// An older server lists only its directories kept-*. The exit code is 1 if a member does not answer.
+    Aside {
+        /// The ensemble.
+        name: String,
+    },
+    /// Delete old data that a member has set aside. That cannot be undone.
+    Discard {
+        /// The ensemble.
+        name: String,
+        /// The id of a member, or the name of its pod.
+        member: String,
+        /// A name that `aside` lists.
+        item: String,
+    },
     /// Continue with one member's data after a majority of the voters lost theirs for good.
     ///
     /// Members whose volumes no node can use get new ones. Members with damaged data keep their files.

@@ -2,12 +2,13 @@
 //!
 //! The program makes requests by annotation, which the operator carries out when that is safe, and it shows the status. So
 //! no command does what the operator would refuse. The exceptions go through Kubernetes: an eviction, a program in a
-//! member's pod, the transfer of a file, and the commands for incidents, which ask the members.
+//! member's pod, the transfer of a file, and the commands for incidents and for old data, which ask the members.
 
 // The unit tests reuse the generic code that the library has compiled.
 #[cfg(test)]
 extern crate zk_kubectl as _;
 
+mod aside;
 mod backup;
 mod check;
 mod cli;
@@ -125,6 +126,10 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             println!("{} drains; it comes back by itself", Plain(&pod));
         }
         Command::Check { name, member } => return check::run(&cluster, &scope, &name, &member).await,
+        Command::Aside { name } => return aside::list(&cluster, &scope, &name).await,
+        Command::Discard { name, member, item } => {
+            aside::discard(&cluster, &scope, &name, &member, &item).await?
+        }
         Command::Incident(command) => return incident::run(&cluster, &scope, &command).await,
         Command::Cli { name, words } => return shell::run(&cluster, &scope, &name, &words).await,
         Command::Promote { name, cancel } => {
@@ -135,10 +140,8 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             backup::take(&cluster, &name, timeout, scope.output).await?;
         }
         Command::Backups(args) => {
-            destination::print(
-                backup::listings(&cluster, &scope, args.name.as_deref()).await?,
-                scope.output.is_some(),
-            );
+            let listings = backup::listings(&cluster, &scope, args.name.as_deref()).await?;
+            destination::print(listings, scope.output.is_some());
         }
         Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
         Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,

@@ -30,7 +30,8 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     }
     let zxid = |text: &String| text.parse::<Zxid>().ok();
     let acknowledged = status.members.iter().filter_map(|other| other.acknowledged.as_ref());
-    let known = acknowledged.chain(&status.awaited_zxid).filter_map(zxid).max();
+    let committed = status.known_commit().map(|commit| commit.zxid);
+    let known = acknowledged.chain(&committed).filter_map(zxid).max();
     let _ = match (survivor.zxid.as_ref().and_then(zxid), known) {
         (Some(has), Some(known)) if known > has => {
             writeln!(text, "\nThe transactions after {has} are LOST, at least up to {known}.")

@@ -49,7 +49,7 @@ use crate::concerns::{agenda, hibernation, nodes, reload, rollout, scaling, stor
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
-pub use crate::observation::facts::MemberFacts;
+pub use crate::observation::facts::{MemberFacts, discard_command, set_aside};
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::observed::{
     Ending, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, UpgradeDelay, Volume,

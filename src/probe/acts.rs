@@ -57,12 +57,13 @@ fn limit(act: &Act) -> Duration {
         | Act::Purge { .. }
         | Act::Zone { .. } => Duration::from_secs(5),
         // These may take longer: a successor may have to catch up, a quorum has to log a change, a disk has to be
-        // measured, or the member waits for others that are gone.
+        // measured or cleared, or the member waits for others that are gone.
         Act::Initialize { beside: Some(_) }
         | Act::Promote { .. }
         | Act::Resign { .. }
         | Act::Reconfig { .. }
         | Act::Resync { .. }
+        | Act::Discard { .. }
         | Act::Drain {} => Duration::from_secs(15),
     }
 }

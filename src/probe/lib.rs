@@ -26,7 +26,7 @@ pub use self::transfer::{AdminPort, Seed, download};
 /// long enough for a busy server.
 pub const TIMEOUT: Duration = Duration::from_millis(1500);
 /// The path of the facts.
-const PATH: &str = "/commands/member";
+pub const PATH: &str = "/commands/member";
 
 /// Asks the member whose admin server listens on `host:port` for its facts.
 ///

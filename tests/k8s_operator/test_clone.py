@@ -95,9 +95,16 @@ def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowle
     archives = archives_of(volumes)
     with client(zoo.address()) as zk:
         lost = zk.create("/lost", include_data=True)[1].czxid
-    wait_until(lambda: int(zoo.status()["zxid"], 16) >= lost, 90, "the status has the write", pause_s=0.5)
-    with contextlib.ExitStack() as stack:
-        restore([stack.enter_context(volume.offline()) for volume in volumes], archives)
+    wait_until(lambda: int(zoo.status()["lastCommit"]["zxid"], 16) >= lost, 90, "the status has the write", pause_s=0.5)
+    operator.stop()
+    try:
+        with contextlib.ExitStack() as stack:
+            restore([stack.enter_context(volume.offline()) for volume in volumes], archives)
+        namespace.wait_ready(3)
+        with client(zoo.address()) as zk:
+            assert zk.create("/later", include_data=True)[1].czxid > lost, "the order of the zxids shows no loss"
+    finally:
+        operator.start()
     message = zoo.wait_reason("Degraded", "WritesLost")
     committed = zoo.status()["lostWrites"]["committed"]
     assert message.endswith(f"acknowledge-loss={committed}")

@@ -187,15 +187,20 @@ def no_majority_agrees(site):
         page.expect("DigestMismatch", "zk lead", "/kept", "LOST", POD=right, stdin="keeper\n")
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
-        page.expect("HistoryKept", "zk status", "kept-")
+        page.expect("HistoryKept", "zk aside", "kept-", "only copy")
         page.expect("HistoryKept", "zk diff", "/dropped", f"{wrong}/kept-", code=1)
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
         page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
-        page.expect("WritesCut", "ls", "log.", POD=wrong)
         page.expect("WritesLost", "zk status", "degraded")
         page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
+        page.expect("WritesCut", "zk discard", "cannot discard", POD=wrong, ITEM="version-2", code=1)
+        for pod, items in json.loads(zoo.namespace.zk("aside", zoo.name, "-o", "json")).items():
+            for item in items:
+                page.expect("HistoryKept", "zk discard", "has deleted", POD=pod, ITEM=item["name"])
+        until(lambda: zoo.condition("Degraded")["reason"] != "HistoryKept", "no history is kept")
+        assert "kept-" not in page.run("MemberDiverged", "ls", POD=wrong)
 
 
 def a_majority_is_damaged(site):

@@ -14,6 +14,7 @@ mod held_template;
 mod hibernation;
 mod incidents;
 mod lost_nodes;
+mod lost_writes;
 mod memory;
 mod migration;
 mod neighbours;

@@ -421,19 +421,6 @@ fn a_voter_with_the_same_zxid_has_all_that_a_damaged_one_owes() {
     assert!(fake.done(), "{}", fake.picture());
 }
 
-/// Fault: only the member's log said that acknowledged writes were lost.
-#[test]
-fn a_kept_history_degrades_the_ensemble_until_it_is_deleted() {
-    let mut fake = Fake::settled(ensemble(3, 0));
-    fake.member(2).lie = Some(|facts| facts.kept_histories = Some(vec!["kept-1-a".to_owned()]));
-    let planned = fake.run(2);
-    let (status, reason, message) = told(&planned, ConditionType::Degraded);
-    assert_eq!((status, reason), ("True", "HistoryKept"));
-    assert!(message.starts_with("member 2 keeps") && message.contains("kept-1-a"), "{message}");
-    fake.member(2).lie = None;
-    assert!(!fake.run(2).status.is_true(ConditionType::Degraded));
-}
-
 /// Fault: with one member gone for good, another one's damaged data kept it away for good too.
 #[test]
 fn a_member_without_usable_data_waits_for_no_member_that_is_away() {

@@ -38,7 +38,8 @@ fn due(last: Option<&Published>, status: &ZkEnsembleStatus, now: Instant) -> boo
 
 /// The status without the values that change when clients write.
 fn still(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
-    let mut status = ZkEnsembleStatus { zxid: None, disk: None, memory: None, ..status.clone() };
+    let mut status =
+        ZkEnsembleStatus { zxid: None, last_commit: None, disk: None, memory: None, ..status.clone() };
     if let Some(backup) = &mut status.backup {
         (backup.last_archived_time, backup.last_recoverability_point, backup.last_zxid) = (None, None, None);
     }
@@ -125,7 +126,7 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use zk_crd::MemberStatus;
+    use zk_crd::{LastCommit, MemberStatus};
 
     use super::*;
 
@@ -133,6 +134,7 @@ mod tests {
         let member = MemberStatus { zxid: Some(zxid.to_owned()), lag: Some(1), ..MemberStatus::default() };
         ZkEnsembleStatus {
             zxid: Some(zxid.to_owned()),
+            last_commit: Some(LastCommit { zxid: zxid.to_owned(), began_ms: None }),
             leader: Some(leader.to_owned()),
             members: vec![member],
             ..ZkEnsembleStatus::default()

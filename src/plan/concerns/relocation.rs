@@ -12,6 +12,7 @@ use super::scene::Scene;
 use super::turn::Turn;
 use super::{gate, storage};
 use crate::membership::MemberId;
+use crate::observation::facts::{discard_command, set_aside};
 use crate::observation::view::{Seat, Standing};
 use crate::step::Step;
 
@@ -50,6 +51,11 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     if let Some(why) = only_voter(scene, seat) {
         return wait(&why);
     }
+    if let Some(command) = discard_first(scene, seat) {
+        return wait(&format!(
+            "its old data may be the only copy of a write; if you do not need it, run `{command}`"
+        ));
+    }
     let old_bytes = scene.observed.volumes.get(&id).map_or(0, |volume| volume.capacity);
     let gives_room = seat.is_short_of_disk() && storage::bytes(&scene.ensemble.spec.storage.size) > old_bytes;
     let restart = if gives_room { gate::despite_disks } else { gate::check };
@@ -77,6 +83,13 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
         Purpose::Class => "the storage class has changed",
     };
     Step::Move { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into()
+}
+
+/// The command for the first old data of the member that only a person may delete. A request for a move does not cover that.
+pub(crate) fn discard_first(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
+    let facts = seat.facts()?;
+    let item = set_aside(facts).into_iter().find(|item| item.only_copy)?;
+    Some(discard_command(scene.ensemble, &scene.pod(seat.id), facts, &item.name))
 }
 
 /// The state of a request. None while it is valid and the member has its old volume.

@@ -1,7 +1,10 @@
 //! The facts of a member, and what they mean by the operator's own conventions.
 
 use k8s_openapi::jiff::Timestamp;
+use zk_crd::ZkEnsemble;
+use zk_member_api::SetAside;
 
+use crate::layout::POD_DATA_DIR;
 use crate::membership::{MemberId, Membership};
 
 /// What one member reports about itself.
@@ -52,4 +55,24 @@ pub(crate) fn has_faulty_files(facts: &MemberFacts) -> bool {
         !check.faults.is_empty()
             && resync.is_none_or(|(resync, checked_ms_ago)| checked_ms_ago < resync.decided_ms_ago)
     })
+}
+
+/// The old data that the member has set aside. An older server reports only its kept histories.
+#[must_use]
+pub fn set_aside(facts: &MemberFacts) -> Vec<SetAside> {
+    let reason = "its leader never had this history";
+    let kept = |name: &String| SetAside { name: name.clone(), reason: reason.to_owned(), only_copy: true };
+    facts.set_aside.clone().unwrap_or_else(|| facts.kept_histories.iter().flatten().map(kept).collect())
+}
+
+/// The command that deletes `item` of [`set_aside`] in `pod`. An older server has no act for that.
+#[must_use]
+pub fn discard_command(ensemble: &ZkEnsemble, pod: &str, facts: &MemberFacts, item: &str) -> String {
+    // The name comes from a volume, and users paste the command into a shell.
+    let is_plain = item.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._/".contains(letter));
+    let item = if is_plain { item.to_owned() } else { format!("'{}'", item.replace('\'', r"'\''")) };
+    match facts.set_aside {
+        Some(_) => format!("{} discard {} {pod} {item}", ensemble.plugin(), ensemble.name()),
+        None => format!("{} exec {pod} -- rm -r {POD_DATA_DIR}/{item}", ensemble.in_namespace("kubectl")),
+    }
 }

@@ -209,14 +209,18 @@ fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdi
 
 /// The directory is the only evidence of a loss, so the condition lasts until a person removes it.
 fn kept_history(scene: &Scene<'_>) -> Option<String> {
-    scene.view.seats.iter().find_map(|seat| {
-        let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?.join(", ");
-        Some(format!(
-            "member {} keeps a history that its leader never had in {names}: acknowledged writes may be lost. \
-             Restore what you need from there, and then delete the directory from {}",
-            seat.id,
-            scene.observed.layout.address(scene.ensemble.name(), seat.id).data_dir
-        ))
+    let kept = |seat: &Seat<'_>| {
+        let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?;
+        let directory = scene.observed.layout.address(scene.ensemble.name(), seat.id).data_dir;
+        Some(format!("member {} keeps {} in {directory}", seat.id, names.join(", ")))
+    };
+    let all = scene.view.seats.iter().filter_map(kept).collect::<Vec<_>>().join("; ");
+    let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
+    (!all.is_empty()).then(|| {
+        format!(
+            "{all}. The leader never had that data, so acknowledged writes may be lost. Restore what you need from \
+             there, and then delete each directory: `{zk} discard {name} MEMBER ITEM`"
+        )
     })
 }
 

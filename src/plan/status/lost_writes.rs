@@ -1,34 +1,72 @@
 //! Notices when a quorum lacks a transaction that the ensemble had committed, as after a restore of all volumes from older
-//! copies. No member can know of that loss, so the status remembers the zxid.
+//! copies. No member can know of that loss, so the status remembers the last commit.
 
-use zk_crd::{ACKNOWLEDGE, LostWrites, ZkEnsembleStatus};
+use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, ZkEnsembleStatus};
+use zk_jute::epochs::{Contains, EpochTable, Point};
 use zk_member_api::Zxid;
 
 use crate::concerns::scene::Scene;
+use crate::observation::facts::MemberFacts;
 use crate::observation::view::Seat;
 
-/// Sets `awaited_zxid` and `lost_writes`.
+/// Sets `last_commit` and `lost_writes`.
 pub(super) fn remember(scene: &Scene<'_>, old: &ZkEnsembleStatus, status: &mut ZkEnsembleStatus) {
     status.lost_writes.clone_from(&old.lost_writes);
-    if let Some(committed) =
-        old.awaited_zxid.as_deref().or(old.zxid.as_deref()).and_then(|text| text.parse::<Zxid>().ok())
+    let voters = scene.view.seats.iter().filter(|seat| seat.voter).filter_map(Seat::facts);
+    let synced: Vec<&MemberFacts> = voters.filter(|facts| facts.synced).collect();
+    let mut mark = old.known_commit().and_then(|old| Some(point(old.zxid.parse().ok()?, old.began_ms)));
+    // Each commit is in the log of one member of each quorum. A deposed leader alone proves nothing.
+    if let Some(committed) = mark.filter(|_| synced.len() >= scene.view.membership.quorum())
+        && let Some(found) = loss(&synced, committed)
     {
-        // Each commit is in the log of one member of each quorum. A deposed leader alone proves nothing.
-        let voters = scene.view.seats.iter().filter(|seat| seat.voter).filter_map(Seat::facts);
-        let logged: Vec<Zxid> = voters
-            .filter(|facts| facts.synced)
-            .map(|facts| facts.zxid_logged.max(facts.zxid_committed))
-            .collect();
-        match logged.iter().max() {
-            Some(last) if *last >= committed => {}
-            Some(last) if logged.len() >= scene.view.membership.quorum() => {
-                status.lost_writes =
-                    Some(LostWrites { committed: committed.to_string(), found: last.to_string() });
-            }
-            _ => status.awaited_zxid = Some(committed.to_string()),
+        status.lost_writes =
+            Some(LostWrites { committed: committed.zxid.to_string(), found: found.to_string() });
+        // The next loss would be one of the new history.
+        mark = synced.iter().map(|facts| last_commit(facts)).max_by_key(|commit| commit.zxid);
+    } else if let Some(leader) = scene.view.leader()
+        && mark.is_none_or(|mark| loss(&[leader], mark).is_none())
+    {
+        mark =
+            mark.into_iter().chain([last_commit(leader)]).max_by_key(|commit| (commit.zxid, commit.began_ms));
+    }
+    status.last_commit = mark.map(|mark| LastCommit { zxid: mark.zxid.to_string(), began_ms: mark.began_ms });
+    status.lost_writes.take_if(|lost| scene.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
+}
+
+/// The zxid from which the members went on, if they lack `commit`. Where no table can tell, the order of the zxids decides.
+fn loss(members: &[&MemberFacts], commit: Point) -> Option<Zxid> {
+    let last = members.iter().map(|facts| end(facts)).max()?;
+    let mut found = (last.0 < commit.zxid.0).then_some(last);
+    // The other members may only lag.
+    for facts in members.iter().filter(|facts| end(facts).0 >= commit.zxid.0) {
+        match table(facts).contains(commit) {
+            Contains::Yes => return None,
+            Contains::No(shared) => found = found.max(Some(Zxid(shared.0))),
+            Contains::Unknown => {}
         }
     }
-    status.lost_writes.take_if(|lost| scene.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
+    found
+}
+
+/// A member can know of a commit before its own log has it.
+fn end(facts: &MemberFacts) -> Zxid {
+    facts.zxid_logged.max(facts.zxid_committed)
+}
+
+fn table(facts: &MemberFacts) -> EpochTable {
+    let rows = facts.epochs.iter().flatten().map(|row| point(row.zxid, row.began_ms));
+    rows.chain([point(end(facts), None)]).collect()
+}
+
+/// A zxid with the counter 0 names no transaction. Then the last commit is the end of an earlier epoch.
+fn last_commit(facts: &MemberFacts) -> Point {
+    let (table, zxid) = (table(facts), zk_jute::Zxid(facts.zxid_committed.0));
+    let earlier = table.rows().iter().rfind(|row| row.zxid < zxid && row.zxid.counter() != 0);
+    earlier.copied().filter(|_| zxid.counter() == 0).unwrap_or_else(|| table.point(zxid))
+}
+
+fn point(zxid: Zxid, began_ms: Option<i64>) -> Point {
+    Point { zxid: zk_jute::Zxid(zxid.0), began_ms }
 }
 
 pub(super) fn describe(LostWrites { committed, found }: &LostWrites) -> String {

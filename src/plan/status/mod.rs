@@ -66,6 +66,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
         zxid: leader.map(|facts| facts.zxid_committed.to_string()),
+        last_commit: None,
         awaited_zxid: None,
         lost_writes: None,
         divergent: i32::try_from(found.wrong().len()).unwrap_or(i32::MAX),

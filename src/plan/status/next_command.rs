@@ -9,7 +9,7 @@ use zk_crd::{
 
 use super::problems::migrated_volumes;
 use crate::concerns::scene::Scene;
-use crate::concerns::{recovery, requests, resync, storage, storage_class};
+use crate::concerns::{recovery, relocation, requests, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{has_faulty_files, in_resync};
 use crate::observation::history::Disk;
@@ -39,6 +39,7 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
         .or_else(|| advisor.grow())
         .or_else(|| advisor.make_room())
         .or_else(|| advisor.release())
+        .or_else(|| advisor.discard())
 }
 
 struct Advisor<'a> {
@@ -204,14 +205,24 @@ impl Advisor<'_> {
             .filter(|_| !storage.is_null())
     }
 
+    /// The members that are to get a new volume.
+    fn moving(&self) -> impl Iterator<Item = &Seat<'_>> {
+        let asked = self.scene.view.seats.iter().filter(|seat| self.is_asked(RequestKind::Move, seat.id));
+        storage_class::outdated(self.scene).into_iter().chain(asked)
+    }
+
+    fn discard(&self) -> Option<NextCommand> {
+        let command = self.moving().find_map(|seat| relocation::discard_first(self.scene, seat))?;
+        let purpose = "If you need no write of this old data, delete it so that the member can move";
+        Some(NextCommand { purpose: purpose.to_owned(), command })
+    }
+
     /// A member that is to get a new volume needs one that its data fits into.
     fn make_room(&self) -> Option<NextCommand> {
         let scene = self.scene;
-        let moved = scene.view.seats.iter().filter(|seat| self.is_asked(RequestKind::Move, seat.id));
-        let mut due = storage_class::outdated(scene).into_iter().chain(moved);
         let size = storage::sizes(scene.observed)?
             .data
-            .filter(|_| due.any(|seat| storage::outgrows_new_volume(scene, seat)))?;
+            .filter(|_| self.moving().any(|seat| storage::outgrows_new_volume(scene, seat)))?;
         self.patch("To make new volumes as large as the old ones", &json!({ "storage": self.resized(&size) }))
     }
 

@@ -12,6 +12,7 @@ impl Fake {
     pub(crate) fn lead(&mut self, id: MemberId) {
         self.leader = Some(id);
         self.epoch += 1;
+        self.epoch_ends.push(self.zxid);
         self.zxid = self.epoch << 32;
         for member in
             self.members.values_mut().filter(|member| member.state == State::Synced && !member.rotten)

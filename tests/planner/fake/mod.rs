@@ -211,6 +211,8 @@ pub(crate) struct Fake {
     pub(crate) leader: Option<MemberId>,
     pub(crate) epoch: i64,
     pub(crate) zxid: i64,
+    /// The last zxid of each earlier epoch.
+    pub(crate) epoch_ends: Vec<i64>,
     pub(crate) now: Timestamp,
     /// The planner's memory. No oracle reads it.
     pub(crate) history: History,
@@ -308,6 +310,7 @@ impl Fake {
             leader: None,
             epoch: 0,
             zxid: 0,
+            epoch_ends: Vec::new(),
             now: Timestamp::from_second(1_800_000_000).expect("a time"),
             history: History::default(),
             clock: Clock::default(),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_member_api::EpochEnd;
 use zk_plan::{
     Digest, DiskState, Layout, MemberFacts, MemberId, MemoryFacts, Node, Observed, ObservedMember, Process,
     ResyncFacts, Role, SelfCheck, Zxid, secrets_of,
@@ -112,6 +113,13 @@ impl Fake {
         if nothing { Vec::new() } else { [logged & !127, logged].map(digest).into() }
     }
 
+    /// An epoch without a transaction has no row.
+    fn epochs(&self, logged: i64) -> Vec<EpochEnd> {
+        let ends = self.epoch_ends.iter().copied().chain([logged.max(self.epoch << 32)]).map(Zxid);
+        let row = |zxid: Zxid| EpochEnd { zxid, began_ms: Some(zxid.epoch()) };
+        ends.filter(|zxid| zxid.counter() != 0).map(row).collect()
+    }
+
     /// The data may take half of the limit. A leader decides by the smallest voter.
     fn memory(&self, member: &FakeMember, leads: bool) -> Option<MemoryFacts> {
         let limit_bytes = member.memory_limit?;
@@ -169,6 +177,7 @@ impl Fake {
             fence_reason: store.fenced.clone(),
             diverged: self.compares.then_some(store.diverged),
             doubt: store.in_doubt.then(|| "another member has another tree".to_owned()),
+            epochs: self.compares.then(|| self.epochs(logged)),
             promised: store.promised,
             no_history: store.no_history,
             zone: member.zone.clone(),

@@ -1,0 +1,170 @@
+//! Stories about writes that the ensemble has lost, and about the old data that may still have them.
+
+use zk_crd::{ACKNOWLEDGE, ConditionType, MOVE, Reason, ZkEnsembleStatus};
+use zk_member_api::{EpochEnd, SetAside};
+use zk_plan::{MemberFacts, MemberId, Role, Zxid};
+
+use crate::disk::with_volumes;
+use crate::fake::{Fake, ensemble};
+
+type Lie = fn(&mut MemberFacts);
+
+const COMMITTED: &str = "0x900000009";
+const WHOLE: Lie = |facts| history(facts, &[(8, 4, 80), (9, 9, 90)]);
+const SHORT: Lie = |facts| history(facts, &[(8, 4, 80), (9, 5, 90)]);
+/// The short history, after an election and one new session.
+const PASSED: Lie = |facts| history(facts, &[(8, 4, 80), (9, 5, 90), (10, 1, 100)]);
+const LOOKING: Lie = |facts| (facts.synced, facts.role) = (false, Role::Looking);
+
+/// Each epoch with its number of transactions and its time.
+fn history(facts: &mut MemberFacts, epochs: &[(i64, i64, i64)]) {
+    let row = |&(epoch, count, time): &(i64, i64, i64)| EpochEnd {
+        zxid: Zxid((epoch << 32) | count),
+        began_ms: Some(time),
+    };
+    let last = row(&epochs[epochs.len() - 1]).zxid;
+    (facts.zxid_logged, facts.zxid_committed) = (last, last);
+    facts.epochs = Some(epochs.iter().map(row).collect());
+}
+
+/// One pass. The first member is the leader.
+fn look(fake: &mut Fake, lies: [Lie; 3]) -> ZkEnsembleStatus {
+    (1..).zip(lies).for_each(|(id, lie)| fake.member(id).lie = Some(lie));
+    fake.pass().status
+}
+
+fn loss(fake: &mut Fake, lies: [Lie; 3]) -> Option<String> {
+    look(fake, lies).lost_writes.map(|lost| lost.committed)
+}
+
+fn whole() -> Fake {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    assert_eq!(loss(&mut fake, [WHOLE; 3]), None);
+    fake
+}
+
+/// Fault: all volumes went back, and one new session took the zxid beyond the last commit.
+#[test]
+fn a_higher_zxid_hides_no_loss() {
+    let without_the_epoch: Lie = |facts| history(facts, &[(8, 4, 80), (10, 1, 100)]);
+    let with_the_epoch_again: Lie = |facts| history(facts, &[(8, 4, 80), (9, 20, 95)]);
+    for (after, found) in
+        [(PASSED, "0x900000005"), (without_the_epoch, "0x800000004"), (with_the_epoch_again, "0x900000000")]
+    {
+        let mut fake = whole();
+        assert_eq!(loss(&mut fake, [after, LOOKING, LOOKING]), None, "one member is no quorum");
+        let lost = look(&mut fake, [after; 3]).lost_writes.expect("a loss");
+        assert_eq!((&*lost.committed, &*lost.found), (COMMITTED, found));
+        fake.annotate(ACKNOWLEDGE, COMMITTED);
+        fake.pass();
+        fake.annotate(ACKNOWLEDGE, "");
+        assert_eq!(loss(&mut fake, [after; 3]), None, "the new history counts now");
+    }
+}
+
+#[test]
+fn a_member_without_a_table_hides_no_loss() {
+    let older: Lie = |facts| {
+        PASSED(facts);
+        facts.epochs = None;
+    };
+    assert_eq!(loss(&mut whole(), [older; 3]), None, "only the order is known");
+    assert_eq!(loss(&mut whole(), [older, older, PASSED]).as_deref(), Some(COMMITTED));
+}
+
+/// Fault: a pass that saw a synced follower and no leader erased the last commit.
+#[test]
+fn no_pass_lowers_the_last_commit() {
+    for between in [[LOOKING, WHOLE, LOOKING], [SHORT, WHOLE, WHOLE], [SHORT, LOOKING, LOOKING], [LOOKING; 3]]
+    {
+        let mut fake = whole();
+        assert_eq!(loss(&mut fake, between), None);
+        assert_eq!(loss(&mut fake, [SHORT; 3]).as_deref(), Some(COMMITTED));
+    }
+}
+
+#[test]
+fn an_epoch_without_a_write_hides_no_loss() {
+    let elected: Lie = |facts| {
+        WHOLE(facts);
+        facts.zxid_committed = Zxid(10 << 32);
+    };
+    let mut fake = whole();
+    assert_eq!(loss(&mut fake, [elected; 3]), None);
+    assert_eq!(loss(&mut fake, [PASSED; 3]).as_deref(), Some(COMMITTED));
+}
+
+/// Risk: the followers alone can be the quorum of a commit, and a table can be older than the other facts.
+#[test]
+fn a_table_that_ends_before_the_commit_of_its_member_is_no_loss() {
+    let late: Lie = |facts| {
+        SHORT(facts);
+        facts.zxid_committed = COMMITTED.parse().expect("a zxid");
+    };
+    assert_eq!(loss(&mut whole(), [late; 3]), None);
+}
+
+#[test]
+fn the_last_commit_of_an_earlier_operator_counts() {
+    for (awaited, zxid) in [(Some(COMMITTED), "0x1"), (None, COMMITTED)] {
+        let mut fake = whole();
+        let status = fake.ensemble.status.as_mut().expect("a status");
+        (status.last_commit, status.awaited_zxid, status.zxid) =
+            (None, awaited.map(str::to_owned), Some(zxid.to_owned()));
+        assert_eq!(look(&mut fake, [LOOKING; 3]).awaited_zxid, None);
+        assert_eq!(loss(&mut fake, [PASSED; 3]).as_deref(), Some(COMMITTED));
+    }
+}
+
+fn keep(facts: &mut MemberFacts) {
+    facts.kept_histories = Some(vec![format!("kept-{}", facts.my_id)]);
+}
+
+fn aside(facts: &mut MemberFacts, name: &str, only_copy: bool) {
+    facts.set_aside = Some(vec![SetAside { name: name.to_owned(), reason: String::new(), only_copy }]);
+}
+
+/// Faults: only the member's log said that acknowledged writes were lost. The history of one member hid those of the others.
+#[test]
+fn kept_histories_degrade_the_ensemble_until_they_are_discarded() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let status = look(&mut fake, [keep, |_| {}, keep]);
+    assert!(
+        status.is_true(ConditionType::Degraded)
+            && status.has_reason(ConditionType::Degraded, Reason::HistoryKept)
+    );
+    let message = &status.condition(ConditionType::Degraded).expect("it is computed").message;
+    assert!(
+        message.contains("member 1 keeps kept-1") && message.contains("member 3 keeps kept-3"),
+        "{message}"
+    );
+    assert!(!look(&mut fake, [|facts| aside(facts, "cut.5", true); 3]).is_true(ConditionType::Degraded));
+}
+
+/// Fault: a change of the storage class deleted the only copy of lost writes.
+#[test]
+fn a_volume_stays_while_it_may_have_the_only_copy_of_a_write() {
+    let cases: [(Lie, &str); 3] = [
+        (|facts| aside(facts, "cut.5", true), "kubectl zk discard zoo zoo-2 cut.5"),
+        (|facts| aside(facts, "kept-a b", true), "kubectl zk discard zoo zoo-2 'kept-a b'"),
+        (keep, "kubectl exec zoo-2 -- rm -r /var/lib/zookeeper/data/kept-2"),
+    ];
+    for ((lie, command), is_asked) in cases.into_iter().flat_map(|case| [(case, false), (case, true)]) {
+        let mut fake = with_volumes(None);
+        fake.member(2).lie = Some(lie);
+        fake.run(1);
+        if is_asked {
+            fake.annotate(MOVE, &format!("2@{}", fake.now));
+        } else {
+            fake.spec().storage.storage_class_name = Some("fast".to_owned());
+        }
+        let status = fake.run(10).status;
+        assert_eq!(fake.acts(), [""; 0]);
+        let ready = &status.condition(ConditionType::Ready).expect("it is computed").message;
+        let wait = status.requests.first().map_or(ready, |request| &request.message);
+        assert!(wait.contains(command), "{wait}");
+        assert_eq!(status.next_command.expect("a command").command, command);
+        fake.member(2).lie = Some(|facts| aside(facts, "quarantine-1", false));
+        assert_eq!(fake.pass().steps[0].key(), ("move", Some(MemberId(2))));
+    }
+}
