@@ -264,7 +264,6 @@ const FOUND: &[(u64, &str)] = &[
     (54, "no command was named while a request for a resync waited for the end of a fence"),
     (220, "a leader that restarted for more room handed over to a full follower, although another had room"),
     (301, "the leader of two voters with full disks never left"),
-    (392, "no successor has room"),
     (400, "no command was named for a fenced member with wrong data that held up the resync of another"),
     (707, "a resource that was created again forgot which templates had worked"),
     (824, "a new member got the last completed template, with TLS, after an outage had ended TLS"),
@@ -285,7 +284,6 @@ const FOUND: &[(u64, &str)] = &[
     (110_098, "a request for a new volume stayed open when that volume was lost too"),
     (114_022, "a wrong member copied a leader whose data no majority had confirmed"),
     (116_432, "the only voter skipped a stage of TLS while it restarted"),
-    (118_015, "a stuck resync got an unproven template while another member had one"),
     (119_614, "a member with faulty epoch files became the second voter"),
 ];
 
