@@ -67,7 +67,7 @@ def whole(outcomes, expected):
 
 
 def explained(suite, server, test, outcome):
-    why = explanation(f"{suite.name}::{test}", outcome.why)
+    why = explanation(f"{suite.name}::{test}")
     return outcome._replace(why=why, explained=True) if why and server == OURS and outcome.result == FAILED else outcome
 
 

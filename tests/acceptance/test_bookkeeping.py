@@ -3,7 +3,7 @@
 import run
 from suites import document, java_clients, outcomes
 from suites.outcomes import FAILED, PASSED, SKIPPED, Outcome
-from suites.table import SUITES, explanation
+from suites.table import SUITES
 from zkharness.servers import JAVA, OURS
 
 KAZOO, GO = SUITES[0].name, SUITES[1].name
@@ -78,9 +78,3 @@ def test_what_did_not_run_is_a_failure_until_it_runs():
 def test_a_method_with_parameters_is_run_with_its_class():
     listed = {"org.a.OneTest": [], "org.a.TwoTest": []}
     assert java_clients.wanted(listed, ["OneTest.a()", "OneTest.b()", "TwoTest.c()", "TwoTest.d(Path)[2]"]) == {"org.a.OneTest": ["a", "b"], "org.a.TwoTest": []}
-
-
-def test_an_explanation_for_one_message_does_not_cover_another_failure_of_that_test():
-    test = "zookeeper::ReconfigBackupTest.testVersionOfDynamicFilename()"
-    assert "on purpose" in explanation(test, "expected: <server.0=localhost:11238:11239:participant;localhost:11237")
-    assert explanation(test, "waiting for server 0 being up ==> expected: <true> but was: <false>") is None

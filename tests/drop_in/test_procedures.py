@@ -91,7 +91,7 @@ def test_a_lost_log_is_no_restored_backup(two_days, copied):
             shutil.copy(file, folder)
             time.sleep(0.02)
     assert not is_usable(member) and member.launch().process.wait(30) == 3
-    assert "the last orderly stop was at" in member.log.read_text() and "restore a backup" in member.log.read_text()
+    assert "this member has logged" in member.log.read_text() and "`zk-server trust`" in member.log.read_text()
 
 
 @pytest.mark.full

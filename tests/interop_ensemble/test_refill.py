@@ -117,7 +117,7 @@ def test_a_copy_that_has_lost_the_end_of_its_log_waits_for_the_intact_member(mak
         move(ensemble[sid])
         cut_before(ensemble[sid], values["/b"])
         ensemble[sid].launch()
-    wait_until(lambda: all("copied while the server ran" in ensemble[sid].log_tail() for sid in (1, 2)), 30, "both wait")
+    wait_until(lambda: all("waits for server 3" in ensemble[sid].log_tail() for sid in (1, 2)), 30, "both wait")
     time.sleep(1.5)
     assert [ensemble[sid].mode() for sid in (1, 2)] == [None, None]
     ensemble[3].launch()

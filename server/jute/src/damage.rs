@@ -67,6 +67,13 @@ pub enum History {
     Blank,
 }
 
+impl History {
+    /// True if the member has no files to claim a history with, not even an empty one.
+    pub const fn is_missing(self) -> bool {
+        matches!(self, Self::Owing(_) | Self::Blank)
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Unsure {
     /// A person seems to have chosen these files, so the member need not wait for an absent voter without end.

@@ -222,7 +222,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         snap_size_limit: 4 << 30,
         election_min_ms: 50,
         election_max_ms: 500,
-        election_finalize_ms: 50,
+        election_finalize_ms: options.finalize_ms,
         epoch_wait_ms: None,
         leader_serves: options.leader_serves,
         hold_connections: options.hold_connections,

@@ -122,6 +122,7 @@ pub struct Options {
     pub autocreate: bool,
     /// The logs have a directory of their own. Only [`crate::admin`] sets it.
     pub split: bool,
+    pub finalize_ms: u64,
     /// Disks damage files that were durable.
     pub damage: bool,
     /// Most of that damage is a snapshot with a wrong tree and valid checksums.
@@ -206,6 +207,13 @@ pub struct Options {
     pub rules: Rules,
 }
 
+/// The numbers of voters and observers, whether the run has no faults, and whether its server is standalone.
+fn choose_ensemble(prng: &mut Prng) -> (u64, u64, bool, bool) {
+    let voters = *prng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 7]).unwrap_or(&3);
+    let observers = *prng.pick(&[0, 0, 1, 1, 2]).unwrap_or(&0);
+    (voters, observers, prng.chance(30), voters + observers == 1 && prng.chance(500))
+}
+
 /// These seeds have no other damage, so they displace none.
 const fn damages_all_logs(seed: u64) -> bool {
     matches!(seed % 30, 11 | 16 | 18)
@@ -215,10 +223,7 @@ impl Options {
     /// The options for `seed`.
     pub fn swarm(seed: u64) -> Self {
         let mut prng = Prng::new(seed, "options");
-        let voters = *prng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 7]).unwrap_or(&3);
-        let observers = *prng.pick(&[0, 0, 1, 1, 2]).unwrap_or(&0);
-        let calm = prng.chance(30);
-        let standalone = voters + observers == 1 && prng.chance(500);
+        let (voters, observers, calm, standalone) = choose_ensemble(&mut prng);
         let max_buffer = if prng.chance(200) { 700 } else { zk_jute::consts::JUTE_MAX_BUFFER };
         let least = prng.between(MS / 10, 2 * MS);
         let disk_least = prng.between(MS / 10, 4 * MS);
@@ -235,6 +240,7 @@ impl Options {
             on_unusable: OnUnusable::Resync,
             autocreate: false,
             split: false,
+            finalize_ms: 50,
             damage: (seed % 5 == 2 || damages_all_logs(seed)) && voters >= 3 && !calm,
             wrong_trees: seed % 10 == 7,
             all_logs: damages_all_logs(seed),

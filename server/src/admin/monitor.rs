@@ -82,7 +82,7 @@ pub(super) fn gauges(admin: &Admin, facts: &Facts) -> Vec<(&'static str, Number)
 }
 
 /// Gauges that upstream does not have. `mntr` leaves them out, because its readers expect the names of upstream.
-pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 18] {
+pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number); 19] {
     let resyncing = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Done);
     let faults = admin.storage.self_check().map_or(0, |check| check.faults.len());
     let memory = super::member::memory(admin, facts);

@@ -31,6 +31,9 @@ use crate::ports::election_port::ElectionPort;
 use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
 
+const UNCONFIRMED: &str = "this member was emptied or has gone back, and votes after initLimit without the absent voters: writes \
+    that only they have may be lost. Start them: they keep such writes, and `zk-server aside` lists those";
+
 /// Bytes that may wait for the leader. The limits of this member's clients and observers keep them far below.
 const FORWARDED_MAX: usize = 512 << 20;
 
@@ -303,12 +306,8 @@ impl DriverSink {
                 }
             }
             Observation::DigestMismatch { zxid, expected, actual } => {
-                error!(
-                    %zxid,
-                    expected = format!("{expected:#x}"),
-                    actual = format!("{actual:#x}"),
-                    "digest mismatch: this member may have diverged"
-                );
+                let [expected, actual] = [expected, actual].map(|digest| format!("{digest:#x}"));
+                error!(%zxid, expected, actual, "digest mismatch: this member may have diverged");
             }
             Observation::DiskFault(why) => error!(error = why, "disk fault"),
             Observation::SlowDisk { lag_ms } => {
@@ -340,11 +339,7 @@ impl DriverSink {
             Observation::QuotaExceeded { namespace } => debug!(%namespace, "a quota refused a write"),
             Observation::Committed { zxid } => debug!(%zxid, "committed"),
             Observation::Acknowledged { by, zxid } => debug!(peer = by.0, %zxid, "acknowledged"),
-            Observation::Unconfirmed(absent) => error!(
-                absent = ?absent.iter().map(|voter| voter.0).collect::<Vec<_>>(),
-                "this member was emptied or has gone back, and votes after initLimit without the absent voters: writes that only they \
-                 have may be lost. Start them: they keep such writes, and `zk-server aside` lists those"
-            ),
+            Observation::Unconfirmed(absent) => error!(?absent, "{UNCONFIRMED}"),
             Observation::Note(text) => warn!(after_epoch, "{text}"),
         }
     }

@@ -58,7 +58,7 @@ pub trait Disk: Clone {
         false
     }
 
-    /// Whether `file` was created after `marker` was written. False if the disk does not know when files were created.
+    /// Whether `file` was not created before `marker` was written. False if the disk does not know when files were created.
     fn created_since(&self, _marker: &Path, _file: &Path) -> bool {
         false
     }

@@ -77,7 +77,7 @@ impl Disk for FileDisk {
     fn created_since(&self, marker: &Path, file: &Path) -> bool {
         let marked = fs::metadata(marker).and_then(|marker| marker.modified());
         let created = fs::metadata(file).and_then(|file| file.created());
-        matches!((marked, created), (Ok(marked), Ok(created)) if created > marked)
+        matches!((marked, created), (Ok(marked), Ok(created)) if created >= marked)
     }
 
     fn changed_since(&self, marker: &Path, dir: &Path) -> bool {

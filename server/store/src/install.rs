@@ -29,7 +29,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log::draft::LogDraft;
 use crate::log::reader::zxid_of;
-use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING, LINEAGE, UNSURE};
+use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING, LINEAGE};
 use crate::record::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
@@ -135,7 +135,7 @@ impl<D: Disk> Store<D> {
         if files::exists(&self.disk, &tmp)? {
             files::rename(&self.disk, &tmp, &path)?;
         }
-        self.remove_marks(&[COMMITTED, LINEAGE, UNSURE])?;
+        self.remove_marks(&[COMMITTED, LINEAGE])?;
         self.notes.remove(COMMITTED);
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
@@ -174,8 +174,14 @@ impl<D: Disk> Store<D> {
 
     /// Finishes an installation that a crash interrupted after its commit point.
     pub(crate) fn finish_install(&mut self) -> Result<Vec<Repair>, StoreError> {
+        let Some(announced) = self.interrupted_install()? else { return Ok(Vec::new()) };
+        self.complete_install(announced).map(|()| vec![Repair::InstallFinished { zxid: announced.zxid }])
+    }
+
+    /// Refuses such an installation if its files are missing or damaged.
+    pub(crate) fn interrupted_install(&self) -> Result<Option<Announcement>, StoreError> {
         let marker = self.layout.in_snap_dir(INSTALLING);
-        let Some(content) = files::read_small(&self.disk, &marker)? else { return Ok(Vec::new()) };
+        let Some(content) = files::read_small(&self.disk, &marker)? else { return Ok(None) };
         let Some(announced) = Announcement::parse(&content) else {
             return Err(StoreError::corrupt(&marker, 0, format!("{content:?} announces no installation")));
         };
@@ -197,8 +203,7 @@ impl<D: Disk> Store<D> {
                 return Err(StoreError::incomplete(&named, what));
             }
         }
-        self.complete_install(announced)?;
-        Ok(vec![Repair::InstallFinished { zxid }])
+        Ok(Some(announced))
     }
 
     /// Hands out a writer for a periodic snapshot, to be used on another thread while this store goes on.
@@ -258,7 +263,7 @@ impl<D: Disk> Store<D> {
 
 /// What the marker `installing` says: `ZXID [FIRST] [epoch=N]`, the zxids in hexadecimal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Announcement {
+pub(crate) struct Announcement {
     /// The snapshot.
     zxid: Zxid,
     /// The first transaction of the log that belongs to it, if any.

@@ -27,8 +27,6 @@ pub(crate) const PROMISES: &str = "promises";
 pub(crate) const PROMISES_COPY: &str = "promises-copy";
 /// The table of epochs and the floors; see [`crate::record::lineage`].
 pub(crate) const LINEAGE: &str = "lineage";
-/// A start has loaded files that lack a part of the record. Holds the words `restored` and `exact`, if they apply.
-pub(crate) const UNSURE: &str = "unsure";
 /// In a quarantine: the history of a leader has contained all its transactions.
 pub(crate) const COVERED: &str = "covered";
 /// Beginning of the name of a log that was damaged.
@@ -159,18 +157,8 @@ pub(crate) fn tmp_of(path: &Path) -> PathBuf {
 
 /// True for names that only an interrupted write of ours, or of upstream's epoch files, leaves behind.
 pub(crate) fn is_leftover(name: &str) -> bool {
-    let small = [
-        ACCEPTED_EPOCH,
-        CURRENT_EPOCH,
-        INSTALLING,
-        CLEAN,
-        COMMITTED,
-        ORIGIN,
-        FENCED,
-        RESYNC,
-        INITIALIZE,
-        UNSURE,
-    ];
+    let small =
+        [ACCEPTED_EPOCH, CURRENT_EPOCH, INSTALLING, CLEAN, COMMITTED, ORIGIN, FENCED, RESYNC, INITIALIZE];
     match name.strip_suffix(TMP) {
         Some(stem) => {
             small.contains(&stem)

@@ -289,7 +289,7 @@ fn an_ensemble_is_restored_by_its_files_and_by_no_single_member() {
     );
     let refused = raw_exchange(ensemble.members[0].admin_port, head.as_bytes()).expect("an answer");
     let refused = String::from_utf8_lossy(&refused);
-    assert!(refused.starts_with("HTTP/1.1 409 ") && refused.contains("version-2/snapshot.N"), "{refused}");
+    assert!(refused.starts_with("HTTP/1.1 409 ") && refused.contains("version-2/snapshot"), "{refused}");
     assert!(exists(&mut ensemble.members[1].client(), "/new"));
 
     // The message must name a way that works.

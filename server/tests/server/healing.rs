@@ -182,7 +182,7 @@ fn heals_after_all_files_are_cut_to(len: usize) {
             "{}",
             member.log()
         );
-        assert!(!member.log().contains("the files were copied or replaced"), "{}", member.log());
+        assert!(!member.log().contains("were replaced or copied"), "{}", member.log());
     }
 }
 
@@ -202,5 +202,5 @@ fn a_copy_of_a_running_server_starts() {
         }
     }
     assert_eq!(copy.start().children("/").expect("children").len(), 1 + WRITES);
-    assert!(copy.log().contains("the files were copied or replaced"), "{}", copy.log());
+    assert!(copy.log().contains("were replaced or copied"), "{}", copy.log());
 }

@@ -27,8 +27,7 @@ fn refusal(member: &mut Member, names: &str) {
     let log = member.log();
     let last = log.lines().rfind(|line| line.contains("ERROR")).expect("an error");
     assert!(last.contains(names), "{log}");
-    let first_advice = last.split("Never do that on one member").next().expect("a first part");
-    assert!(!log.contains("corrupt") && !first_advice.contains("move version-2 away"), "{log}");
+    assert!(!log.contains("corrupt") && !last.contains("move version-2 away"), "{log}");
 }
 
 fn has_the_node(member: &mut Member) -> bool {
@@ -69,7 +68,7 @@ fn a_server_starts_without_lost_logs_when_the_mark_is_removed() {
     let dir = tempfile::tempdir().expect("directory");
     let (mut member, logs) = with_log_volume(dir.path(), Member::kill);
     fs::remove_dir_all(logs).expect("remove");
-    refusal(&mut member, "logs-elsewhere");
+    refusal(&mut member, "`zk-server trust`");
     fs::remove_file(member.data().join("version-2/logs-elsewhere")).expect("remove");
     assert!(!has_the_node(&mut member));
 }
@@ -81,6 +80,12 @@ fn logs_that_a_stop_has_counted_on_are_missed_without_the_mark_too() {
     fs::remove_dir_all(logs).expect("remove");
     fs::remove_file(member.data().join("version-2/logs-elsewhere")).expect("remove");
     refusal(&mut member, "set dataLogDir");
+    let trusted = server(&["trust", "--config"]).arg(&member.config).output().expect("trust");
+    assert!(
+        String::from_utf8_lossy(&trusted.stdout).contains("the transactions after 0x0 up to 0x"),
+        "{trusted:?}"
+    );
+    assert!(!has_the_node(&mut member));
 }
 
 #[test]

@@ -68,10 +68,7 @@ fn a_missing_transaction_in_the_log_is_an_error_and_ends_the_replay() {
         data.drain(records[1].clone());
     });
     let (text, json) = check(history.dir());
-    text.expect(
-        1,
-        &["0x100000007 does not follow 0x100000005", "what was between is missing; the replay stopped here"],
-    );
+    text.expect(1, &["0x100000007 does not follow 0x100000005", "history has a gap after 0x100000005"]);
     assert_eq!(json["tree"]["last_zxid"], "0x100000005");
 }
 
@@ -84,7 +81,7 @@ fn a_log_that_does_not_continue_the_snapshot_is_an_error() {
         std::fs::remove_file(history.file(middle)).expect("remove");
     }
     let (text, _) = check(history.dir());
-    text.expect(1, &["log.100000008: 0x100000008 comes after 0x100000004, and what was between is missing"]);
+    text.expect(1, &["log.100000008: history has a gap after 0x100000004"]);
 }
 
 #[test]
@@ -145,7 +142,7 @@ fn a_dropped_change_makes_every_later_digest_a_mismatch_of_which_only_the_first_
 fn an_accepted_epoch_below_the_current_one_is_a_warning_because_a_start_raises_it() {
     let history = without_promises();
     std::fs::write(history.file("currentEpoch"), "5").expect("write");
-    check(history.dir()).0.expect(0, &["warning: ", "acceptedEpoch: 1 is lower than currentEpoch 5"]);
+    check(history.dir()).0.expect(0, &["warning: ", "acceptedEpoch: the file holds 1; a start writes 5"]);
 }
 
 #[test]
@@ -154,10 +151,10 @@ fn an_epoch_file_without_the_other_is_an_error_where_a_start_cannot_derive_it() 
     std::fs::remove_file(history.file("currentEpoch")).expect("remove");
     check(history.dir()).0.expect(0, &["currentEpoch: the file is missing"]);
     std::fs::write(history.file("acceptedEpoch"), "2").expect("write");
-    check(history.dir()).0.expect(1, &["currentEpoch: a start refuses: with accepted epoch 2"]);
+    check(history.dir()).0.expect(1, &["currentEpoch: the file is missing, and with accepted epoch 2"]);
     std::fs::write(history.file("currentEpoch"), "1").expect("write");
     std::fs::remove_file(history.file("acceptedEpoch")).expect("remove");
-    check(history.dir()).0.expect(1, &["acceptedEpoch: a start refuses: without it a promise"]);
+    check(history.dir()).0.expect(1, &["acceptedEpoch: the file is missing, and a promise"]);
 }
 
 #[test]
@@ -224,12 +221,12 @@ fn orphans_beyond_the_listed_ones_are_counted() {
 }
 
 #[test]
-fn a_corrupt_snapshot_is_an_error_with_its_offset_and_an_older_one_is_replayed_instead() {
+fn a_corrupt_snapshot_is_a_warning_with_its_offset_and_an_older_one_is_replayed_instead() {
     let history = History::usual();
     edit(&history.file("snapshot.100000004"), |data| data[200] ^= 1);
     let (text, json) = check(history.dir());
-    text.expect(1, &["error: ", "snapshot.100000004 at byte ", "snapshot.100000004: INVALID"]);
-    text.expect(1, &["snapshot.0 and 7 transactions up to 0x100000007", "7 compared, 0 differ"]);
+    text.expect(0, &["warning: ", "snapshot.100000004 at byte ", "snapshot.100000004: INVALID"]);
+    text.expect(0, &["snapshot.0 and 7 transactions up to 0x100000007", "7 compared, 0 differ"]);
     assert_eq!(json["tree"]["digest"], format!("{:#x}", history.tree.digest()));
 }
 

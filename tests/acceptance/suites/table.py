@@ -25,15 +25,12 @@ EXPLAINED = {
     "zookeeper::CommandAuthTest.testAuthCheck_noACL": "on purpose: a snapshot is given only to an identity that the ACL of `/` names",
     "zookeeper::CommandsTest.testSnapshot_": "on purpose: a snapshot is given only to an identity that the ACL of `/` names",
     "zookeeper::CommandsTest.testRestore_invalidInputStream": "on purpose: the answer says what is wrong with the snapshot",
-    "zookeeper::ReconfigBackupTest.testVersionOfDynamicFilename": "on purpose: two comments in the file of the members show whether it is complete",
     "curator::TestRetryLoop.testRetryForeverWithSessionFailed": "fails with the Java server, too",
 }
-# For these, the explanation holds only if the message of the failure begins so.
-ONLY_WITH = {"zookeeper::ReconfigBackupTest.testVersionOfDynamicFilename": "expected: <server.0="}
 
 
-def explanation(test, message):
-    return next((why for name, why in EXPLAINED.items() if test.startswith(name) and message.startswith(ONLY_WITH.get(name, ""))), None)
+def explanation(test):
+    return next((why for name, why in EXPLAINED.items() if test.startswith(name)), None)
 
 
 SUITES = [

@@ -64,6 +64,7 @@ struct Heard {
     count: u32,
     /// It may have confirmed its history since.
     went_back: bool,
+    has_leader: bool,
 }
 
 /// The reports of the other voters since this member last served. Bound: the voters.
@@ -78,21 +79,42 @@ pub(crate) struct Census {
 impl Census {
     /// Returns true if the voter must be asked once more.
     pub(crate) fn hear(&mut self, from: ServerId, report: Report, at: Instant) -> bool {
-        let heard = self.heard.entry(from).or_insert(Heard { report, at, count: 0, went_back: false });
+        let heard = self.heard.entry(from).or_insert(Heard {
+            report,
+            at,
+            count: 0,
+            went_back: false,
+            has_leader: false,
+        });
         let went_back = heard.went_back || report.kind == Kind::WentBack;
-        *heard = Heard { report, at, count: heard.count.saturating_add(1), went_back };
+        *heard = Heard { report, at, count: heard.count.saturating_add(1), went_back, has_leader: false };
         heard.count < HEARD_AT
     }
 
-    /// The voter has a leader, so its history may grow.
-    pub(crate) fn forget(&mut self, voter: ServerId) {
-        self.heard.remove(&voter);
+    /// The voter serves under a leader, and sends no report meanwhile. Its last one still bounds what this member has lost.
+    pub(crate) fn hear_leader(&mut self, from: ServerId, at: Instant) {
+        let report = Report { kind: Kind::Whole, claim: Promised::default(), floor: Zxid::ZERO };
+        let heard = self.heard.entry(from).or_insert(Heard {
+            report,
+            at,
+            count: 0,
+            went_back: false,
+            has_leader: true,
+        });
+        heard.has_leader = true;
     }
 
     /// The most that another voter has seen this member log.
     pub(crate) fn floor(&self) -> Zxid {
         let counts = self.consent == Consent::None && !mutant!("floor_ignored");
         self.heard.values().map(|heard| heard.report.floor).max().filter(|_| counts).unwrap_or_default()
+    }
+
+    /// A voter with a leader counts only if the others could elect a second one.
+    fn with_data(&self, me: ServerId, quorum: &QuorumVerifier) -> impl Iterator<Item = &Heard> {
+        let leaderless = self.heard.iter().filter(|(_, heard)| !heard.has_leader).map(|(voter, _)| *voter);
+        let is_outvoted = quorum.is_quorum(leaderless.chain([me]));
+        self.heard.values().filter(move |heard| heard.report.has_data() || heard.has_leader && is_outvoted)
     }
 
     /// `own` is what the files of this member show.
@@ -109,8 +131,7 @@ impl Census {
         let is_recent = |heard: &Heard| now.ms_since(heard.at) <= config.sync_limit.max(3) * config.tick_ms;
         let recent = || self.heard.iter().filter(|(_, heard)| is_recent(heard));
         // A voter with data that stops answering may only be restarting.
-        let knows_data =
-            self.heard.values().any(|heard| heard.report.has_data() && (is_recent(heard) || !is_trusted));
+        let knows_data = self.with_data(config.my_id, quorum).any(|heard| is_recent(heard) || !is_trusted);
         if is_empty
             && (!knows_data || self.consent == Consent::Initialized || mutant!("empty_members_outvote"))
         {
@@ -123,7 +144,8 @@ impl Census {
             || with_data().any(|(_, other)| other.kind == Kind::Whole && covers(other.claim, most));
         let unknown = with_data().find(|(_, report)| report.kind == Kind::Unknown);
         let withholder = unknown
-            .or(with_data().find(|(_, report)| report.claim == most && !has_candidate))
+            .or(with_data()
+                .find(|(_, report)| (report.kind, report.claim) == (Kind::Withheld, most) && !has_candidate))
             .map(|(voter, _)| voter);
 
         let present = |is_wanted: fn(&Heard) -> bool| {

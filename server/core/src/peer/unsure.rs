@@ -12,7 +12,7 @@ use super::{CtxParts, Peer, RoleState};
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::census::{Cause, Consent, Finding, Part};
-use crate::election::{Kind, Report};
+use crate::election::{Kind, Report, Round};
 use crate::mutants::mutant;
 use crate::zab::base::Ballot;
 
@@ -45,16 +45,18 @@ impl Peer {
             (RoleState::Unusable(unusable), ..) => {
                 unusable.claim.known().map_or(unknown, |claim| (Kind::Withheld, claim))
             }
-            (RoleState::Loading | RoleState::Resting(_), ..) => unknown,
+            // Before its first election, the member may never have read its disk.
+            (RoleState::Loading | RoleState::Resting(_), ..) if self.round == Round::NONE => unknown,
             (_, Some(aside), _) => (
                 Kind::Withheld,
                 standing.owed().unwrap_or((aside.committed.zxid.epoch(), aside.committed.zxid)),
             ),
-            (RoleState::Fenced, ..) | (.., Some(Cause::Unrecorded)) => (Kind::Withheld, self.shown_claim()),
+            (RoleState::Fenced | RoleState::Loading | RoleState::Resting(_), ..)
+            | (.., Some(Cause::Unrecorded)) => (Kind::Withheld, self.shown_claim()),
             (.., Some(_)) => (Kind::WentBack, self.shown_claim()),
             (.., None) => (Kind::Whole, self.shown_claim()),
         };
-        Report { kind, claim, floor: self.base.floor_of(to) }
+        Report { kind, claim, floor: self.base.floors.of(to, self.base.journal.durable()) }
     }
 
     /// Call it before the election gets the notification, which may take this member's vote away.
@@ -64,12 +66,18 @@ impl Peer {
         from: ServerId,
         notification: &Notification,
     ) {
-        if matches!(notification.state, PeerState::Leading | PeerState::Following) {
-            return self.census.forget(from);
+        if !self.base.quorum().is_voter(from) {
+            return;
+        }
+        if matches!(notification.state, PeerState::Leading | PeerState::Following)
+            && notification.peer_epoch != 0
+        {
+            self.census.hear_leader(from, parts.now.mono);
+            self.reconsider(parts);
         }
         let told = Report::read(notification);
         let report = told.or_else(|| Report::of_vote(notification, self.base.my_id()));
-        let Some(report) = report.filter(|_| self.base.quorum().is_voter(from)) else { return };
+        let Some(report) = report else { return };
         let is_new = self.census.hear(from, report, parts.now.mono);
         match self.role {
             RoleState::Looking(_) => {
@@ -142,7 +150,7 @@ impl Peer {
             && before != self.base.standing.ballot()
         {
             let actions = election.recast(candidacy, offer, self.base.quorum(), parts.now.mono);
-            self.waits = None;
+            (self.waits, self.next_census) = (None, parts.now.mono.plus_ms(self.base.config.tick_ms));
             self.ask_all(parts);
             self.perform(parts, actions);
         }
@@ -194,7 +202,7 @@ impl Peer {
                     format!("server {}", listed(absent))
                 };
                 format!(
-                    "{who}, which may have later writes. Start it. To give those writes up, run `zk-server trust` here"
+                    "{who}, which may have later writes. Start all voters. To give those writes up, run `zk-server trust` here"
                 )
             }
         };

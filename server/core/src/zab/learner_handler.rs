@@ -304,18 +304,7 @@ impl LearnerHandler {
                 let image =
                     Box::new(ctx.base.healed_tree(committed).unwrap_or_else(|| ctx.base.applied_tree()));
                 let zxid = image.last_processed();
-                // The data says where this history leaves the learner's. Java learners do not read the data of SNAP.
-                let theirs =
-                    journal.epochs().point(self.owed_commit.unwrap_or(self.last_logged).max(Zxid::ZERO));
-                let lacks_after = journal.epochs().lacks_after(theirs);
-                let data = lacks_after.map(|last| last.0.to_be_bytes().to_vec().into());
-                self.send(
-                    QuorumPacket {
-                        data,
-                        ..super::additions::add_epochs(first(PacketType::Snap, zxid), journal.epochs())
-                    },
-                    ctx.out,
-                );
+                self.send(self.describing(first(PacketType::Snap, zxid), journal.epochs()), ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }
@@ -357,6 +346,13 @@ impl LearnerHandler {
     /// True if the transactions that it lacks are not in memory, but may be in the logs.
     pub(crate) fn needs_logs(&self, ctx: &Ctx<'_>, committed: Zxid) -> bool {
         self.plan(ctx, committed) == SyncPlan::Log
+    }
+
+    /// For an earlier release, the data of SNAP says where this history leaves the learner's. Java learners do not read it.
+    fn describing(&self, snap: QuorumPacket, epochs: &zk_jute::epochs::EpochTable) -> QuorumPacket {
+        let theirs = epochs.point(self.owed_commit.unwrap_or(self.last_logged).max(Zxid::ZERO));
+        let data = epochs.lacks_after(theirs).map(|last| last.0.to_be_bytes().to_vec().into());
+        QuorumPacket { data, ..super::additions::add_epochs(snap, epochs) }
     }
 
     /// True if only a snapshot helps it. `logged` is what the logs had for it.

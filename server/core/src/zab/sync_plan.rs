@@ -113,7 +113,7 @@ mod tests {
     fn an_empty_window_is_never_a_range() {
         // ZOOKEEPER-3526, 4352: a server that has loaded a snapshot and nothing else knows no range at all.
         let mut journal = Journal::new(THREE);
-        journal.replace_history(Zxid(E2 + 5));
+        journal.replace_history(Zxid(E2 + 5), &Default::default());
         journal.installed(Zxid(E2 + 5), Zxid(E2 + 5));
         assert_eq!(plan(&journal, Zxid(E2 + 4), Zxid(E2 + 5), false), SyncPlan::Log);
         assert_eq!(plan(&journal, Zxid::ZERO, Zxid(E2 + 5), false), SyncPlan::Snap);

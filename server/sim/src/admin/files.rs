@@ -75,6 +75,15 @@ pub(super) fn last_zxid(world: &World, id: i64) -> Option<i64> {
 }
 
 impl Change {
+    /// The other changes can leave nothing but an empty snapshot.
+    pub(super) const fn leaves_data(self) -> bool {
+        use Change::{Empty, FlipBit, MoveWithoutLastLog, RemoveHistory, RemoveLastLog, ZeroLogAndRecords};
+        !matches!(
+            self,
+            Empty | RemoveHistory | RemoveLastLog | MoveWithoutLastLog | ZeroLogAndRecords | FlipBit
+        )
+    }
+
     pub(super) fn apply(self, disk: &SimDisk, backup: &Backup, prng: &mut Prng) {
         disk.write_back();
         let paths = data_files(disk);

@@ -258,7 +258,10 @@ impl Admin<'_> {
             }
         }
         if is_up {
-            return names_trust.then(|| self.world.ask(id, Act::Trust)).unwrap_or_default();
+            if names_trust {
+                self.world.ask(id, Act::Trust);
+            }
+            return;
         }
         let mut storage = Storage::open(&self.world.node(id).disk, &self.world.options);
         let (loaded, now_ms) = (storage.recover(None, false), (self.world.now() / MS).cast_signed());

@@ -38,7 +38,7 @@ pub(super) fn options(seed: u64) -> Options {
     Options {
         seed,
         standalone: voters == 1,
-        autocreate: prng.chance(650),
+        autocreate: prng.chance(650) || voters == 1,
         split: prng.chance(300),
         on_unusable: one_of(
             prng,
@@ -49,6 +49,7 @@ pub(super) fn options(seed: u64) -> Options {
         replay_bytes: one_of(prng, &[300, usize::MAX]),
         delays: Delays { least: MS, most: prng.between(1, 5) * MS },
         disk_most: prng.between(1, 10) * MS,
+        finalize_ms: one_of(prng, &[50, 200]),
         prealloc: 1024,
         ..plain(voters)
     }

@@ -6,7 +6,6 @@ use super::files::Change;
 use super::plan::{Intent, Plan, Stop};
 use crate::clock::{MS, Nanos};
 use crate::oracle::Violation;
-use crate::storage::store_config;
 use crate::world::World;
 
 /// A member that has run this long before a leader serves was reachable in its election.
@@ -63,19 +62,7 @@ impl Story<'_> {
                 .map(|(id, _)| plan.change_of(*id))
         };
         let is_new = outcome.leader.is_some() && plan.change_of(leader) == Change::Empty;
-        // The other changes can leave nothing but an empty snapshot.
-        let has_data = |change| {
-            !matches!(
-                change,
-                Change::Empty
-                    | Change::RemoveHistory
-                    | Change::RemoveLastLog
-                    | Change::MoveWithoutLastLog
-                    | Change::ZeroLogAndRecords
-                    | Change::FlipBit
-            )
-        };
-        let outvotes = is_new && plan.second_strike.is_none() && reachable().any(has_data);
+        let outvotes = is_new && plan.second_strike.is_none() && reachable().any(Change::leaves_data);
         require(!outvotes, "EmptyMembersOutvoteNone", "an emptied member leads beside one with data")?;
         let init_limit = options.init_limit * options.tick_ms * MS;
         let quorum_at = outcome.early.get(options.voters as usize / 2).map_or(0, |(_, at)| *at);
@@ -130,25 +117,12 @@ impl Story<'_> {
             if is_struck || !matches!(self.plan.change_of(node.id), Change::Nothing | Change::Move) {
                 continue;
             }
-            let aside = zk_store::list_aside(&node.disk, &store_config(&world.options)).unwrap_or_default();
-            let is_listed = |file: &String| {
-                aside
-                    .iter()
-                    .filter(|one| one.only_copy)
-                    .flat_map(|one| &one.paths)
-                    .any(|path| std::path::Path::new(file).starts_with(path))
-            };
-            let copies: Vec<u8> = node
-                .disk
-                .paths()
-                .into_iter()
-                .filter(is_listed)
-                .filter_map(|file| node.disk.read(&file))
-                .flatten()
-                .collect();
             for lost in held.difference(&served(world, node.id, held)) {
-                let is_kept = copies.windows(lost.len()).any(|bytes| bytes == lost.as_bytes());
-                require(is_kept, "NoSilentLoss", &format!("{} has no copy of {lost}", node.id))?;
+                require(
+                    world.has_kept(node.id, lost),
+                    "NoSilentLoss",
+                    &format!("{} has no copy of {lost}", node.id),
+                )?;
             }
         }
         Ok(())

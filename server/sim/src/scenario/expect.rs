@@ -102,6 +102,11 @@ impl Player {
         if found == expected { Ok(()) } else { Err(format!("{id} has {found}")) }
     }
 
+    /// `expect-kept N TEXT`: old data that only a person deletes has this text.
+    pub(super) fn expect_kept(&self, id: i64, text: &str) -> Step {
+        if self.world.has_kept(id, text) { Ok(()) } else { Err(format!("{id} has no copy of it")) }
+    }
+
     /// `expect-never LINE`: so far nothing was said that begins so.
     pub(super) fn expect_never(&self, text: &str) -> Step {
         let lines = self.world.transcript.as_deref().unwrap_or_default();

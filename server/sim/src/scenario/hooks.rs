@@ -1,4 +1,4 @@
-//! The accessors of the world that only scripts use.
+//! The accessors of the world that only scripts and the administrator use.
 
 use zk_core::facts::{Facts, Role};
 use zk_jute::{Epoch, Zxid};
@@ -40,6 +40,22 @@ impl World {
     /// Where the log of a member ends, as far as a power cut cannot take it.
     pub(super) fn durable_end(&self, id: i64) -> Zxid {
         self.oracles.ledgers.get(&id).map_or(Zxid::ZERO, |ledger| ledger.durable_last())
+    }
+
+    /// True if a file has `text`, and the member lists it as a possible only copy.
+    pub(crate) fn has_kept(&self, id: i64, text: &str) -> bool {
+        let disk = &self.node(id).disk;
+        let aside =
+            zk_store::list_aside(disk, &crate::storage::store_config(&self.options)).unwrap_or_default();
+        let is_listed = |file: &String| {
+            aside
+                .iter()
+                .filter(|one| one.only_copy)
+                .flat_map(|one| &one.paths)
+                .any(|path| std::path::Path::new(file).starts_with(path))
+        };
+        let mut copies = disk.paths().into_iter().filter(is_listed).filter_map(|file| disk.read(&file));
+        copies.any(|copy| copy.windows(text.len()).any(|bytes| bytes == text.as_bytes()))
     }
 
     /// Members whose process exists.

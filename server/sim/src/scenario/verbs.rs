@@ -19,7 +19,7 @@
 //! - assertions: `expect-leader N`, `expect-no-leader`, `expect-role N ROLE [serving]`, `expect-halt N REASON`,
 //!   `expect-tree N has|lacks PATH`, `expect-equal N..`, `expect-epochs N accepted=A current=C`, `expect-logged N E/C`,
 //!   `expect-sync N DIFF|TRUNC|SNAP`, `expect-outcome S ok|open|lost|failed`, `expect-members N ID..`,
-//!   `expect-connections N COUNT`, `expect-never LINE` (nothing that begins so was said)
+//!   `expect-connections N COUNT`, `expect-kept N TEXT`, `expect-never LINE` (nothing that begins so was said)
 //! - transcript: `state`, `trace on|off` (packets and commits too)
 
 use std::sync::Arc;
@@ -210,6 +210,7 @@ impl Player {
             }
             ("logged", [member, zxid]) => self.expect_logged(id(member)?, zxid),
             ("sync", [member, mode]) => self.expect_sync(id(member)?, mode),
+            ("kept", [member, text]) => self.expect_kept(id(member)?, text),
             ("never", text) => self.expect_never(&text.join(" ")),
             ("outcome", [name, outcome]) => self.expect_outcome(name, outcome),
             ("members", [member, expected @ ..]) => self.expect_members(id(member)?, expected),

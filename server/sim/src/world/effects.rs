@@ -50,8 +50,10 @@ impl World {
             }
             Effect::CloseAllClients => self.close_clients(id),
             Effect::SendVote { to, mut notification } => {
-                // A Java server skips the first comment, and does not send the others.
-                for (java, comment) in [(to.0, &b"#proposed "[..]), (id, b"#empty"), (id, b"#history")] {
+                // A Java server neither reads nor sends our comments.
+                for (java, comment) in
+                    [(to.0, &b"#proposed "[..]), (id, b"#empty"), (id, b"#history"), (to.0, b"#history")]
+                {
                     if self.options.java_like == Some(java) {
                         notification.config =
                             notification.config.map(|text| wire::without_comment(&text, comment));

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use zk_core::acts::Mark;
 use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Input, Persisted, Recovery};
-use zk_jute::Zxid;
 use zk_jute::damage::{History, Refill};
+use zk_jute::txn::LoggedTxn;
+use zk_jute::{OpCode, Zxid};
 
 use super::World;
 use crate::event::Event;
@@ -96,6 +97,13 @@ impl World {
             let text = format!("{id} reports the loss of {commit}");
             self.oracles.check(Err(Violation::new("NoNeedlessCopy", text)));
         }
+        let is_write = |(_, body): &(Zxid, Bytes)| {
+            LoggedTxn::decode(body.clone()).is_ok_and(|txn| txn.header.op != OpCode::Error as i32)
+        };
+        if matches!(op, PersistOp::Keep(Keep::Tail(txns)) if !txns.iter().any(is_write)) {
+            self.oracles
+                .check(Err(Violation::new("NoNeedlessCopy", format!("{id} keeps a tail without a write"))));
+        }
         self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { unapplied: Some(_), .. }));
         if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
             self.oracles.epochs.entering(id, *epoch);
@@ -163,7 +171,7 @@ impl World {
     /// Recovery must find what was promised and nothing else, and make it durable before the member uses it.
     fn recovered(&mut self, id: i64, found: &Recovery) {
         self.oracles.check(self.oracles.epochs.found(id, found.current));
-        if found.resync.is_some() && matches!(found.history, History::Owing(_) | History::Blank) {
+        if found.resync.is_some() && found.history.is_missing() {
             // It may have served once more since the mark was asked for.
             self.node_mut(id).wiped = true;
             return self.oracles.set_aside(id);

@@ -57,6 +57,12 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("snapshot_trusted", "wrong_snapshot_never_leads", "TreeEquality"),
     ("voter_stays_in_older_epoch", "newer_accepted_epoch_without_a_vote", "expect-epochs 5"),
     ("short_copy_owes_its_own_epoch", "short_copy_owes_the_epoch_of_the_highest_claim", "LeaderCompleteness"),
+    ("empty_members_outvote", "empty_members_wait_beside_unusable_data", "line 16"),
+    ("empty_members_outvote", "emptied_followers_do_not_outvote_their_leader", "settle"),
+    ("absent_voter_ignored", "emptied_member_waits_for_the_third", "line 14"),
+    ("goes_on_without_alarm", "emptied_member_goes_on_with_an_alarm", "it did not happen"),
+    ("lost_record_counts_as_none", "lost_records_give_no_vote", "was promised"),
+    ("only_copy_discarded", "resyncs_keep_a_cut_write", "no copy"),
     ("loser_does_not_wait", "wrong_member_of_a_pair_waits_for_its_resync", "expect-role 1"),
     ("healed_image_sent", "wrong_snapshot_that_the_log_heals", "TreeEquality"),
     ("copy_voids_record", "copied_directory_keeps_its_promise", "was promised"),
@@ -149,27 +155,6 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),
 ];
 
-/// Mutants that need short epochs, small limits or every kind of node or request. Scenarios have none of these, so a
-/// sweep catches them.
-const SWEEP_ONLY: [&str; 16] = [
-    "announces_beside_plain_voters",
-    "unheard_voter_lacks_extensions",
-    "own_backlog_counts_as_silence",
-    "configuration_releases_backlog",
-    "end_of_role_releases_backlog",
-    "removal_ignores_outstanding",
-    "multi_read_without_watches",
-    "dialect_stays_behind",
-    "reads_see_later_write",
-    "recent_changes_with_gap",
-    "epoch_not_entered",
-    "backlog_ends_role",
-    "persistent_watch_once",
-    "logged_history_unproven",
-    "guard_of_leader_only",
-    "guard_ignores_outstanding",
-];
-
 fn play(name: &str) -> Played {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios").join(format!("{name}.txt"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -197,8 +182,11 @@ fn every_mutant_breaks_the_stories_of_its_fault() {
 }
 
 #[test]
-fn every_mutant_has_a_story() {
-    for (mutant, fault) in mutants::ALL.iter().filter(|(name, _)| !SWEEP_ONLY.contains(name)) {
+fn every_mutant_has_a_story_or_a_seed() {
+    for (mutant, fault) in mutants::ALL
+        .iter()
+        .filter(|(name, _)| crate::mutants::CAUGHT_BY.iter().all(|(caught, _)| caught != name))
+    {
         assert!(PAIRS.iter().any(|(paired, ..)| paired == mutant), "no scenario for {mutant}: {fault}");
     }
 }

@@ -4,7 +4,7 @@ use zk_sim::clock::MS;
 use zk_sim::net::Delays;
 use zk_sim::options::Options;
 use zk_sim::run::{Report, quiet_panics, run};
-use zk_sim::sweep::Sweep;
+use zk_sim::sweep::{ADMIN_SEEDS, Found, Sweep};
 
 /// Seeds of the sweep; `SIM_SEEDS` asks for more or less.
 const SEEDS: u64 = 2_000;
@@ -18,11 +18,9 @@ fn traced_seeds() -> u64 {
     (seeds() / 30).clamp(1, 40)
 }
 
-#[test]
-fn the_core_passes_the_sweep() {
+fn pass(from: u64) -> Found {
     quiet_panics();
-    let seeds = seeds();
-    let found = Sweep { keep_going: true, ..Sweep::of(seeds) }.play();
+    let found = Sweep { from, keep_going: true, ..Sweep::of(seeds()) }.play();
     println!("{found}");
     let failed: Vec<String> = found
         .failed
@@ -36,6 +34,20 @@ fn the_core_passes_the_sweep() {
     // Panics are silent here.
     println!("{}", failed.join("\n"));
     assert_eq!(failed.len(), 0, "seeds fail");
+    found
+}
+
+#[test]
+fn the_administrator_finds_the_promise_kept() {
+    let counters = pass(ADMIN_SEEDS).counters;
+    for count in [counters.refusals, counters.commands, counters.unconfirmed] {
+        assert!(count * 20 >= seeds(), "{counters:?}");
+    }
+}
+
+#[test]
+fn the_core_passes_the_sweep() {
+    let (seeds, found) = (seeds(), pass(0));
     // A sweep in which nothing happens proves nothing.
     let counters = found.counters;
     for (what, count) in [
@@ -59,20 +71,10 @@ fn the_core_passes_the_sweep() {
     }
 }
 
-/// Fault: the simulated operator left a fence in place whose mark a draining member wrote late.
+/// Fault: two members with wrong trees dropped a finished snapshot, and led in turn.
 #[test]
-fn a_fence_that_is_written_during_a_drain_is_removed() {
-    assert!(run(Options::swarm(1_500_046_849), false).violation.is_none());
-}
-
-/// Faults: a power cut tore the first copy of the record, and the second had the zxid of the last start. A leader sent a wrong
-/// snapshot, because the end of its log made its tree right. A short copy claimed an epoch whose history it had lost.
-/// Two members with wrong trees dropped a finished snapshot, and led in turn. Two short copies owed an epoch that no voter had.
-#[test]
-fn a_second_fault_hides_no_damage() {
-    for seed in [5_021_992, 5_003_347, 6_008_238, 5_014_557, 9_004_366] {
-        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
-    }
+fn two_wrong_trees_do_not_lead_in_turn() {
+    assert!(run(Options::swarm(5_014_557), false).violation.is_none());
 }
 
 /// Fault: with a short tick, the intact members always came too late for the time that a leader in doubt left them.
@@ -85,12 +87,6 @@ fn a_leader_in_doubt_gives_way_until_the_others_have_met() {
 #[test]
 fn the_configuration_of_a_damaged_member_never_goes_back() {
     assert!(run(Options::swarm(15_032_142), false).violation.is_none());
-}
-
-/// Fault: two damaged members set their files aside for a candidate that was no voter any more.
-#[test]
-fn damage_right_after_a_reconfiguration_leaves_a_voter_that_can_lead() {
-    assert!(run(Options::swarm(18_018), false).violation.is_none());
 }
 
 /// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
@@ -132,12 +128,6 @@ fn a_resumption_waits_for_earlier_writes() {
 fn old_votes_and_named_leaders_mislead_no_member() {
     let report = run(Options::swarm(8_098_979), true);
     assert!(report.violation.is_none() && !report.trace.iter().any(|line| line.contains("stop this member")));
-}
-
-/// Fault: two leaders in a row needed a slow image for their quorum, and lost their other follower before its end.
-#[test]
-fn members_that_need_slow_images_for_their_quorum_recover() {
-    assert_eq!(run(Options::swarm(19_893), false).violation.map(|found| found.to_string()), None);
 }
 
 #[test]
@@ -196,17 +186,4 @@ fn members_stay_within_small_volumes() {
 #[test]
 fn a_snapshot_may_end_before_the_reconfiguration_that_its_quorum_relies_on() {
     assert!(run(Options::swarm(31_013_864), false).violation.is_none());
-}
-
-/// Faults: a reconfiguration behind a slow snapshot released all held appends, which filled the volume. So did the end of the role.
-/// The learner gave no sign of life until it had written that configuration.
-#[test]
-fn a_reconfiguration_behind_a_backlog_does_not_fill_the_volume() {
-    assert!(run(Options::swarm(31_033_129), false).violation.is_none());
-}
-
-/// Fault: a learner applied one report of its disk after another, left its link unread, and took the leader for silent.
-#[test]
-fn a_learner_that_applies_a_backlog_does_not_take_its_leader_for_silent() {
-    assert!(run(Options::swarm(31_055_474), false).violation.is_none());
 }

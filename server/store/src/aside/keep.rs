@@ -65,6 +65,7 @@ impl<D: Disk> Store<D> {
             for dir in self.layout.in_quarantine(&resync.quarantine).data_dirs() {
                 let to = dir.with_file_name(resync.quarantine.replacen(QUARANTINE, KEPT, 1));
                 if files::exists(&self.disk, &dir)? {
+                    files::sync_dir(&self.disk, &dir)?;
                     files::rename(&self.disk, &dir, &to)?;
                     kept.push(to);
                 }

@@ -28,7 +28,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log::padding;
 use crate::names::{
-    self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC, UNSURE,
+    self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC,
 };
 use crate::read_errors::ReadErrors;
 use crate::record::epoch_file::{EpochFile, read_epoch};
@@ -91,7 +91,7 @@ impl<D: Disk> Store<D> {
             {
                 let is_learned = epoch < promises.current || zxid > promises.durable;
                 // Until the data is aside, a recovery needs the rest of the record to find the damage again.
-                self.begin_debt(Promises {
+                self.begin_promises(Promises {
                     stage: Stage::Owing,
                     owed_epoch: is_learned.then_some(epoch.min(promises.current)).or(promises.owed_epoch),
                     durable: promises.durable.max(zxid),
@@ -292,8 +292,7 @@ impl<D: Disk> Store<D> {
         for (name, epoch) in [(CURRENT_EPOCH, current), (ACCEPTED_EPOCH, accepted)] {
             files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
         }
-        let is_unsure = files::exists(&self.disk, &old.in_snap_dir(UNSURE))?;
-        match record.filter(|record| record.stage == Stage::Owing && !is_unsure) {
+        match record.filter(|record| record.stage == Stage::Owing) {
             Some(owed) => self.begin_promises(Promises {
                 accepted,
                 diverged: false,

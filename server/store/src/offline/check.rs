@@ -192,7 +192,7 @@ fn check_start<D: Disk>(disk: &D, cfg: &StoreConfig, report: &mut CheckReport) -
         check_not_mixed(disk, &layout)?;
     }
     let installing = layout.in_snap_dir(INSTALLING);
-    if files::exists(disk, &installing)? {
+    if store.interrupted_install()?.is_some() {
         report.warn(&installing, None, "the installation of a snapshot was interrupted; a start finishes it");
         return Ok(());
     }

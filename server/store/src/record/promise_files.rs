@@ -13,7 +13,7 @@ use zk_jute::Zxid;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::names::{LINEAGE, Layout, PROMISES, PROMISES_COPY, UNSURE};
+use crate::names::{LINEAGE, Layout, PROMISES, PROMISES_COPY};
 use crate::record::promises::{LEN, PromiseWriter, Promises, Stage};
 use crate::store::Store;
 use crate::{files, mutants};
@@ -195,11 +195,6 @@ impl<D: Disk> Store<D> {
     pub(crate) fn promise_epoch_end(&mut self, end: Zxid) -> Result<(), StoreError> {
         self.record.promises.iter_mut().for_each(|promises| promises.add_epoch_end(end));
         if self.log.is_closed() { self.promise(|_| {}) } else { Ok(()) }
-    }
-
-    /// Starts the record of a damaged member whose claim is exact from now on.
-    pub(crate) fn begin_debt(&mut self, promises: Promises) -> Result<(), StoreError> {
-        self.begin_promises(promises).and_then(|()| self.remove_marks(&[UNSURE]))
     }
 
     /// Starts a record, or goes on with one. With `forceSync=no` it removes the files, which would fall behind.

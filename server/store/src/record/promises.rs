@@ -23,11 +23,15 @@ pub(crate) const LEN: usize = 4 + 8 + 4 * 4 + 4 * 8 + EPOCH_ENDS_MAX * 8 + 4;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Stage {
     #[default]
-    Running = 0,
+    Running,
     /// It has stopped in good order, and has written the mark `clean`.
-    Stopped = 1,
+    Stopped,
     /// Its data is damaged or set aside. It owes the history up to `current` and `durable` until it has a leader's.
-    Owing = 2,
+    Owing,
+    /// It has loaded files that lack a part of this record. See [`zk_jute::damage::Unsure`].
+    ///
+    /// On disk this is `Running` with a negative identity, which commit ad0239a takes for the copy of a running server.
+    Unsure { is_restored: bool, is_exact: bool },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -98,10 +102,18 @@ impl Promises {
 
     /// `file`: see [`crate::Disk::identity`].
     pub(crate) fn encode(&self, file: i64) -> Vec<u8> {
+        let (stage, file) = match self.stage {
+            Stage::Running => (0, file),
+            Stage::Stopped => (1, file),
+            Stage::Owing => (2, file),
+            Stage::Unsure { is_restored, is_exact } => {
+                (0, !(i64::from(is_restored) | i64::from(is_exact) << 1))
+            }
+        };
         let body = Writer::build(|writer| {
             writer.i32(MAGIC);
             writer.i64(self.generation);
-            let stage = self.stage as u32
+            let stage = stage
                 | (u32::from(self.diverged) * DIVERGED)
                 | (u32::from(self.refilled) * REFILLED)
                 | (u32::from(self.copy) * COPY)
@@ -136,6 +148,8 @@ impl Promises {
         let owed_epoch = Some(epoch()?).filter(|owed| *owed > Epoch::ZERO);
         let (durable, committed) = (Zxid(reader.i64().ok()?), Zxid(reader.i64().ok()?));
         let (boot, file) = (reader.i64().ok()?, reader.i64().ok()?);
+        let unsure = Stage::Unsure { is_restored: !file & 1 != 0, is_exact: !file & 2 != 0 };
+        let stage = if stage == Stage::Running && (-4..0).contains(&file) { unsure } else { stage };
         let ends = (0..EPOCH_ENDS_MAX).map_while(|_| reader.i64().ok().filter(|end| *end > 0));
         let epoch_ends = ends.map(Zxid).collect();
         let promises = Self {
@@ -204,6 +218,9 @@ mod tests {
             Promises { diverged: true, refilled: true, copy: true, cut: true, owed_epoch: None, ..sample() };
         assert_eq!(diverged.encode(0)[12..16], [0, 0, 15, 1]);
         assert_eq!(Promises::decode(&diverged.encode(0)), Some((diverged, 0)));
+        let unsure = Promises { stage: Stage::Unsure { is_restored: true, is_exact: false }, ..sample() };
+        assert_eq!(unsure.encode(0x22), Promises { stage: Stage::Running, ..sample() }.encode(-2));
+        assert_eq!(Promises::decode(&unsure.encode(0x22)), Some((unsure, -2)));
     }
 
     #[test]

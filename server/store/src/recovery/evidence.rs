@@ -14,7 +14,7 @@ use crate::files::{self, Marker};
 use crate::log::chain::Walked;
 use crate::log::dump::{LogFileEnd, dump_log};
 use crate::log::reader::LogReader;
-use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Named, RESYNC, UNSURE};
+use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Named, RESYNC};
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::record::promise_files::{self, Found};
 use crate::record::promises::{Promises, Stage};
@@ -43,7 +43,6 @@ impl<D: Disk> Store<D> {
                     .unwrap_or_else(|error| EpochFile::Unreadable(error.to_string()))
             }),
             clean: if let Ok(Marker::At(zxid)) = marker { Some(zxid) } else { None },
-            unsure: files::read_small(disk, &layout.in_snap_dir(UNSURE)).unwrap_or(Some(String::new())),
             is_same_boot: false,
             has_resync: files::exists(disk, &layout.data_root.join(RESYNC))?,
             is_replaced: false,
@@ -59,13 +58,19 @@ impl<D: Disk> Store<D> {
         };
         // A standalone server of another release goes on in the old epoch, and begins a log for that.
         found.promises.cut &= !logs.iter().any(|log| found.promises.has_dropped(log.zxid));
+        // The time of a copy says nothing about the other files.
+        let is_replaced = !found.is_copied && self.is_replaced_since(&found.path)?;
+        // `cp *` keeps the identity of a record that it overwrites, and copies the snapshots after it.
+        let snapshots = files::list_snapshots(disk, layout)?;
+        found.is_copied |= !is_replaced
+            && !snapshots.is_empty()
+            && snapshots.iter().all(|named| disk.created_since(&found.path, &named.path));
         let is_new_volume = layout.split() && !found.is_first && logs.is_empty();
         Ok(Evidence {
             is_same_boot: disk.boot() == Some(found.promises.boot),
-            // The time of a copy says nothing about the other files.
-            is_replaced: !found.is_copied && self.is_replaced_since(&found.path)?,
-            is_unmarked: is_new_volume
-                || found.promises.stage == Stage::Stopped && matches!(marker, Ok(Marker::Absent)),
+            is_replaced,
+            is_unmarked: (is_new_volume || found.promises.stage == Stage::Stopped)
+                && matches!(marker, Ok(Marker::Absent)),
             record: Record::Found(found),
             ..evidence
         })

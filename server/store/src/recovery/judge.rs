@@ -26,8 +26,6 @@ pub(crate) struct Evidence {
     pub(crate) epoch_files: [EpochFile; 2],
     /// Where the last orderly stop left off.
     pub(crate) clean: Option<Zxid>,
-    /// The content of the mark `unsure`.
-    pub(crate) unsure: Option<String>,
     /// The machine has not restarted since it wrote the record.
     pub(crate) is_same_boot: bool,
     pub(crate) has_resync: bool,
@@ -141,10 +139,6 @@ impl Evidence {
         recorded.max(self.clean.unwrap_or_default())
     }
 
-    fn unsure_mark(&self, promises: &Promises) -> Option<&str> {
-        self.unsure.as_deref().filter(|_| promises.stage == Stage::Owing)
-    }
-
     fn contradiction(
         &self,
         found: &Found,
@@ -165,7 +159,7 @@ impl Evidence {
             }
             // With these files, the member would vote with an epoch whose history it may lack.
             _ if promises.stage == Stage::Owing && promises.owed_epoch.is_some() => Fault::Owing,
-            _ if self.unsure_mark(promises).is_some() => Fault::Unrecorded,
+            _ if matches!(promises.stage, Stage::Unsure { .. }) => Fault::Unrecorded,
             _ if lacks_last_second && end != LogEnd::Clean && !mutants::is_active("echo_counts_as_exact") => {
                 Fault::Unrecorded
             }
@@ -178,7 +172,7 @@ impl Evidence {
         let promises = &found.promises;
         // An older record beside the mark of a later stop came with the files.
         let is_replaced = self.is_replaced || self.clean > Some(promises.durable);
-        let was_restored = self.unsure_mark(promises).is_some_and(|mark| mark.contains("restored"));
+        let was_restored = matches!(promises.stage, Stage::Unsure { is_restored: true, .. });
         match fault {
             Fault::Diverged => is_replaced && last != promises.durable,
             // A copy of a running server has its record from a later moment than its logs.
@@ -194,7 +188,8 @@ impl Evidence {
                 *is_first && self.is_same_boot && !is_copied && self.clean <= Some(promises.durable)
             }
             Stage::Stopped => self.clean == Some(promises.durable),
-            Stage::Owing => self.unsure_mark(promises).is_none_or(|mark| mark.contains("exact")),
+            Stage::Owing => true,
+            Stage::Unsure { is_exact, .. } => is_exact,
         }
     }
 
@@ -204,7 +199,7 @@ impl Evidence {
         // If the log reaches the record, its end is as certain as that of an intact log.
         let reaches = found.is_first
             && seen >= Some(found.promises.durable)
-            && self.unsure_mark(&found.promises).is_none();
+            && !matches!(found.promises.stage, Stage::Unsure { .. });
         let (is_exact, mut promises) = (self.is_exact(&found), found.promises);
         let seen = seen.filter(|seen| !promises.has_dropped(*seen)).unwrap_or_default();
         promises.owed_epoch.take_if(|_| promises.stage != Stage::Owing);

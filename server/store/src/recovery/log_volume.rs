@@ -26,7 +26,7 @@ pub(crate) fn check<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError
     }
     let what = format!(
         "the directory has no transaction log, and is not the one that the last start used in dataLogDir {before:?}. \
-         Set dataLogDir to the directory with the log.* files, or mount the volume that has them"
+         Set dataLogDir to the directory with the log.* files, or mount the volume that has them. `zk-server check` takes it as --log-dir"
     );
     Err(StoreError::incomplete(&layout.log_dir, what))
 }

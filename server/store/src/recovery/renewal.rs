@@ -9,14 +9,13 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 use crate::log::chain::Walked;
-use crate::names::{CURRENT_EPOCH, LINEAGE, UNSURE};
+use crate::names::{CURRENT_EPOCH, LINEAGE};
 use crate::record::promises::{Promises, Stage};
 use crate::repair::Repair;
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
-    /// Writes the record of a directory that a start has accepted. An unsure member keeps the zxid in its record, so an earlier
-    /// release takes its files for damaged.
+    /// Writes the record of a directory that a start has accepted.
     pub(crate) fn renew_promises(
         &mut self,
         Accepted { evidence, record, unsure, .. }: &Accepted,
@@ -43,12 +42,9 @@ impl<D: Disk> Store<D> {
         match history {
             History::Owing(_) => {}
             History::Unsure(unsure) => {
-                let words = [unsure.is_restored.then_some("restored "), unsure.at_most.and(Some("exact"))];
-                self.write_reserved(
-                    &self.layout.in_snap_dir(UNSURE),
-                    &words.into_iter().flatten().collect::<String>(),
-                )?;
-                (promises.stage, promises.durable) = (Stage::Owing, promises.durable.max(last));
+                promises.stage =
+                    Stage::Unsure { is_restored: unsure.is_restored, is_exact: unsure.at_most.is_some() };
+                promises.durable = promises.durable.max(last);
                 promises.committed = promises.committed.min(last);
             }
             History::Whole | History::Blank => promises.run_from(last),
@@ -64,9 +60,6 @@ impl<D: Disk> Store<D> {
             current: self.current,
             ..promises
         })?;
-        if !matches!(history, History::Unsure(_)) {
-            self.remove_marks(&[UNSURE])?;
-        }
         if unsure.is_some() {
             self.drop_clean_marker()?;
         }
@@ -88,9 +81,7 @@ impl<D: Disk> Store<D> {
             promises.run_from(last);
             promises.current = current;
         });
-        let written = written
-            .and_then(|()| self.write_epoch(CURRENT_EPOCH, current))
-            .and_then(|()| self.remove_marks(&[UNSURE]));
+        let written = written.and_then(|()| self.write_epoch(CURRENT_EPOCH, current));
         self.fail_on_error(written).map(|()| self.current = current)
     }
 

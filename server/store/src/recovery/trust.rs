@@ -13,7 +13,7 @@ use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::log::chain::{self, Seen};
 use crate::log::reader::record_len;
-use crate::names::{ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, RESYNC, UNSURE};
+use crate::names::{ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, RESYNC};
 use crate::record::epoch_file::EpochFile;
 use crate::record::promises::Promises;
 use crate::snapshot::reader::{NullSink, load_within};
@@ -47,6 +47,8 @@ impl<D: Disk> Store<D> {
     }
 
     fn keep_intact(&mut self, now_ms: i64) -> Result<Trusted, StoreError> {
+        self.refiller = None;
+        files::remove_durably(&self.disk, &self.layout.refill_tmp())?;
         let epoch_ends = self.take_quarantine_back()?;
         let (evidence, seen) = (self.read_evidence()?, self.last_intact()?);
         let record = self.record.promises.clone().unwrap_or_default();
@@ -83,7 +85,7 @@ impl<D: Disk> Store<D> {
         })?;
         self.write_epoch(ACCEPTED_EPOCH, accepted)?;
         self.write_epoch(CURRENT_EPOCH, current)?;
-        self.remove_marks(&[INSTALLING, LOGS_ELSEWHERE, COMMITTED, CLEAN, UNSURE])?;
+        self.remove_marks(&[INSTALLING, LOGS_ELSEWHERE, COMMITTED, CLEAN])?;
         if is_empty {
             self.write_reserved(&self.layout.initialize(), "")?;
         }

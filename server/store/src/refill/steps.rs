@@ -69,7 +69,7 @@ impl<D: Disk> Store<D> {
         };
         let (until, epoch_ends) = (owed.durable, owed.epoch_ends.clone());
         // A record that is older than all other files would count as one from before a restore.
-        self.begin_debt(Promises { refilled: true, ..owed })?;
+        self.begin_promises(Promises { refilled: true, ..owed })?;
         Refiller::new(&self.disk, &self.cfg, (base, until), epoch_ends)
     }
 }

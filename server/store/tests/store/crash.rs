@@ -100,7 +100,7 @@ impl Model {
         self.histories = vec![history];
         assert!(found.accepted >= found.current, "{context}: epochs out of order");
         assert!(found.accepted >= found.last_logged.epoch(), "{context}: accepted below the log");
-        assert!(!found.no_history, "{context}: this member has history");
+        assert!(!found.history.is_missing(), "{context}: this member has history");
     }
 }
 

@@ -49,8 +49,8 @@ fn a_history_that_became_shorter_is_refused_now_and_at_the_next_start() {
         let deleted = if whole_directory { names(&disk) } else { vec!["log.100000005".to_owned()] };
         deleted.iter().for_each(|name| remove(&disk, name));
         let refusal = store.recover(Image::default).map(drop).expect_err("writes are lost").to_string();
-        assert!(refusal.contains("this process has logged 0x100000008"), "{refusal}");
+        assert!(refusal.contains("this member has logged 0x100000008"), "{refusal}");
         let started = Store::open(disk.clone(), config()).recover(Image::default).map(drop);
-        assert!(matches!(started, Err(StoreError::Refused { .. })), "{started:?}");
+        assert!(matches!(started, Err(StoreError::Incomplete { .. })), "{started:?}");
     }
 }

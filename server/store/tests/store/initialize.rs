@@ -17,7 +17,7 @@ fn split() -> StoreConfig {
 /// The directories of a member that has started once, without a history.
 fn empty() -> MemDisk {
     let disk = MemDisk::new();
-    assert!(recovered_with(&disk, split()).1.no_history);
+    assert!(recovered_with(&disk, split()).1.history.is_missing());
     disk
 }
 
@@ -38,7 +38,7 @@ fn lose(disk: &MemDisk, prefix: &str) {
 }
 
 fn may_vote(disk: &MemDisk) -> bool {
-    !recovered_with(disk, split()).1.no_history
+    !recovered_with(disk, split()).1.history.is_missing()
 }
 
 /// A member with data, and with the file that the Java server or an earlier release has ignored.
@@ -60,7 +60,7 @@ fn the_file_counts_once_in_either_directory() {
         markers.iter().for_each(|marker| place(&disk, marker));
         assert!(may_vote(&disk), "{markers:?}");
         let (mut store, found) = recovered_with(&disk, split());
-        assert!(!found.no_history, "{markers:?} stay until there is a history");
+        assert!(!found.history.is_missing(), "{markers:?} stay until there is a history");
         snapshot(&mut store, Zxid::ZERO);
         disk.power_cut(Survival::Nothing);
         lose(&disk, "");
@@ -79,7 +79,7 @@ fn a_power_cut_during_the_first_start_leaves_a_voter_and_no_file() {
         disk.power_cut(Survival::Nothing);
 
         let (mut store, found) = recovered_with(&disk, split());
-        assert!(!found.no_history, "after {changes} changes");
+        assert!(!found.history.is_missing(), "after {changes} changes");
         if found.snapshot_zxid.is_none() {
             snapshot(&mut store, Zxid::ZERO);
         }

@@ -20,4 +20,5 @@ mod refill;
 mod resync;
 mod self_check;
 mod space;
+mod trust;
 mod unusable;

@@ -59,15 +59,19 @@ fn members(text: &str) -> String {
 
 /// Fault: a member whose file ended after one server led an ensemble of its own.
 #[test]
-fn a_file_that_is_cut_is_refused_and_an_edited_one_is_not() {
+fn a_file_with_comments_is_refused_if_it_is_cut_and_else_loses_them() {
     let disk = disk();
     let files = MemberFiles::in_data_dir(disk.clone(), Path::new(ZOO_CFG), Path::new("/data"));
-    files.write_committed(1, "server.1=a\nserver.2=b", point, |_| true).expect("written");
-    let (_, text) = files.newest().expect("readable").expect("a file");
-    write(&disk, "/data/zoo.cfg.dynamic.2", "server.1=a\nserver.2=b");
+    let text =
+        "# This file is complete only with the line \"# end\".\nserver.1=a\nserver.2=b\n# end\n".to_owned();
+    write(&disk, "/data/zoo.cfg.dynamic.2", &text);
     for _ in 0..2 {
-        files.protect(2).expect("marked");
-        assert_eq!(files.newest().expect("readable"), Some((2, text.clone())), "the file of a Java server");
+        files.protect(2).expect("copied");
+        assert_eq!(
+            files.newest().expect("readable"),
+            Some((2, "server.1=a\nserver.2=b".to_owned())),
+            "upstream's text"
+        );
     }
     for cut in (0..text.len()).map(|end| &text[..end]) {
         let is_harmless = ["", "server.1=aserver.2=b"].contains(&&*members(cut));
@@ -154,12 +158,23 @@ fn a_damaged_file_comes_back_from_its_copy_and_an_edit_stays() {
     for end in 0..whole.len() {
         for damaged in [whole[..end].to_owned(), "\0".repeat(end + 1) + &whole[end + 1..]] {
             write(&disk, path, &damaged);
+            if damaged.trim() == "server.1=a" {
+                files.protect(1).expect("nothing to do");
+                assert_eq!(
+                    (text(), check()),
+                    (whole.clone(), MembersFile::Shortened("/data/zoo.cfg.members-copy".into()))
+                );
+                assert_eq!(read(&disk, path), Some(damaged), "it may be an edit");
+                continue;
+            }
             assert_eq!(
                 (text(), check(), check()),
                 (whole.clone(), MembersFile::Restored, MembersFile::Unchanged)
             );
         }
     }
+    write(&disk, path, "# managed\r\nserver.2 = b\r\nserver.1 = a\r\n");
+    assert_eq!(check(), MembersFile::Unchanged, "the same members");
     let edited = whole.replace("=b", "=c");
     write(&disk, path, &edited);
     assert_eq!((check(), check(), text()), (MembersFile::Changed, MembersFile::Changed, edited.clone()));

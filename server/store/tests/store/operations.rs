@@ -355,16 +355,16 @@ fn the_offline_check_names_damage_gaps_and_bad_epochs() {
     let changes = disk.changes();
     let report = check_dir(&disk, &config()).expect("check");
     assert_eq!(disk.changes(), changes, "the check never writes");
-    assert!(!report.is_usable());
-    let errors: Vec<String> = report
+    assert!(report.is_usable(), "a start needs neither file");
+    let warnings: Vec<String> = report
         .problems
         .iter()
-        .filter(|problem| problem.severity == Severity::Error)
+        .filter(|problem| problem.severity == Severity::Warning)
         .map(ToString::to_string)
         .collect();
-    assert!(errors.iter().any(|text| text.contains("snapshot.100000004")), "{errors:?}");
-    assert!(errors.iter().any(|text| text.contains("log.100000005")), "{errors:?}");
-    assert!(report.problems.iter().any(|problem| problem.what.contains("lower than currentEpoch 9")));
+    assert!(warnings.iter().any(|text| text.contains("snapshot.100000004")), "{warnings:?}");
+    assert!(warnings.iter().any(|text| text.contains("log.100000005")), "{warnings:?}");
+    assert!(report.problems.iter().any(|problem| problem.what.contains("a start writes 9")));
 }
 
 /// The fault: only holes between two logs were found.
@@ -381,7 +381,7 @@ fn the_offline_check_finds_a_hole_between_the_newest_snapshot_and_the_first_log(
     let report = check_dir(&disk, &config()).expect("check");
     let found: Vec<String> = report.problems.iter().map(ToString::to_string).collect();
     assert!(!report.is_usable(), "{found:?}");
-    assert!(found.iter().any(|text| text.contains("0x10000000f does not follow 0x10000000c")), "{found:?}");
+    assert!(found.iter().any(|text| text.contains("gap after 0x10000000c")), "{found:?}");
     assert!(Store::open(disk, config()).recover(Image::default).is_err(), "a start finds it too");
 }
 

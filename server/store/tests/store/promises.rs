@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::common::*;
-use zk_jute::damage::Claim;
+use zk_jute::damage::{History, Unsure};
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{Disk, DiskFile, FileDisk, MemDisk, Repair, Store, StoreConfig, sync_promises};
@@ -41,9 +41,8 @@ fn a_log_that_ends_before_its_promise_is_refused_and_nothing_is_cut() {
         harm(&disk);
         let refusal = refused(&disk).to_string();
         assert!(refusal.contains("this member has logged 0x100000006"), "{refusal}");
-        assert!(refusal.contains("/promises and /data/version-2/promises-copy"), "{refusal}");
         forget_promises(&disk);
-        assert!(recovered(&disk).1.last_logged < zxid(1, 6), "the remedy works");
+        assert!(recovered(&disk).1.last_logged < zxid(1, 6), "the remedy of earlier releases works");
     }
 }
 
@@ -145,7 +144,7 @@ fn a_directory_without_a_record_is_not_known_to_be_damaged() {
 
 #[test]
 fn what_a_member_owes_outlives_its_data_and_each_power_cut() {
-    let owed = Some((Epoch::ZERO, zxid(1, 6)));
+    let owed = History::Owing((Epoch::ZERO, zxid(1, 6)));
     for after in 1.. {
         let disk = two_logs();
         flip(&disk, LAST_LOG, 40);
@@ -160,13 +159,13 @@ fn what_a_member_owes_outlives_its_data_and_each_power_cut() {
         let is_done = heal(&disk).is_ok();
         disk.power_cut(Survival::Nothing);
         let found = heal(&disk).expect("nothing fails");
-        assert_eq!((found.no_history, found.owed), (true, owed), "after {after}");
+        assert_eq!(found.history, owed, "after {after}");
         if is_done {
             let (mut store, _) = recovered(&disk);
             store
                 .install_snapshot(&image("leader", zxid(1, 6)), zxid(1, 6), &[], Epoch::new(1))
                 .expect("install");
-            return assert_eq!(recovered(&disk).1.owed, None);
+            return assert_eq!(recovered(&disk).1.history, History::Whole);
         }
     }
 }
@@ -193,7 +192,11 @@ fn a_member_that_gives_up_owes_nothing_and_keeps_its_files_through_each_power_cu
         assert!(is_done || after < 149, "the last cut comes after the end");
         disk.power_cut(Survival::Nothing);
         let found = give_up(&disk).expect("nothing fails");
-        assert_eq!((found.owed, found.resync, found.last_logged), (None, None, Zxid::ZERO), "after {after}");
+        assert_eq!(
+            (found.history, found.resync, found.last_logged),
+            (History::Whole, None, Zxid::ZERO),
+            "after {after}"
+        );
         let kept = zk_store::kept_histories(&disk, &config()).expect("a list");
         let has_log = |dir: &std::path::PathBuf| disk.open(&dir.join(LAST_LOG), false).is_ok();
         assert!(kept.iter().any(has_log), "after {after}: {kept:?}");
@@ -326,13 +329,18 @@ fn member_at_8() -> (MemDisk, Store<MemDisk>, [File; 2]) {
 fn the_second_copy_shows_logs_that_have_gone_back_with_the_first() {
     let (disk, _, earlier) = member_at_8();
     earlier.iter().for_each(|(name, bytes)| write(&disk, name, bytes));
-    let mut member = Store::open(disk.clone(), StoreConfig { asks_voters: true, ..config() });
-    member.recover(Image::default).expect_err("it is damaged");
-    assert_eq!(member.damage().map(|damage| damage.claim), Some(Claim::AtLeast((Epoch::ZERO, zxid(1, 7)))));
+    for _ in 0..2 {
+        let (_, member) = recovered_with(&disk, StoreConfig { asks_voters: true, ..config() });
+        assert_eq!(
+            member.history,
+            History::Unsure(Unsure { is_restored: true, at_most: None }),
+            "also after a restart"
+        );
+    }
     let report = zk_store::check::check_dir(&disk, &config()).expect("readable");
-    assert!(format!("{report:?}").contains("the record of promises has 0x100000008"));
+    assert!(format!("{report:?}").contains("had logged 0x100000008"));
     let (_, alone) = recovered(&disk);
-    assert!(alone.repairs.contains(&Repair::PromisesDropped { promised: zxid(1, 8), last: zxid(1, 7) }));
+    assert!(alone.repairs.contains(&Repair::BackupRestored { logged: zxid(1, 8), last: zxid(1, 7) }));
 }
 
 #[test]

@@ -85,7 +85,10 @@ fn a_quarantine_gives_up_no_more_than_the_installation_needs() {
     disk.set_capacity(None);
     disk.power_cut(Survival::Nothing);
     let (mut store, found) = recovered(&disk);
-    assert_eq!(found.owed.map(|(_, zxid)| zxid), Some(zxid(1, 9)), "the debt stays");
+    assert!(
+        matches!(found.history, zk_jute::damage::History::Owing((_, owed)) if owed == zxid(1, 9)),
+        "the debt stays"
+    );
     store.install_snapshot(&image("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1)).expect("install");
     assert_eq!(removed(&mut store, 0, &|| false), OLDER[..0], "it has a history again");
 }

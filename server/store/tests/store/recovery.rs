@@ -7,17 +7,17 @@ use zk_store::{Compression, Disk, MemDisk, Repair, Store, StoreConfig, StoreErro
 #[test]
 fn an_empty_directory_is_an_empty_database_only_if_it_may_be() {
     let disk = MemDisk::new();
-    assert!(!recovered(&disk).1.no_history, "db.autocreate is on by default");
+    assert!(!recovered(&disk).1.history.is_missing(), "db.autocreate is on by default");
     let strict = StoreConfig { autocreate: false, ..config() };
-    assert!(recovered_with(&disk, strict.clone()).1.no_history);
+    assert!(recovered_with(&disk, strict.clone()).1.history.is_missing());
     drop(disk.create("/data/initialize".as_ref()).expect("create"));
     disk.sync_dir("/data".as_ref()).expect("sync");
     let (mut store, found) = recovered_with(&disk, strict.clone());
-    assert!(!found.no_history);
+    assert!(!found.history.is_missing());
     assert!(disk.exists("/data/initialize".as_ref()).expect("exists"), "kept until there is history");
     log(&mut store, 1, 1..=1);
     assert!(!disk.exists("/data/initialize".as_ref()).expect("exists"), "gone once there is history");
-    assert!(!recovered_with(&disk, strict).1.no_history);
+    assert!(!recovered_with(&disk, strict).1.history.is_missing());
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn damage_below_the_clean_marker_is_no_torn_tail_and_nothing_is_cut() {
     flip(&disk, "log.100000004", last + 20);
     let error = refused(&disk);
     assert!(matches!(&error, StoreError::Corrupt { offset, .. } if *offset == last as u64), "{error}");
-    assert!(error.to_string().contains("orderly stop was at 0x100000006"), "{error}");
+    assert!(error.to_string().contains("this member has logged 0x100000006"), "{error}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{
-    Disk, MemDisk, Recovered, Store, StoreConfig, StoreError, quarantines, remove_quarantine, room_for_resync,
+    Disk, MemDisk, Recovered, Store, StoreConfig, StoreError, discard, quarantines, room_for_resync,
 };
 
 /// 2026-01-31T12:00:00Z.
@@ -31,14 +31,17 @@ fn member(disk: &MemDisk, split: bool) -> Store<MemDisk> {
 fn begin_again(store: &mut Store<MemDisk>) -> Result<(), StoreError> {
     store.begin_resync(TIME, "it differs", None)?;
     let found = store.recover(Image::default)?;
-    assert!(found.no_history && found.fence.is_none() && found.last_logged == Zxid::ZERO, "{found:?}");
+    assert!(
+        found.history.is_missing() && found.fence.is_none() && found.last_logged == Zxid::ZERO,
+        "{found:?}"
+    );
     store.write_accepted_epoch(Epoch::new(5))?;
     store.install_snapshot(&image("leader", zxid(5, 7)), zxid(5, 7), &[], Epoch::new(5))?;
     store.end_resync()
 }
 
 fn is_old(found: &Recovered<Image>) -> bool {
-    found.last_logged == zxid(3, 4) && !found.no_history
+    found.last_logged == zxid(3, 4) && !found.history.is_missing()
 }
 
 #[test]
@@ -49,7 +52,7 @@ fn the_data_is_aside_whole_and_what_it_promised_still_holds() {
         store.begin_resync(TIME, "it differs", None).expect("begin");
         let found = store.recover(Image::default).expect("recover");
         // Autocreate would let an empty directory vote.
-        assert!(cfg(split).autocreate && found.no_history);
+        assert!(cfg(split).autocreate && found.history.is_missing());
         assert_eq!((found.accepted, found.current), (Epoch::new(3), Epoch::new(3)));
         let resync = found.resync.expect("under way");
         assert_eq!(
@@ -59,7 +62,7 @@ fn the_data_is_aside_whole_and_what_it_promised_still_holds() {
         let log_dir = if split { "/log" } else { "/data" };
         let aside = StoreConfig { log_dir: log_dir.into(), ..cfg(split) };
         assert_eq!(quarantines(&disk, &aside).expect("list"), std::slice::from_ref(&resync.quarantine));
-        let refused = remove_quarantine(&disk, &aside, &resync.quarantine).expect_err("under way");
+        let refused = discard(&disk, &aside, &resync.quarantine).expect_err("under way");
         assert!(refused.to_string().contains("under way"), "{refused}");
         put_back(&disk, &aside, &resync.quarantine);
         let (_, found) = recovered_with(&disk, aside);
@@ -91,10 +94,10 @@ fn a_quarantine_is_removed_by_name_once_the_member_is_proven() {
     let names = quarantines(&disk, &cfg(true)).expect("list");
     assert_eq!(names.len(), 2, "{names:?}");
     for wrong in ["quarantine-x", "version-2", "../data"] {
-        remove_quarantine(&disk, &cfg(true), wrong).expect_err(wrong);
+        discard(&disk, &cfg(true), wrong).expect_err(wrong);
     }
     for name in &names {
-        remove_quarantine(&disk, &cfg(true), name).expect("remove");
+        discard(&disk, &cfg(true), name).expect("remove");
     }
     assert!(quarantines(&disk, &cfg(true)).expect("list").is_empty());
     assert_eq!(recovered_with(&disk, cfg(true)).1.last_logged, zxid(5, 7));
@@ -110,7 +113,10 @@ fn epoch_files_that_cannot_be_read_do_not_keep_a_member_from_beginning_again() {
         zk_store::DiskFile::write_at(&mut file, 0, b"rubbish").expect("write");
     }
     let found = store.recover(Image::default).expect("recover");
-    assert_eq!((found.accepted, found.current, found.no_history), (Epoch::new(3), Epoch::new(3), true));
+    assert_eq!(
+        (found.accepted, found.current, found.history.is_missing()),
+        (Epoch::new(3), Epoch::new(3), true)
+    );
 }
 
 /// Disk operations of a whole resync in which nothing fails.
@@ -174,7 +180,7 @@ fn a_process_that_goes_on_where_another_ended_relies_on_nothing_that_a_power_cut
 fn check_after(disk: &MemDisk, split: bool, done: bool, context: &str) {
     let (mut store, found) = recovered_with(disk, cfg(split));
     assert!(found.accepted >= Epoch::new(3) && found.accepted >= found.current, "{context}: {found:?}");
-    match (&found.resync, found.no_history) {
+    match (&found.resync, found.history.is_missing()) {
         // Not begun: nothing has changed, the fence included.
         (None, false) if !done && is_old(&found) => assert!(found.fence.is_some(), "{context}"),
         (Some(_), true) => {

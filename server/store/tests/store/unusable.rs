@@ -53,7 +53,7 @@ fn data_that_cannot_be_used_takes_marks_and_nothing_else() {
     store.recover(Image::default).expect_err("as before");
     store.begin_resync(TIME, "it cannot be used", None).expect("the way out");
     let found = store.recover(Image::default).expect("nothing is left to be refused");
-    assert!(found.no_history && found.fence.is_none(), "{found:?}");
+    assert!(found.history.is_missing() && found.fence.is_none(), "{found:?}");
     // No lower than what the names of the logs tell.
     assert_eq!(found.accepted, Epoch::new(2));
 }
@@ -95,7 +95,7 @@ fn another_members_directory_is_taken_over_whole_whatever_a_power_cut_leaves() {
                 assert_eq!(found.last_logged, zxid(2, 2), "after {after}");
             }
             Ok(found) => {
-                assert!(found.no_history && found.resync.is_some(), "after {after}: {found:?}");
+                assert!(found.history.is_missing() && found.resync.is_some(), "after {after}: {found:?}");
                 // The other one's promises are not this one's, and its ensemble may be another.
                 assert_eq!((found.accepted, found.last_logged), (Epoch::ZERO, Zxid::ZERO), "after {after}");
                 assert_eq!(read(&disk, "/data/myid").as_deref(), Some("1\n"), "after {after}");

@@ -89,6 +89,13 @@ impl Ctx<'_> {
         self.record_lineage();
     }
 
+    pub(crate) fn record_lineage(&mut self) {
+        let epochs = self.base.journal.epochs().at(self.base.known_committed());
+        if let Some(lineage) = self.base.floors.take_due(epochs, self.now.mono, self.base.config.tick_ms) {
+            self.base.io.submit(PersistOp::Mark(Mark::Lineage(lineage)), self.out);
+        }
+    }
+
     /// Starts again from what was read from disk.
     pub(crate) fn recover(&mut self, mut recovery: Box<Recovery>) {
         let base = &mut *self.base;

@@ -245,6 +245,10 @@ impl Base {
         self.standing.become_whole();
     }
 
+    pub(crate) fn note_floors(&mut self, floors: impl IntoIterator<Item = (ServerId, Zxid)>) {
+        self.floors.note(floors, &self.quorum);
+    }
+
     /// A role begins with a log that may lack the last expiry.
     pub(crate) fn forget_cut_expiry(&mut self) {
         self.last_expiry = self.last_expiry.min(self.journal.appended());

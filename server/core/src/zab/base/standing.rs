@@ -78,9 +78,8 @@ impl Standing {
         self.ballot = ballot;
     }
 
-    /// True if the member has no files to claim a history with, not even an empty one.
     pub(crate) const fn no_history(&self) -> bool {
-        matches!(self.history, History::Owing(_) | History::Blank)
+        self.history.is_missing()
     }
 
     pub(crate) const fn unsure(&self) -> Option<Unsure> {

@@ -12,11 +12,11 @@ const EARLIER: Zxid = Zxid::new(EPOCH, 3);
 const ENDS: [LogEnd; 3] = [LogEnd::Clean, LogEnd::Torn, LogEnd::Holed];
 
 fn all_evidence() -> impl Iterator<Item = Evidence> {
-    (0..3 * 3 * 4 * 3 * 3 * 128).map(|mut number: usize| {
+    (0..4 * 4 * 3 * 3 * 3 * 128).map(|mut number: usize| {
         let mut pick = |choices: usize| (number % choices, number /= choices).0;
-        let stage = [Stage::Running, Stage::Stopped, Stage::Owing][pick(3)];
+        let unsure = Stage::Unsure { is_restored: pick(2) == 1, is_exact: pick(2) == 1 };
+        let stage = [Stage::Running, Stage::Stopped, Stage::Owing, unsure][pick(4)];
         let clean = [None, Some(ACKED), Some(Zxid::new(EPOCH, 9))][pick(3)];
-        let unsure = [None, Some(""), Some("restored"), Some("restored exact")][pick(4)].map(str::to_owned);
         let files = [EpochFile::Holds(EPOCH), EpochFile::Missing, EpochFile::Holds(Epoch::ZERO)];
         let epoch_files = [files[pick(3)].clone(), files[pick(3)].clone()];
         let [diverged, is_first, is_copied, is_same_boot, has_resync, is_replaced, is_unmarked] =
@@ -31,7 +31,7 @@ fn all_evidence() -> impl Iterator<Item = Evidence> {
         };
         let lost = (!is_first).then(PathBuf::new);
         let record = Record::Found(Found { promises, path: PathBuf::new(), is_first, is_copied, lost });
-        Evidence { record, epoch_files, clean, unsure, is_same_boot, has_resync, is_replaced, is_unmarked }
+        Evidence { record, epoch_files, clean, is_same_boot, has_resync, is_replaced, is_unmarked }
     })
 }
 
@@ -70,14 +70,10 @@ fn no_exact_claim_is_below_what_the_member_has_acknowledged() {
 
 #[test]
 fn a_healthy_member_is_whole_after_a_stop_a_kill_and_a_power_cut() {
-    for evidence in
-        all_evidence().filter(|evidence| evidence.unsure.is_none() && evidence.clean <= Some(ACKED))
-    {
+    for evidence in all_evidence().filter(|evidence| evidence.clean <= Some(ACKED)) {
         let found = evidence.binding(ACKED).expect("a record");
-        for end in ENDS
-            .into_iter()
-            .filter(|_| !found.promises.diverged && (found.is_first || !evidence.is_same_boot))
-        {
+        let is_healthy = !found.promises.diverged && !matches!(found.promises.stage, Stage::Unsure { .. });
+        for end in ENDS.into_iter().filter(|_| is_healthy && (found.is_first || !evidence.is_same_boot)) {
             assert_eq!(standing(&evidence, ACKED, end), Standing::Whole, "{evidence:?}");
         }
     }
