@@ -10,6 +10,7 @@ REPO = Path(__file__).resolve().parents[3]
 CACHE = Path(os.environ.get("ZKE_CACHE", Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "zkensemble"))
 VERSION: str = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 VERSIONS: dict[str, str] = dict(re.findall(r"^(\w+)=(\S+)$", (REPO / "tests/harness/versions.env").read_text(), re.M))
+RELEASES: list[str] = re.findall(r'^RELEASED_COMMITS="(.*)"$', (REPO / "tests/harness/versions.env").read_text(), re.M)[0].split()
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
 VENV_PYTHON = CACHE / f"venv-kazoo-{VERSIONS['KAZOO_VERSION']}" / "bin" / "python"
 

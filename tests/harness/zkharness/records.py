@@ -18,7 +18,7 @@ def _bodies(content: bytearray) -> Iterator[slice]:
 
 
 def _logs(member: Member) -> Iterator[Path]:
-    return (member.data / "version-2").glob("log.*")
+    return member.log_folder.glob("log.*")
 
 
 def rewrite(member: Member, change: Callable[[bytes], bytes]) -> None:

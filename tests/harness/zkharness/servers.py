@@ -15,8 +15,9 @@ import time
 from pathlib import Path
 from urllib.request import urlopen
 
-from .places import REPO
+from .places import RELEASES, REPO
 from .ports import free_port
+from .tools import released
 
 JAVA_SERVER = REPO / "tests/harness/java-server.sh"
 # Small and quick to start: a test's server holds little, and two cores are shared by several of them.
@@ -57,10 +58,15 @@ def binary(name):
     return str(beside if beside.exists() else max(built, key=lambda p: p.stat().st_mtime))
 
 
+def program(impl):
+    """The zk-server of an implementation: the one under test, or that of a commit in `RELEASES`."""
+    return str(released(impl) / "zk-server") if impl in RELEASES else server_binary()
+
+
 def command(impl, config):
     if impl == JAVA:
         return [str(JAVA_SERVER), "run", str(config)]
-    return [server_binary(), "start", "--config", str(config)]
+    return [program(impl), "start", "--config", str(config)]
 
 
 def four_letter(port, word, timeout_s=2.0, host="127.0.0.1"):
@@ -134,6 +140,7 @@ class Member:
         self.port = port or free_port()
         self.data = self.directory / "data"
         self.data.mkdir(parents=True, exist_ok=True)
+        self.log_folder = Path((settings or {}).get("dataLogDir", self.data)) / "version-2"
         self.config = self.directory / "zoo.cfg"
         self.log = self.directory / "log"
         self.process = None
@@ -154,7 +161,7 @@ class Member:
             "4lw.commands.whitelist": "*",
             "extendedTypesEnabled": "true",
         }
-        values.update(self.properties if self.impl == OURS else {})
+        values.update(self.properties if self.impl != JAVA else {})
         values.update(settings)
         lines = [f"{key}={value}" for key, value in values.items()] + list(quorum_lines)
         self.config.write_text("\n".join(lines) + "\n")
