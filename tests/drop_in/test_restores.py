@@ -1,0 +1,128 @@
+"""Runs each procedure of `restores.TABLE` with the Java server, two releases and this code."""
+
+import re
+import time
+
+import pytest
+from hosts import INIT_LIMIT_S, Hosts, manual
+from restores import DAMAGED, DOWN, KEPT, OTHER, PARTLY, PAUSE, PAUSE_S, REMEDY, SERVERS, SERVES, TABLE, UNCONFIRMED, download, live_copy, two_live_copies
+from zkharness.servers import JAVA, OURS, wait_until
+
+# The time after which members count as refusing, and the limit for those that should serve.
+REFUSAL_S, LIMIT_S = 2.5 * INIT_LIMIT_S, 30
+
+
+def all_serve(members, within_s):
+    """Waits for those that still run."""
+    end = time.monotonic() + within_s
+    while time.monotonic() < end and any(member.alive() and not member.mode() for member in members):
+        time.sleep(0.1)
+    return all(member.mode() for member in members)
+
+
+def trust(members):
+    """Runs the manual's command on each member that still refuses or waits."""
+
+    def asks(member):
+        return "zk-server trust" in member.said()
+
+    wait_until(lambda: any(map(asks, members)), LIMIT_S, "a log names the command")
+    for member in members:
+        if not member.alive() or member.facts()["data_error"]:
+            assert member.process.returncode in (None, 3) and asks(member), member.said()
+    for member in members:
+        if asks(member) and not member.mode():
+            assert member.shell(manual("^zk-server trust")), "it says what it gives up"
+            if not member.alive():
+                member.boot()
+            all_serve(members, INIT_LIMIT_S)
+
+
+def remove_named_files(members):
+    """The releases have no command. Their refusals name files to remove."""
+    for member in [member for member in members if not member.mode()]:
+        said = re.sub("Only a standalone server may.*", "", member.said()) if len(members) > 1 else member.said()
+        advice = " ".join(re.findall(r"\b(?:remove|delete) .*", said, re.I))
+        if files := [file for file in member.folder.glob("*") if re.fullmatch("clean|promises.*", file.name) and file.name in advice]:
+            member.stop()
+            for file in files:
+                file.unlink(missing_ok=True)
+            member.boot()
+
+
+def outcome_of(members, intended, expected):
+    """`expected` only sets how long to wait."""
+    impl, outcome = members[0].impl, SERVES
+    if not all_serve(members, LIMIT_S if SERVES in expected else REFUSAL_S) and impl != JAVA:
+        outcome = REMEDY
+        (trust if impl == OURS else remove_named_files)(members)
+        all_serve(members, LIMIT_S if REMEDY in expected else REFUSAL_S)
+    trees = [member.nodes() for member in members if member.mode()]
+    print("nodes:", trees)
+    if any(tree != intended for tree in trees):
+        return OTHER
+    return outcome if len(trees) == len(members) else PARTLY if trees else DOWN
+
+
+def assert_alarms(row, members):
+    raised = {alarm for member in members for alarm in member.alarms()}
+    allowed = {*row.raises, *row.may_raise, *((DAMAGED, KEPT, UNCONFIRMED) if row.like_damage else ())}
+    assert set(row.raises) <= raised <= allowed, [member.alarms() for member in members]
+    assert KEPT in allowed or not [kept for member in members for kept in member.data.glob("kept-*")]
+
+
+def assert_lasts(hosts, members):
+    """The members take a write, and need no help after a crash."""
+    before = members[0].nodes()
+    hosts.write("afterwards")
+    hosts.kill()
+    hosts.start(*(member.sid for member in members))
+    assert all(member.nodes() == before | {"afterwards"} for member in members)
+
+
+def cells():
+    for row in TABLE:
+        for impl, outcome in zip(SERVERS, row.outcomes, strict=True):
+            marks = () if row.quick and impl == OURS else pytest.mark.full
+            yield pytest.param(row, impl, either(outcome), marks=marks, id=f"{impl}-{re.sub('[, ]+', '_', row.name)}")
+
+
+def either(outcome):
+    return outcome if isinstance(outcome, set) else {outcome}
+
+
+@pytest.mark.parametrize(("row", "impl", "expected"), list(cells()))
+def test_a_procedure_ends_as_the_table_says(tmp_path, row, impl, expected):
+    with Hosts(tmp_path, impl, row.size, split=row.split) as hosts:
+        if download in row.steps:
+            hosts[1].configure("admin.enableServer", "true")
+        hosts.start()
+        hosts.write("day1")
+        for step in row.steps:
+            step(hosts)
+        for sid in row.order:
+            if sid == PAUSE:
+                time.sleep(PAUSE_S)
+                continue
+            for key, value in row.settings.items():
+                hosts[sid].configure(key, value)
+            hosts[sid].boot()
+        members = [hosts[sid] for sid in row.order if sid != PAUSE]
+        outcome = outcome_of(members, row.intended, expected)
+        assert outcome in expected, f"outcome: {outcome}\n" + "\n".join(f"{member}:\n{member.log_tail(10)}" for member in members)
+        if impl == OURS:
+            assert_alarms(row, members)
+            assert_lasts(hosts, members)
+
+
+def test_no_row_breaks_the_promise():
+    assert len({row.name for row in TABLE}) == len(TABLE) >= 25
+    for row in TABLE:
+        *others, ours = row.outcomes
+        assert ours in (SERVES, REMEDY, OTHER), f"{row.name}: each refusal and each wait has a way out"
+        if ours == OTHER:
+            assert not any(either(other) & {SERVES, REMEDY, PARTLY} for other in others), f"{row.name}: another server gives the intended data"
+            assert KEPT in row.raises, f"{row.name}: the loss is silent"
+        if ours == REMEDY:
+            assert row.like_damage, f"{row.name}: only what looks like damage may need a command"
+            assert not {live_copy, two_live_copies} & set(row.steps), f"{row.name}: a live copy needs no command"
