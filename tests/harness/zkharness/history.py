@@ -25,7 +25,8 @@ class WriterHistory:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def acknowledged(self):
-        return sum(1 for outcome in self.creates.values() if outcome == OK) + len(self.sequenced) + self.counter_ok
+        # The writer adds entries meanwhile.
+        return sum(1 for outcome in self.creates.copy().values() if outcome == OK) + len(self.sequenced) + self.counter_ok
 
 
 def check(histories, nodes, sequenced, counters):
