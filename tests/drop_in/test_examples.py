@@ -142,8 +142,7 @@ def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, mem
     time.sleep(0.5)
     for member in members:
         member.launch()
-    wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
-    assert [command.wait() for command in early] == [0] * len(members)
+    assert [command.wait(60) for command in early] == [0] * len(members)
     assert_serve(members)
     modes = {json.loads(run(server_binary(), "status", "--config", member.config, "-o", "json"))["mode"]: member for member in members}
     assert set(modes) == {"leader", "follower"}

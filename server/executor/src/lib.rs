@@ -16,7 +16,7 @@ use zk_jute::damage::History;
 use zk_jute::image::UnappliedTail;
 use zk_store::{Disk, MemberFiles, Recovered, Store, StoreError, discard_older_quarantines, stream_snapshot};
 
-pub const KEPT_REMEDY: &str = "The copy may be the wrong data, so first compare it with `zk-server diff`. To serve it, follow \
+pub const KEPT_REMEDY: &str = "The copy may be the wrong data, so first compare it with `zk-server diff --kept`. To serve it, follow \
     \"Serve a kept history\" in docs/data-directory.md. If you do not need it, run `zk-server discard NAME`";
 
 /// Takes the place of [`StoreError::remedy`], which is for a server that ends.
@@ -203,7 +203,7 @@ fn keep<D: Disk>(store: &mut Store<D>, keep: &Keep) -> Result<(), StoreError> {
                 ?directories,
                 %commit,
                 remedy = KEPT_REMEDY,
-                "acknowledged writes are lost: the leader lacks a commit that the damaged files of this member have"
+                "acknowledged writes are lost: the leader lacks a commit that this member had before the damage"
             );
         }
         Keep::Covered => store.cover_quarantine()?,

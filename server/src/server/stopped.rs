@@ -27,7 +27,15 @@ pub fn act(config: &StorageConfig, act: &Act) -> anyhow::Result<Value> {
         return Ok(json!({ "removed": [name] }));
     }
     let dir = config.data_dir.join("version-2");
-    let owner = dir.metadata().with_context(|| format!("cannot open {}", dir.display()))?.uid();
+    let owner = dir
+        .metadata()
+        .with_context(|| {
+            format!(
+                "cannot open {}. If the member is empty, start it and run this command again",
+                dir.display()
+            )
+        })?
+        .uid();
     ensure!(
         owner == 0 || !rustix::process::geteuid().is_root(),
         "the server could not write files that root has created in {}: run this command with `sudo -u '#{owner}'`",

@@ -21,6 +21,10 @@ pub(crate) const CLEAN: &str = "clean";
 pub(crate) const COMMITTED: &str = "committed";
 /// Holds the first zxid ever logged here, which proves that a log starting with it needs no snapshot.
 pub(crate) const ORIGIN: &str = "origin";
+/// Beside the snapshots; holds `dataLogDir`.
+pub(crate) const LOGS_ELSEWHERE: &str = "logs-elsewhere";
+/// Beside the logs. A history may have no log, so their absence alone proves nothing.
+pub(crate) const LOGS_HERE: &str = "logs-here";
 /// The record of what the member has promised, beside the logs; see [`crate::record::promises`].
 pub(crate) const PROMISES: &str = "promises";
 /// Its second copy, beside the snapshots.

@@ -91,6 +91,21 @@ fn a_standalone_server_that_joins_an_ensemble_keeps_its_history() {
     }
 }
 
+/// Fault: a server took the snapshots of the copy for the whole history.
+#[test]
+fn a_kept_history_is_refused_without_its_half_in_the_directory_of_the_logs() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = grown(dir.path(), &format!("dataLogDir={}", dir.path().join("1/logs").display()));
+    join_late(&mut ensemble, 3);
+    let kept = named(&ensemble.members[0].data(), "kept-").pop().expect("a copy");
+    let mut reader = Member::new(&dir.path().join("reader"), "");
+    copy(&kept, &reader.data().join("version-2"));
+    reader.spawn(&[]);
+    eventually("it names the cause", || {
+        reader.log().contains("Set dataLogDir to the directory with the log")
+    });
+}
+
 #[test]
 fn no_purge_and_no_resync_removes_a_kept_history() {
     let dir = tempfile::tempdir().expect("directory");
@@ -116,6 +131,14 @@ fn no_purge_and_no_resync_removes_a_kept_history() {
     member.start();
     assert_eq!(kept_nodes(member, "old"), 100);
     assert!(member.log().contains("this member keeps data that its leader never had"));
+
+    // Only the command of a person removes it.
+    let name = kept.file_name().expect("name").to_str().expect("text");
+    let listed = server(&["aside", "--config", &config]).output().expect("list").stdout;
+    assert!(String::from_utf8_lossy(&listed).contains(name));
+    assert!(!["version-2", "", ".", "/"].iter().any(|other| act(&["discard", other])));
+    assert!(act(&["discard", &format!("{name}/")]), "as a shell completes it");
+    assert!(!kept.exists() && is_synced(member));
 }
 
 /// Both histories are of epoch 1, so the leader answers with TRUNC, or with a DIFF that may be empty.

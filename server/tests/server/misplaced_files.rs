@@ -130,3 +130,25 @@ fn a_member_without_a_snapshot_or_an_epoch_file_names_the_remedy_in_its_facts() 
     configure(member, "snapshot.trust.empty=true");
     assert!(has_the_node(member));
 }
+
+/// Fault: the refusal named `trust`, and that left an empty tree.
+#[test]
+fn a_restore_that_has_left_the_old_logs_names_them() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (mut member, logs) = with_log_volume(dir.path(), |member| assert_eq!(member.terminate(), Some(0)));
+    let version_2 = member.data().join("version-2");
+    member.start();
+    let is_new = |file: &PathBuf| file.extension().is_some_and(|zxid| zxid != "0" && zxid != "tmp");
+    let newest = || files(&member.data(), "snapshot.").into_iter().find(is_new);
+    eventually("a start writes a snapshot", || newest().is_some());
+    let snapshot = fs::read(newest().expect("a snapshot")).expect("read");
+    assert_eq!(member.terminate(), Some(0));
+    fs::remove_dir_all(&version_2).and_then(|()| fs::create_dir(&version_2)).expect("an empty directory");
+    fs::write(version_2.join("snapshot.0"), snapshot).expect("write");
+    fs::remove_file(logs.join("version-2/log.1")).expect("a purge");
+
+    refusal(&mut member, "was restored beside logs");
+    assert!(!server(&["trust", "--config"]).arg(&member.config).output().expect("trust").status.success());
+    fs::remove_dir_all(logs.join("version-2")).expect("remove");
+    assert!(has_the_node(&mut member));
+}

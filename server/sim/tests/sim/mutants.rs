@@ -49,7 +49,6 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("partial_packet_is_silence", 54),
     ("leases_wait_behind_data", 14),
     ("unheard_voter_lacks_extensions", 10),
-    ("own_backlog_counts_as_silence", 31_055_474),
     ("configuration_releases_backlog", 31_033_129),
     ("end_of_role_releases_backlog", 31_033_129),
     ("slow_quorum_is_dropped", 14),

@@ -17,7 +17,10 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
-use crate::names::{self, ACCEPTED_EPOCH, COVERED, CURRENT_EPOCH, CUT, KEEPING, KEPT, Layout, QUARANTINE};
+use crate::names::{
+    self, ACCEPTED_EPOCH, COVERED, CURRENT_EPOCH, CUT, KEEPING, KEPT, LOGS_ELSEWHERE, LOGS_HERE, Layout,
+    QUARANTINE,
+};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -157,8 +160,9 @@ impl<D: Disk> Store<D> {
         // The history went on without the cuts of earlier epochs.
         let newest = all.iter().filter_map(|name| names::parse_cut(name)).max().map(|first| first.epoch());
         for name in all {
-            let is_history =
-                names::is_history(&name) || [ACCEPTED_EPOCH, CURRENT_EPOCH].contains(&name.as_str());
+            // With the marks, a start refuses the snapshots of the copy without its logs.
+            let is_history = names::is_history(&name)
+                || [ACCEPTED_EPOCH, CURRENT_EPOCH, LOGS_ELSEWHERE, LOGS_HERE].contains(&name.as_str());
             let copy = match names::parse_cut(&name) {
                 // A TRUNC came before the proof that the leader has another history. The copy gets its end back.
                 Some(first) if first > self.last_durable && Some(first.epoch()) == newest => {

@@ -63,16 +63,18 @@ pub fn list_aside<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<Aside>, St
     Ok(found.into_iter().filter_map(describe).collect())
 }
 
-/// Deletes the old data with this name.
+/// Deletes the old data with this name or path.
 ///
 /// # Errors
 /// [`StoreError::Config`] if there is none, or its resync is under way; else [`StoreError::Io`].
 pub fn discard<D: Disk>(disk: &D, cfg: &StoreConfig, name: &str) -> Result<(), StoreError> {
-    let Some(aside) = list_aside(disk, cfg)?.into_iter().find(|aside| aside.name == name) else {
+    let is_meant = |aside: &Aside| !name.is_empty() && aside.paths.iter().any(|path| path.ends_with(name));
+    let Some(aside) = list_aside(disk, cfg)?.into_iter().find(is_meant) else {
         return Err(StoreError::Config {
             what: format!("there is no {name:?}; `zk-server aside` lists the names"),
         });
     };
+    let name = aside.name;
     if read_resync(disk, &Layout::new(cfg))?.is_some_and(|resync| resync.quarantine == name) {
         let what = format!("{name} is what this member had before the resync that is under way");
         return Err(StoreError::Config { what });

@@ -8,6 +8,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 use crate::names::is_leftover;
+use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
@@ -23,6 +24,34 @@ impl<D: Disk> Store<D> {
         {
             return Ok(None);
         }
+        self.find_misnamed()
+    }
+
+    pub(crate) fn rename_download(&self) -> Result<Option<Repair>, StoreError> {
+        let Some((from, to)) = self.find_download()? else { return Ok(None) };
+        files::rename(&self.disk, &from, &to)?;
+        files::sync_dir(&self.disk, &self.layout.snap_dir)?;
+        Ok(Some(Repair::SnapshotRenamed { from, to }))
+    }
+
+    /// Files that do not load beside such a snapshot are the rest of an unfinished restore, which neither a repair nor `trust` may replace.
+    pub(crate) fn blame_download(&self, error: StoreError) -> StoreError {
+        let is_alone = files::list_snapshots(&self.disk, &self.layout)
+            .is_ok_and(|all| all.iter().all(|file| file.zxid == Zxid::ZERO));
+        let Some(Ok(Some((from, to)))) = (error.may_be_damage() && is_alone).then(|| self.find_misnamed())
+        else {
+            return error;
+        };
+        let (from, to, logs) = (from.display(), to.display(), self.layout.log_dir.display());
+        let what = format!(
+            "{from} was restored beside logs. If they are from before the restore, move all other files out of {logs}. \
+             If they continue the snapshot, rename it to {to}"
+        );
+        StoreError::Config { what }
+    }
+
+    fn find_misnamed(&self) -> Result<Option<(PathBuf, PathBuf)>, StoreError> {
+        let Self { disk, layout, .. } = self;
         for name in files::list(disk, &layout.snap_dir)?.iter().filter(|name| !is_leftover(name)) {
             let path = layout.in_snap_dir(name);
             if name != "snapshot"

@@ -6,12 +6,7 @@
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{Layout, ORIGIN};
-
-/// Beside the snapshots; holds `dataLogDir`.
-pub(crate) const LOGS_ELSEWHERE: &str = "logs-elsewhere";
-/// Beside the logs. A history may have no log, so their absence alone proves nothing.
-const LOGS_HERE: &str = "logs-here";
+use crate::names::{LOGS_ELSEWHERE, LOGS_HERE, Layout, ORIGIN};
 
 /// Refuses a history whose logs were in a directory that is gone.
 pub(crate) fn check<D: Disk>(disk: &D, layout: &Layout) -> Result<(), StoreError> {

@@ -170,12 +170,9 @@ impl<D: Disk> Store<D> {
         let resync = self.prepare_directories()?;
         self.read_record();
         let mut repairs = self.finish_install()?;
-        if let Some((from, to)) = self.find_download()? {
-            files::rename(&self.disk, &from, &to)
-                .and_then(|()| files::sync_dir(&self.disk, &self.layout.snap_dir))?;
-            repairs.push(Repair::SnapshotRenamed { from, to });
-        }
-        let (history, accepted) = self.examine(unapplied, new_sink, open)?;
+        repairs.extend(self.rename_download()?);
+        let (history, accepted) =
+            self.examine(unapplied, new_sink, open).map_err(|error| self.blame_download(error))?;
         let last_logged = history.walked.last;
         let clean = self.read_clean_marker(&mut repairs)?.filter(|clean| *clean <= last_logged);
 

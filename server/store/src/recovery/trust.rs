@@ -7,13 +7,14 @@ use std::path::PathBuf;
 use zk_jute::Zxid;
 use zk_jute::damage::Trusted;
 
-use super::log_volume::LOGS_ELSEWHERE;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
 use crate::files;
 use crate::log::chain::{self, Seen};
 use crate::log::reader::record_len;
-use crate::names::{ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, RESYNC};
+use crate::names::{
+    ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, LOGS_ELSEWHERE, RESYNC,
+};
 use crate::record::epoch_file::EpochFile;
 use crate::record::promises::Promises;
 use crate::snapshot::reader::{NullSink, load_within};
