@@ -36,7 +36,7 @@ impl Storage {
         if let MembersFile::Shortened(copy) = &found {
             error!(
                 file = %file.display(),
-                "the file of the members lacks its last lines, so the server uses its copy. If you have removed those lines, run \
+                "scrub: the file of the members lacks its last lines, so the server uses its copy. If you have removed those lines, run \
                  `rm {}` and restart the server. Otherwise add them again",
                 copy.display()
             );
