@@ -2,7 +2,7 @@
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
 //! [max-buffer BYTES] [replay-bytes BYTES] [unapplied-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare] [autocreate]
-//! [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
+//! [standalone] [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
@@ -61,6 +61,7 @@ impl Player {
                     let (bytes_a_second, node_time) = (number(words.next())?, number(words.next())? * MS);
                     options.slowness = Some(Slowness { bytes_a_second, node_time });
                 }
+                "standalone" => options.standalone = true,
                 "no-hold" => options.hold_connections = false,
                 "autocreate" => options.autocreate = true,
                 "purge" => options.purge = true,

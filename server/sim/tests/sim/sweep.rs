@@ -71,65 +71,6 @@ fn the_core_passes_the_sweep() {
     }
 }
 
-/// Fault: two members with wrong trees dropped a finished snapshot, and led in turn.
-#[test]
-fn two_wrong_trees_do_not_lead_in_turn() {
-    assert!(run(Options::swarm(5_014_557), false).violation.is_none());
-}
-
-/// Fault: with a short tick, the intact members always came too late for the time that a leader in doubt left them.
-#[test]
-fn a_leader_in_doubt_gives_way_until_the_others_have_met() {
-    assert!(run(Options::swarm(13_073_617), false).violation.is_none());
-}
-
-/// Fault: a damaged member adopted an older configuration while it wrote a newer one.
-#[test]
-fn the_configuration_of_a_damaged_member_never_goes_back() {
-    assert!(run(Options::swarm(15_032_142), false).violation.is_none());
-}
-
-/// Faults: a power cut tore the only copy of the record with the last zxid. A member whose mark of a resync had failed cut its
-/// damaged log, or forgot the ends of its epochs. A start wrote an epoch file from a record whose fsync had failed.
-#[test]
-fn a_resync_that_is_interrupted_keeps_the_promise() {
-    for seed in [902, 7_992, 12_092_602, 12_009_189] {
-        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
-    }
-}
-
-/// Fault: the mark of a resync failed, and the member then refilled its log up to the claim of another voter.
-#[test]
-fn a_refill_brings_back_only_the_own_history() {
-    assert!(run(Options::swarm(337_518), false).violation.is_none());
-}
-
-/// Faults: after an old log was deleted, a member compared its tree with a digest from before that log. An unreadable sector in an
-/// old log ended a member that had to keep its history.
-#[test]
-fn damage_to_an_old_log_stops_no_member() {
-    for (seed, all_logs) in [(5_003_177, false), (5_006_822, true)] {
-        assert!(run(Options { all_logs, ..Options::swarm(seed) }, false).violation.is_none(), "{seed}");
-    }
-}
-
-/// Faults: a resumption overtook a forwarded write of the session's earlier connection. A standalone server called a session
-/// expired before its end was on disk.
-#[test]
-fn a_resumption_waits_for_earlier_writes() {
-    for seed in [7_000_019, 7_007_267] {
-        assert!(run(Options::swarm(seed), false).violation.is_none(), "{seed}");
-    }
-}
-
-/// Faults: a member without data took from an old vote that it is the only voter. And after a reconfiguration, a member whose
-/// link was closed said that its data is newer than the leader's.
-#[test]
-fn old_votes_and_named_leaders_mislead_no_member() {
-    let report = run(Options::swarm(8_098_979), true);
-    assert!(report.violation.is_none() && !report.trace.iter().any(|line| line.contains("stop this member")));
-}
-
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();
@@ -180,10 +121,4 @@ fn members_stay_within_small_volumes() {
         println!("seed {seed}: {committed} transactions, {violation:?}");
         assert!(violation.is_none() && committed > 1_000);
     }
-}
-
-/// Fault of the oracle: a leader committed a write and a reconfiguration, and no member applied them before the new voters took a snapshot.
-#[test]
-fn a_snapshot_may_end_before_the_reconfiguration_that_its_quorum_relies_on() {
-    assert!(run(Options::swarm(31_013_864), false).violation.is_none());
 }

@@ -18,6 +18,7 @@ mod quarantine_room;
 mod recovery;
 mod refill;
 mod resync;
+mod second_faults;
 mod self_check;
 mod space;
 mod trust;
