@@ -202,10 +202,10 @@ fn a_resync_counts_the_files_that_its_quarantine_can_give_up() {
     for start in 0..2 {
         member.client().create(&format!("/start{start}"), b"").expect("create");
         assert_eq!(member.terminate(), Some(0));
+        let snapshots = |member: &Member| member.log().matches("snapshot written").count();
+        let before = snapshots(member);
         member.spawn(&[]);
-        eventually("it has written a snapshot", || {
-            is_synced(member) && member.log().matches("snapshot written").count() > start
-        });
+        eventually("it has written a snapshot", || is_synced(member) && snapshots(member) > before);
     }
     leave_4_mib();
     assert!(resync(member).status.success());
