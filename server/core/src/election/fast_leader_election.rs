@@ -420,6 +420,10 @@ impl Election {
         if vote.leader == self.my_id && vote.round >= self.round && vote.beats(&self.own, weight) {
             return self.deny(vote, quorum, now);
         }
+        // No debtor votes for itself. Former debtors that sent each other only their own votes would never agree.
+        if vote.leader == from {
+            self.debtors.remove(&from);
+        }
         let mut actions = Vec::new();
         if vote.round > self.round {
             self.enter(vote.round, now);
