@@ -25,7 +25,8 @@ impl World {
 
     pub(super) fn acted(&mut self, id: i64, result: Result<Done, Refusal>) {
         self.answered_acts += 1;
-        self.node_mut(id).may_resync = false;
+        // The refusal of a second act says nothing about the one that is under way.
+        self.node_mut(id).may_resync &= matches!(result, Err(Refusal::Busy));
         self.counters.acts += u64::from(result.is_ok());
         match &result {
             Ok(Done::Fenced) => {
