@@ -64,7 +64,7 @@ pub(crate) const GROUPS: &[Group] = &[
             Entry::new("resync", &["--config zoo.cfg"]).discards(),
             Entry::new("trust", &["--config zoo.cfg"]).discards(),
             Entry::new("aside", &["--config zoo.cfg"]),
-            Entry::new("discard", &["cut.100000007 --config zoo.cfg"]).discards(),
+            Entry::new("discard", &["cut-100000007 --config zoo.cfg"]).discards(),
         ],
     ),
     (

@@ -45,7 +45,7 @@ pub(super) const GROUPS: &[Group] = &[
             ),
             Entry::new("resync", &["zoo zoo-1 --wait"]).discards(),
             Entry::new("replace", &["zoo zoo-1 --wait", "zoo --cancel"]).discards(),
-            Entry::new("discard", &["zoo zoo-1 cut.500001a2f"]).discards(),
+            Entry::new("discard", &["zoo zoo-1 cut-500001a2f"]).discards(),
             Entry::new("lead", &["zoo zoo-2"]).discards(),
             Entry::new("recover", &["zoo zoo-2"]).discards(),
         ],

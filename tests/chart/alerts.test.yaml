@@ -88,7 +88,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
             exp_annotations:
               summary: ZooKeeper server prod/zoo-0 set aside writes that its leader lacks.
-              description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.
+              description: That is normal after the crash of a leader. If a volume was lost or restored too, cut-ZXID may be the only copy of acknowledged writes.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writescut
       - alertname: WritesCut
         eval_time: 70m

@@ -16,13 +16,13 @@ BUSY = {"snapCount": 200, "selfCheck.intervalMs": 1000}
 
 
 def assert_healthy(hosts, writers):
-    """A `cut.*` is no fault: a killed leader can have writes that nobody saw acknowledged."""
+    """A `cut-*` is no fault: a killed leader can have writes that nobody saw acknowledged."""
     wait_writes(writers, 10)
     for member in hosts.running():
         member.wait_ready()
         assert not member.alarms(), member.log_tail()
         assert "zk-server trust" not in member.said(), member.log_tail()
-        assert not [path for name in ("kept-*", "quarantine-*", "version-2/damaged.*") for root in member.roots for path in root.glob(name)]
+        assert not [path for name in ("kept-*", "quarantine-*", "damaged-*") for root in member.roots for path in root.glob(name)]
 
 
 @pytest.mark.full

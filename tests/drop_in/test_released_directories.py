@@ -1,11 +1,15 @@
 """This code opens the directories of the last release in each state, and that release opens ours."""
 
+import json
 import re
+import signal
 import time
+from pathlib import Path
 
 import pytest
 from hosts import Hosts, manual, value_of
 from restores import LIVE, MOVE_AWAY, NEW, OLD, PAUSE_S, PUT_BACK, SNAPSHOT, TWO_LOGS, delete_last_log, put_snapshot, run
+from zkharness.clients import client
 from zkharness.ports import free_port
 from zkharness.records import flip
 from zkharness.servers import OURS, wait_until
@@ -138,6 +142,29 @@ def test_a_kept_history_is_still_reported(hosts, way):
         switch(hosts, impl)
         hosts.start()
     assert_both_serve(hosts, {"other"}, kept=1)
+
+
+@each_way
+def test_a_cut_outlives_the_other_server_and_is_discarded_by_its_name(hosts, way):
+    leader = next(member for member in hosts.members if member.mode() == "leader")
+    others = [member for member in hosts.members if member is not leader]
+    with client(leader.address) as zk:
+        for member in others:
+            member.process.send_signal(signal.SIGSTOP)
+        zk.create_async("/only-here")
+        wait_until(lambda: any(b"/only-here" in log.read_bytes() for log in leader.log_folder.glob("log.*")), 30, "the leader logs it")
+        hosts.kill()
+    hosts.start(*(member.sid for member in others))
+    hosts.start(leader.sid)
+    for impl in (*way[1:], OURS):
+        switch(hosts, impl)
+        hosts.start()
+    [cut] = json.loads(leader.shell("zk-server aside --json --config zoo.cfg"))
+    files = [file for path in map(Path, cut["paths"]) for file in (path, *path.glob("log.*")) if file.is_file()]
+    assert cut["only_copy"] and any(b"/only-here" in file.read_bytes() for file in files), cut
+    leader.shell(f"zk-server discard {cut['name']} --config zoo.cfg")
+    assert not any(Path(path).exists() for path in cut["paths"])
+    assert_both_serve(hosts, OLD)
 
 
 @pytest.mark.parametrize("way", [(RELEASE, OURS), (OURS, RELEASE, OURS)], ids="-".join)

@@ -72,7 +72,7 @@ def test_two_members_wait_for_the_last_intact_copy_and_keep_their_damaged_logs(m
     wait_until(lambda: sum(member.mode() is not None for member in ensemble.members) >= 2, 30, "a quorum serves")
     for member in [member for member in ensemble.members if member.mode()]:
         assert_serves(member, values)
-        assert len([*member.data.glob("version-2/damaged.*")]) == 1 and not [*member.data.glob("quarantine-*")]
+        assert len([*member.data.glob("damaged-*/log.*")]) == 1 and not [*member.data.glob("quarantine-*")]
 
 
 def test_a_member_that_has_refilled_a_wrong_record_is_no_witness_for_it(make_ensemble):

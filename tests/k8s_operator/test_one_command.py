@@ -128,8 +128,8 @@ def test_two_damaged_volumes(operator, namespace, has_record):
             assert "its files stay on its volume" in obey(zoo, f"recover zoo {leader}")
         wait_healed(zoo)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
-    # A member that mends its log from the third keeps the old file as damaged.ZXID.
-    kept = [volume.shell("ls ../kept-*/log.* ../quarantine-*/log.* damaged.* || true") for volume in damaged]
+    # A member that mends its log from the third keeps the old file in damaged-ZXID.
+    kept = [volume.shell("ls ../kept-*/log.* ../quarantine-*/log.* ../damaged-*/log.* || true") for volume in damaged]
     assert all(kept), kept
 
 

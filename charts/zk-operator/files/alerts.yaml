@@ -48,7 +48,7 @@ groups:
           severity: warning
         annotations:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} set aside writes that its leader lacks.
-          description: That is normal after the crash of a leader. If a volume was lost or restored too, cut.ZXID may be the only copy of acknowledged writes.
+          description: That is normal after the crash of a leader. If a volume was lost or restored too, cut-ZXID may be the only copy of acknowledged writes.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writescut
 
       - alert: HistoryUnconfirmed

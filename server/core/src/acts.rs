@@ -160,6 +160,8 @@ pub enum Mark {
     Confirmed(Epoch),
     /// The member sets this one itself, and does not rely on it.
     Lineage(Arc<Lineage>),
+    /// The member sets this one itself: no voter has its history, so it takes its damaged files back for a refill.
+    TakeBack,
     /// The new data is proven.
     Resynced,
     /// The member sets this one itself: its tree is wrong, so the disk cannot be used until a resync.

@@ -11,8 +11,19 @@ use crate::tree::Mismatch;
 pub enum Doubt {
     /// It does not have the digests in its own log. Either the tree is wrong, or the leader that logged them was.
     ContradictsLog(Mismatch),
+    /// The snapshot at this zxid has valid checksums, and is not the tree that the member wrote.
+    SnapshotChanged(Zxid),
     /// It fits its log, and another member has another tree at this zxid.
     Disputed(Zxid),
+}
+
+impl Doubt {
+    pub(crate) const fn zxid(self) -> Zxid {
+        let (Self::ContradictsLog(Mismatch { zxid, .. })
+        | Self::SnapshotChanged(zxid)
+        | Self::Disputed(zxid)) = self;
+        zxid
+    }
 }
 
 impl fmt::Display for Doubt {
@@ -21,6 +32,7 @@ impl fmt::Display for Doubt {
             Self::ContradictsLog(first) => {
                 write!(f, "its tree contradicts the digests in its log since {}", first.zxid)
             }
+            Self::SnapshotChanged(zxid) => write!(f, "its snapshot at {zxid} is not the tree that it wrote"),
             Self::Disputed(zxid) => write!(f, "another member has another tree at {zxid}"),
         }
     }

@@ -182,10 +182,10 @@ pub enum Keep {
     },
     /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: the
     /// transactions that are in memory and not applied.
-    Tail(Vec<(Zxid, Bytes)>),
+    Tail { after: Zxid, txns: Vec<(Zxid, Bytes)> },
     /// The damaged files that the member has set aside. They have this commit, so no resync may delete them.
     Quarantine(Zxid),
-    /// Nothing: the leader has all transactions of those files, so a later resync may delete them.
+    /// Nothing: the leader has all transactions of those files, so they may go for room, or with a later resync.
     Covered,
 }
 

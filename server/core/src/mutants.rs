@@ -53,6 +53,7 @@ pub const ALL: &[(&str, &str)] = &[
         "wrong_tree_leads",
         "a member leads without a comparison of the trees, although its own log contradicts it",
     ),
+    ("fingerprint_ignored", "a member does not compare its snapshot with the tree that it wrote"),
     ("snapshot_trusted", "a member does not compare its snapshot with the digest in its log"),
     (
         "doubted_history_sent",

@@ -4,7 +4,7 @@
 //! member may do with it (invariant 20).
 
 use zk_jute::Zxid;
-use zk_jute::epochs::EpochTable;
+use zk_jute::epochs::{EpochTable, Fingerprint};
 use zk_jute::image::LogSink;
 use zk_jute::snapshot::SnapshotTail;
 use zk_jute::txn::{LoggedTxn, TxnDigest};
@@ -21,6 +21,8 @@ const REMEMBERED_MAX: usize = 64;
 pub struct Replayed {
     /// The zxid of the snapshot.
     pub from: Zxid,
+    /// That of the snapshot, as it has loaded.
+    pub(crate) fingerprint: Option<Fingerprint>,
     pub count: u64,
     /// The tree of the snapshot, if clients in read-only mode may need it.
     pub(crate) snapshot: Option<DataTree>,
@@ -51,7 +53,8 @@ impl Replay {
     pub fn new(image: TreeBuilder, at: Option<(Zxid, SnapshotTail)>, readers: bool) -> Result<Self, String> {
         let tree = at.map_or_else(|| Ok(DataTree::new()), |(zxid, tail)| image.finish(tail, zxid))?;
         let (from, snapshot) = (tree.last_processed(), readers.then(|| tree.clone()));
-        Ok(Self { tree, replayed: Replayed { from, snapshot, ..Replayed::default() }, refuted: None })
+        let replayed = Replayed { from, fingerprint: tree.fingerprint(), snapshot, ..Replayed::default() };
+        Ok(Self { tree, replayed, refuted: None })
     }
 }
 

@@ -141,6 +141,7 @@ fn mark(host: &mut impl Host, mark: &Mark) -> Result<Persisted, StoreError> {
             );
             store.give_up(*since_ms)?;
         }
+        Mark::TakeBack => store.take_back()?,
         Mark::Confirmed(current) => store.confirm_history(*current)?,
         Mark::Lineage(lineage) => store.note_lineage(lineage),
         Mark::Diverged => store.mark_diverged()?,
@@ -180,21 +181,21 @@ pub fn report_thinned(removed: &[PathBuf]) {
     if !removed.is_empty() {
         warn!(
             ?removed,
-            "the space is short: removed older files from the quarantine, which keeps its last state"
+            "the space is short: removed files from the quarantine. A later file or the leader has their writes"
         );
     }
 }
 
 fn keep<D: Disk>(store: &mut Store<D>, keep: &Keep) -> Result<(), StoreError> {
     match keep {
-        Keep::Tail(txns) => {
-            let file = store.keep_tail(txns)?.unwrap_or_default();
-            let (file, transactions) = (file.display(), txns.len());
+        Keep::Tail { after, txns } => {
+            let directory = store.keep_tail(*after, txns)?.unwrap_or_default();
+            let (directory, transactions) = (directory.display(), txns.len());
             warn!(
-                %file,
+                %directory,
                 transactions,
-                "the leader lacks the end of the log, which stays in a file until you delete it. \
-                 If a majority lost data or went back to older files, the file may be the only copy of acknowledged writes"
+                "the leader lacks the end of the log, which stays in a directory until you discard it. \
+                 If a majority lost data or went back to older files, it may be the only copy of acknowledged writes"
             );
         }
         Keep::Quarantine(commit) => {

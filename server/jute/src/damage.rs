@@ -88,6 +88,8 @@ pub struct Quarantined {
     /// The member knew that all up to here is committed.
     pub committed: Point,
     pub last: Point,
+    /// Only records of the logs may be missing, which other members can give.
+    pub may_refill: bool,
 }
 
 /// What has become of the data of a member that a person has trusted.

@@ -66,6 +66,11 @@ impl EpochTable {
         Point { zxid, began_ms: row.and_then(|row| row.began_ms) }
     }
 
+    /// True if an epoch of this history ends with `last`, and `next` is of the one after it.
+    pub fn goes_on(&self, last: Zxid, next: Zxid) -> bool {
+        self.0.windows(2).any(|rows| rows[0].zxid == last && rows[1].zxid.epoch() == next.epoch())
+    }
+
     /// The zxid of [`Contains::No`].
     pub fn lacks_after(&self, point: Point) -> Option<Zxid> {
         if let Contains::No(shared) = self.contains(point) { Some(shared) } else { None }
@@ -101,6 +106,18 @@ pub struct Lineage {
     pub epochs: EpochTable,
     /// The *floor* of each voter: a committed transaction that it has logged. A voter that has less has gone back.
     pub floors: BTreeMap<ServerId, Zxid>,
+    /// The trees that the member has written as its last snapshots.
+    pub snapshots: BTreeMap<Zxid, Fingerprint>,
+}
+
+/// Equal trees have equal fingerprints on each member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Fingerprint {
+    /// Upstream's digest.
+    pub digest: i64,
+    /// A sum over what that digest leaves out: each ACL with the path of its node, the ids of the sessions, the limits of quotas and
+    /// the records of chroots.
+    pub rest: u64,
 }
 
 #[cfg(test)]

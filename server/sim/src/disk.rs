@@ -39,6 +39,8 @@ pub struct DiskDamage {
     pub is_loaded: bool,
     /// The damage is a wrong tree with valid checksums. The copy counts as lost until the member serves after a load.
     pub has_wrong_snapshot: bool,
+    /// The member has begun to undo its resync, and no load has succeeded since.
+    pub takes_back: bool,
     /// The damaged file and its new content, until the member writes it again.
     pub file: Option<(String, Option<Vec<u8>>)>,
     /// The files as they were some time ago.

@@ -83,6 +83,8 @@ pub struct Node {
     pub halted: Option<HaltReason>,
     /// Why its last role ended.
     pub left_because: String,
+    /// The line in which it has asked to resign, until the administrator has read it.
+    pub advice: Option<String>,
     /// Disk batches take this many times as long.
     pub disk_slowness: u64,
     /// An operator has stopped it, so it is not restarted.
@@ -109,6 +111,7 @@ impl Node {
             vouched_for: false,
             halted: None,
             left_because: String::new(),
+            advice: None,
             disk_slowness: 1,
             stopped: false,
             damage: DiskDamage::default(),

@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use zk_jute::Zxid;
 use zk_member_api::SetAside;
-use zk_store::{Aside, FileDisk, epoch_in, first_log_and_last_snapshot, list_aside};
+use zk_store::{Aside, AsideKind, FileDisk, epoch_in, first_log_and_last_snapshot, list_aside};
 
 use crate::config::StorageConfig;
 use crate::disk::status::{StorageStatus, Usage};
@@ -93,9 +93,8 @@ impl DiskPicture {
         let (snap_dir, log_dir) = (config.data_dir.join("version-2"), config.data_log_dir.join("version-2"));
         let (first_log, last_snapshot) = first_log_and_last_snapshot(&FileDisk, &store_config(config));
         let mut aside = list_aside(&FileDisk, &store_config(config)).unwrap_or_default();
-        aside.sort_by_key(|one| (!one.name.starts_with("kept-"), !one.only_copy));
-        let fact =
-            |one: Aside| SetAside { name: one.name, reason: one.reason.to_owned(), only_copy: one.only_copy };
+        aside.sort_by_key(|one| (one.kind != AsideKind::Kept, !one.only_copy));
+        let fact = |one: Aside| SetAside { name: one.name, reason: one.reason, only_copy: one.only_copy };
         Self {
             set_aside: aside.into_iter().map(fact).take(KEPT_SHOWN).collect(),
             first_log,

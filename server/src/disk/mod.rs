@@ -35,7 +35,7 @@ use zk_core::effect::{IoId, Keep, PersistOp};
 use zk_core::input::{DiskError, Persisted};
 use zk_jute::Zxid;
 use zk_member_api::insight::TroubleKind;
-use zk_store::{FileDisk, Store, StoreError};
+use zk_store::{AsideKind, FileDisk, Store, StoreError, aside_of};
 
 use self::handle::{Message, PurgeReply, StorageHandle};
 use self::monitor::DiskMonitor;
@@ -264,7 +264,7 @@ impl Storage {
                     *self.status.last_snapshot.lock() = Some((image.last_processed(), wall_ms()));
                 }
             }
-            PersistOp::Keep(Keep::Tail(_)) => self.status.note_last_cut(&store_config(&self.config)),
+            PersistOp::Keep(Keep::Tail { .. }) => self.status.note_last_cut(&store_config(&self.config)),
             PersistOp::WriteMembers(members) if result.is_ok() => {
                 self.config.members_version = members.version;
                 self.protect_members();
@@ -278,7 +278,10 @@ impl Storage {
     fn remind_of_kept(&self) {
         let config = store_config(&self.config);
         self.status.note_last_cut(&config);
-        let directories = zk_store::kept_histories(&FileDisk, &config).unwrap_or_default();
+        let directories = aside_of(&FileDisk, &config, AsideKind::Kept)
+            .into_iter()
+            .flat_map(|kept| kept.paths)
+            .collect::<Vec<_>>();
         if !directories.is_empty() {
             warn!(
                 ?directories,

@@ -4,7 +4,7 @@ use std::thread;
 
 use tracing::warn;
 use zk_executor::report_thinned as report;
-use zk_store::{FileDisk, quarantines, thin_quarantine};
+use zk_store::{AsideKind, FileDisk, aside_of, thin_quarantine};
 
 use super::Storage;
 use super::store_config::store_config;
@@ -14,7 +14,8 @@ impl Storage {
     pub(super) fn thin_quarantines(&self) {
         let (config, monitor, thinned) =
             (store_config(&self.config), self.monitor.clone(), self.thinned.clone());
-        let mut names = quarantines(&FileDisk, &config).unwrap_or_default();
+        let mut names: Vec<_> =
+            aside_of(&FileDisk, &config, AsideKind::Quarantine).into_iter().map(|one| one.name).collect();
         let Some(done) = thinned.try_lock() else { return };
         names.retain(|name| !done.contains(name));
         drop(done);

@@ -7,7 +7,7 @@ use std::time::{Instant, UNIX_EPOCH};
 use parking_lot::Mutex;
 use zk_core::input::Room;
 use zk_jute::Zxid;
-use zk_store::{FileDisk, StoreConfig, cuts};
+use zk_store::{AsideKind, FileDisk, StoreConfig, aside_of};
 
 use crate::config::StorageConfig;
 
@@ -88,7 +88,7 @@ impl StorageStatus {
         self.scrub_faults.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// When the newest `cut.ZXID` was written, in seconds since 1970. 0 without one.
+    /// When the newest `cut-ZXID` was written, in seconds since 1970. 0 without one.
     pub fn last_cut_seconds(&self) -> u64 {
         self.last_cut_seconds.load(Ordering::Relaxed)
     }
@@ -96,7 +96,11 @@ impl StorageStatus {
     /// The files have the time, so the alert outlasts a restart.
     pub(crate) fn note_last_cut(&self, config: &StoreConfig) {
         let written = |cut: &PathBuf| cut.metadata().ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok();
-        let newest = cuts(&FileDisk, config).unwrap_or_default().iter().filter_map(written).max();
+        let newest = aside_of(&FileDisk, config, AsideKind::Cut)
+            .iter()
+            .flat_map(|cut| &cut.paths)
+            .filter_map(written)
+            .max();
         self.last_cut_seconds.store(newest.unwrap_or_default().as_secs(), Ordering::Relaxed);
     }
 

@@ -6,6 +6,7 @@
 //! point, and a refusal changes nothing. The crate is synchronous and knows neither threads nor clocks; one storage
 //! thread drives [`Store`].
 
+mod aside;
 mod compression;
 mod config;
 pub mod disk;
@@ -13,7 +14,6 @@ pub mod disk_suite;
 mod epochs;
 mod error;
 // On Windows, the plugin for kubectl reads snapshots only from streams.
-mod aside;
 #[cfg(unix)]
 pub mod file_disk;
 mod files;
@@ -39,9 +39,8 @@ mod truncate;
 mod utc;
 mod zeros;
 
-pub use aside::keep::{cuts, kept_histories};
-pub use aside::list::{Aside, discard, discard_older_quarantines, list_aside};
-pub use aside::quarantine::{Resync, quarantines, room_for_resync};
+pub use aside::list::{Aside, AsideKind, aside_of, discard, discard_older_quarantines, list_aside};
+pub use aside::quarantine::{Resync, room_for_resync};
 pub use aside::room::{SpareFiles, spare_bytes, thin_quarantine};
 pub use compression::Compression;
 pub use config::{DEFAULT_MAX_RECORD, LONGEST_RECORD, MAX_UNSYNCED, StoreConfig};
@@ -59,6 +58,7 @@ pub use offline::past::PastFiles;
 pub use offline::{check, mend};
 pub use purge::{MIN_RETAIN, PurgeCheck, PurgePlan, purge_directories};
 pub use record::epoch_file::epoch_in;
+pub use record::lineage::read_lineage;
 pub use record::promise_files::sync_promises;
 pub use recovery::earlier_digest::{EarlierDigest, digest_before};
 pub use recovery::start::Recovered;

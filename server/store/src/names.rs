@@ -29,12 +29,14 @@ pub(crate) const LOGS_HERE: &str = "logs-here";
 pub(crate) const PROMISES: &str = "promises";
 /// Its second copy, beside the snapshots.
 pub(crate) const PROMISES_COPY: &str = "promises-copy";
-/// The table of epochs and the floors; see [`crate::record::lineage`].
+/// The table of epochs, the floors and the fingerprints of snapshots; see [`crate::record::lineage`].
 pub(crate) const LINEAGE: &str = "lineage";
-/// In a quarantine: the history of a leader has contained all its transactions.
-pub(crate) const COVERED: &str = "covered";
-/// Beginning of the name of a log that was damaged.
-pub(crate) const DAMAGED: &str = "damaged.";
+/// Takes the place of the bit "copy" in the record, which `forceSync=no` does not have.
+pub(crate) const COPIED: &str = "copied";
+/// Describes the old data in its directory; see [`crate::aside::manifest`].
+pub(crate) const MANIFEST: &str = "manifest";
+/// Beginning of the name of a directory with a log that was damaged.
+pub(crate) const DAMAGED: &str = "damaged-";
 /// Space kept aside for the small files above.
 pub(crate) const RESERVE: &str = ".reserve";
 /// Upstream's marker that an empty directory may be trusted.
@@ -49,10 +51,10 @@ pub(crate) const RESYNC: &str = "resync";
 pub(crate) const QUARANTINE: &str = "quarantine-";
 /// Beginning of the name of a directory with a history that a leader never had; see [`crate::aside::keep`].
 pub(crate) const KEPT: &str = "kept-";
-/// Such a directory until it is complete.
+/// A directory of old data until it is complete.
 pub(crate) const KEEPING: &str = ".keeping";
-/// Beginning of the name of a file with transactions that were cut from the log.
-pub(crate) const CUT: &str = "cut.";
+/// Beginning of the name of a directory with transactions that were cut from the log.
+pub(crate) const CUT: &str = "cut-";
 const TMP: &str = ".tmp";
 const INSTALL_TMP: &str = ".snapshot.installing";
 const INSTALL_LOG_TMP: &str = ".log.installing";
@@ -145,11 +147,6 @@ impl Layout {
     pub(crate) fn refill_tmp(&self) -> PathBuf {
         self.log_dir.join(REFILL_TMP)
     }
-
-    /// Where the damaged log stays.
-    pub(crate) fn damaged_log(&self, first: Zxid) -> PathBuf {
-        self.log_dir.join(format!("{DAMAGED}{:x}", first.0))
-    }
 }
 
 /// The neighbour in which the next content of a small file is prepared.
@@ -161,14 +158,24 @@ pub(crate) fn tmp_of(path: &Path) -> PathBuf {
 
 /// True for names that only an interrupted write of ours, or of upstream's epoch files, leaves behind.
 pub(crate) fn is_leftover(name: &str) -> bool {
-    let small =
-        [ACCEPTED_EPOCH, CURRENT_EPOCH, INSTALLING, CLEAN, COMMITTED, ORIGIN, FENCED, RESYNC, INITIALIZE];
+    let small = [
+        ACCEPTED_EPOCH,
+        CURRENT_EPOCH,
+        INSTALLING,
+        CLEAN,
+        COMMITTED,
+        ORIGIN,
+        COPIED,
+        FENCED,
+        RESYNC,
+        INITIALIZE,
+    ];
     match name.strip_suffix(TMP) {
         Some(stem) => {
             small.contains(&stem)
                 || stem.starts_with(".snapshot.")
                 || stem == RESERVE
-                || parse_cut(stem).is_some()
+                || stem.strip_prefix("cut.").and_then(parse_hex).is_some()
         }
         None => [INSTALL_TMP, INSTALL_LOG_TMP, REFILL_TMP].contains(&name),
     }
@@ -193,11 +200,6 @@ pub(crate) fn parse_log(name: &str) -> Option<Zxid> {
 /// The zxid in the name of the log at `path`.
 pub(crate) fn log_name(path: &Path) -> Option<Zxid> {
     parse_log(path.file_name()?.to_str()?)
-}
-
-/// The first zxid of `cut.<hex>`.
-pub(crate) fn parse_cut(name: &str) -> Option<Zxid> {
-    parse_hex(name.strip_prefix(CUT)?)
 }
 
 /// Zxid and compression of `snapshot.<hex>[.gz|.snappy]`.

@@ -67,13 +67,21 @@ struct Heard {
     has_leader: bool,
 }
 
+impl Heard {
+    fn is_recent(&self, config: &PeerConfig, now: Instant) -> bool {
+        now.ms_since(self.at) <= config.sync_limit.max(3) * config.tick_ms
+    }
+}
+
 /// The reports of the other voters since this member last served. Bound: the voters.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     heard: BTreeMap<ServerId, Heard>,
-    /// Since when a quorum has waited for an absent voter.
+    /// Since when a quorum has waited for an absent voter, or a debtor for a candidate.
     since: Option<Instant>,
     pub consent: Consent,
+    /// The member has undone a resync, so it needs no second request for the next one.
+    pub has_taken_back: bool,
 }
 
 impl Census {
@@ -117,6 +125,24 @@ impl Census {
         self.heard.values().filter(move |heard| heard.report.has_data() || heard.has_leader && is_outvoted)
     }
 
+    /// True once other voters have had data for `initLimit`, and none of them could lead with all that is `owed`.
+    pub(crate) fn lacks_candidate(
+        &mut self,
+        owed: Promised,
+        config: &PeerConfig,
+        quorum: &QuorumVerifier,
+        now: Instant,
+    ) -> bool {
+        self.heard.retain(|voter, _| quorum.is_voter(*voter));
+        let recent = || self.heard.values().filter(|heard| heard.is_recent(config, now));
+        let could_lead = |heard: &Heard| {
+            heard.has_leader || heard.report.kind == Kind::Whole && covers(heard.report.claim, owed)
+        };
+        let lacks = recent().any(|heard| heard.report.has_data()) && !recent().any(could_lead);
+        self.since = lacks.then(|| self.since.unwrap_or(now));
+        self.since.take_if(|since| now.ms_since(*since) >= config.init_limit * config.tick_ms).is_some()
+    }
+
     /// `own` is what the files of this member show.
     pub(crate) fn judge(
         &mut self,
@@ -128,7 +154,7 @@ impl Census {
     ) -> Finding {
         self.heard.retain(|voter, _| quorum.is_voter(*voter));
         let (is_empty, is_trusted) = (cause == Cause::Empty, self.consent == Consent::Trusted);
-        let is_recent = |heard: &Heard| now.ms_since(heard.at) <= config.sync_limit.max(3) * config.tick_ms;
+        let is_recent = |heard: &Heard| heard.is_recent(config, now);
         let recent = || self.heard.iter().filter(|(_, heard)| is_recent(heard));
         // A voter with data that stops answering may only be restarting.
         let knows_data = self.with_data(config.my_id, quorum).any(|heard| is_recent(heard) || !is_trusted);

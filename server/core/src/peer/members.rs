@@ -9,6 +9,7 @@ use zk_jute::{ErrorCode, ServerId, Zxid};
 use super::{CtxParts, Peer, RoleState, Unusable};
 use crate::acts::{MembersChange, Refusal};
 use crate::config::{Membership, reconfig};
+use crate::effect::{Effect, Observation};
 use crate::election::{Outcome, Round, Vote};
 use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
@@ -40,7 +41,16 @@ impl Peer {
                 self.round = election.round();
                 true
             }
-            RoleState::Leading(leader) => leader.phase != Phase::Broadcast,
+            // This leader's quorum was restored, or that member is of another ensemble. A person decides.
+            RoleState::Leading(leader) if leader.phase == Phase::Broadcast => {
+                let text = format!(
+                    "server {from} cannot join, because it has a later configuration than this leader. All members take that \
+                     one at the next election. To begin it now, run `zk-server resign` here"
+                );
+                parts.out.emit(Effect::Observe(Observation::Note(text.into())));
+                false
+            }
+            RoleState::Leading(_) => true,
             _ => false,
         };
         self.adopt_members_if_damaged(parts);

@@ -14,7 +14,7 @@ use crate::effect::{Effect, Observation, PersistOp};
 use crate::election::census::{Cause, Consent, Finding, Part};
 use crate::election::{Kind, Report, Round};
 use crate::mutants::mutant;
-use crate::zab::base::Ballot;
+use crate::zab::base::{Ballot, Base};
 
 const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
@@ -56,7 +56,7 @@ impl Peer {
             (.., Some(_)) => (Kind::WentBack, self.shown_claim()),
             (.., None) => (Kind::Whole, self.shown_claim()),
         };
-        Report { kind, claim, floor: self.base.floors.of(to, self.base.journal.durable()) }
+        Report { kind, claim, floor: self.base.remembered.floor_of(to, self.base.journal.durable()) }
     }
 
     /// Call it before the election gets the notification, which may take this member's vote away.
@@ -171,6 +171,7 @@ impl Peer {
                 self.ask_all(parts);
                 self.describe_wait(&finding)
             }
+            None if self.takes_files_back(parts) => return,
             None if self.base.standing.no_history() && !self.base.is_observer() => {
                 Some(if self.base.resync.is_some() { SET_ASIDE } else { NO_HISTORY }.into())
             }
@@ -180,6 +181,23 @@ impl Peer {
             parts.out.emit(Effect::Observe(Observation::Note(text.to_owned().into())));
         }
         self.waits = waits;
+    }
+
+    /// The candidate for which a damaged member has set its files aside can lose its vote or its disk. The other members may then
+    /// still refill those files. Returns true if the member leaves the election for that.
+    fn takes_files_back(&mut self, parts: &mut CtxParts<'_>) -> bool {
+        let Base { standing, config, .. } = &self.base;
+        let owed = standing.owed().filter(|_| standing.quarantined().is_some_and(|aside| aside.may_refill));
+        let Some(owed) = owed.filter(|_| self.acting.is_none()) else { return false };
+        self.ask_all(parts);
+        if !self.census.lacks_candidate(owed, config, self.base.quorum(), parts.now.mono) {
+            return false;
+        }
+        self.census.has_taken_back = true;
+        self.base.io.submit(PersistOp::Mark(Mark::TakeBack), parts.out);
+        self.base.journal.mark_dirty();
+        self.leave(parts, "no voter has its history any more, so this member takes its damaged files back");
+        true
     }
 
     fn describe_wait(&self, Finding { part, absent, withholder }: &Finding) -> Option<Arc<str>> {

@@ -25,7 +25,8 @@ impl Peer {
     pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String, damage: Option<Damage>) {
         let policy = self.base.config.on_unusable;
         let has_others = self.base.quorum().voters().into_iter().any(|id| id != self.base.my_id());
-        let may_heal = policy == OnUnusable::Resync && damage.is_some() && has_others;
+        let is_allowed = policy == OnUnusable::Resync || self.census.has_taken_back;
+        let may_heal = is_allowed && damage.is_some() && has_others;
         let leaderless = self.base.config.membership.is_none();
         if !may_heal && policy != OnUnusable::Wait || leaderless || self.drain.is_some() {
             return self.halt(parts, HaltReason::CorruptData(why));

@@ -1,5 +1,6 @@
 //! What members compare of their trees, and whether a tree has the digests in its own log (invariant 13).
 
+use zk_jute::epochs::Fingerprint;
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_jute::{SessionId, Zxid};
 
@@ -9,16 +10,6 @@ use super::quota::STAT_NODE;
 use super::{CHROOTS_NODE, CONFIG_NODE, DataTree, QUOTA_NODE};
 
 const RECORDS: [&str; 2] = [QUOTA_NODE, CHROOTS_NODE];
-
-/// Equal trees have equal fingerprints on each member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Fingerprint {
-    /// Upstream's digest.
-    pub digest: i64,
-    /// A sum over what that digest leaves out: each ACL with the path of its node, the ids of the sessions, the limits of quotas and
-    /// the records of chroots.
-    pub rest: u64,
-}
 
 impl DataTree {
     /// `None` while the tree is that of a fuzzy image, which no other member has.

@@ -64,7 +64,6 @@ pub use ephemeral::{
     CONTAINER_OWNER, EphemeralType, MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID, MAX_TTL_MS,
     understand_old_ttls,
 };
-pub use fingerprint::Fingerprint;
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
 pub(crate) use intact::require_owner;
@@ -78,6 +77,7 @@ pub(crate) use quota_roots::QuotaRoots;
 pub use read::{has_large_answer, process_read};
 pub use read_context::{ReadContext, ReadReply};
 pub(crate) use read_memory::memory_for_read;
+pub use zk_jute::epochs::Fingerprint;
 
 /// Where the configuration is published (upstream `ZooDefs.CONFIG_NODE`).
 pub const CONFIG_NODE: &str = "/zookeeper/config";

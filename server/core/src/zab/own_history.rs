@@ -97,7 +97,10 @@ impl OwnHistory {
         let after = self.tail.iter().filter(|txn| txn.zxid() > zxid);
         // The transaction of a handover is no write, and neither is a failed request.
         let has_write = after.clone().any(|txn| !matches!(txn.txn, Txn::Error { .. }));
-        has_write.then(|| Keep::Tail(after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect()))
+        has_write.then(|| Keep::Tail {
+            after: zxid,
+            txns: after.map(|txn| (txn.zxid(), txn.bytes.clone())).collect(),
+        })
     }
 }
 

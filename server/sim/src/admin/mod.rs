@@ -17,14 +17,15 @@ use self::plan::{Plan, Stop};
 use self::promise::{Outcome, Story};
 use crate::client::Link;
 use crate::clock::{MS, Nanos};
-use crate::disk::Tear;
+use crate::disk::{Planned, Tear};
 use crate::history::Outcome as Answer;
+use crate::node::server_line;
 use crate::oracle::Violation;
 use crate::prng::Prng;
 use crate::run::{Report, run_with};
 use crate::scenario::sessions::create;
 use crate::storage::{Storage, store_config};
-use crate::world::World;
+use crate::world::{World, reconfig};
 
 type Step<T = ()> = Result<T, Violation>;
 
@@ -72,6 +73,9 @@ impl Admin<'_> {
             self.rest();
         }
         let held = all.iter().map(|id| promise::served(self.world, *id, &self.acked)).collect();
+        if let Some(voter) = plan.demoted {
+            self.begin_demotion(voter);
+        }
         self.stop(&all, plan.stop);
         for ((id, change), volume) in all.iter().zip(&plan.changes).zip(&volumes) {
             self.change(*id, *change, if *change == Change::RollBack { volume } else { &backup });
@@ -112,11 +116,40 @@ impl Admin<'_> {
         self.world.settled().map_err(|why| Violation::new("HealthyMembersServe", why))
     }
 
-    fn write(&mut self) -> Step {
-        self.settle()?;
+    /// A client of the leader. It has a session, unless that takes longer than `initLimit`.
+    fn connect(&mut self) -> usize {
         let client = self.world.add_client();
         self.world.clients[client].scripted = true;
         self.world.client_connects(client, self.world.leaders().first().copied());
+        self.pass(INIT_LIMIT, |world| world.clients[client].link == Link::Up);
+        client
+    }
+
+    /// Returns at any step of the change.
+    fn begin_demotion(&mut self, voter: i64) {
+        let client = self.connect();
+        self.world.client_requests(client, reconfig(Some(server_line(voter, false)), None, None));
+        let delay = self.prng.below(40) * MS;
+        self.pass(delay, |_| false);
+    }
+
+    /// Leaves a write in the log of the leader that no other member gets.
+    fn copy_of_cut_off_leader(&mut self) -> Step<Backup> {
+        let (client, leader, all) = (self.connect(), self.world.leaders()[0], self.world.up());
+        all.iter().filter(|id| **id != leader).for_each(|id| self.world.net.block(leader, *id));
+        self.world.client_requests(client, create("/never-committed", 0));
+        self.pass(50 * MS, |_| false);
+        let backup = Backup::of_volume(&self.world.node(leader).disk);
+        self.stop(&[leader], Stop::Kill);
+        self.world.net.heal(self.world.now());
+        self.settle()?;
+        self.world.boot(leader);
+        self.settle().map(|()| backup)
+    }
+
+    fn write(&mut self) -> Step {
+        self.settle()?;
+        let client = self.connect();
         for _ in 0..self.prng.between(1, 4) {
             if self.pass(INIT_LIMIT, |world| world.clients[client].link == Link::Up) {
                 self.writes += 1;
@@ -169,6 +202,9 @@ impl Admin<'_> {
 
     /// Lists the files once, as rsync and `cp` do. If a purge takes one meanwhile, the tool fails, and the administrator repeats it.
     fn back_up(&mut self, plan: &Plan) -> Step<Backup> {
+        if plan.has_open_end {
+            return self.copy_of_cut_off_leader();
+        }
         let disk = self.world.node(plan.source).disk.clone();
         if !plan.is_live {
             self.stop(&[plan.source], Stop::Orderly);
@@ -193,22 +229,27 @@ impl Admin<'_> {
         let (mut outcome, has_leader) = (Outcome::default(), |world: &World| !world.leaders().is_empty());
         for (id, pause) in &plan.starts {
             self.world.boot(*id);
+            if let Some((_, _, Some((what, path)))) = plan.second_strike.filter(|(struck, ..)| struck == id) {
+                let (what, path, after) = (what.to_owned(), path.to_owned(), self.prng.below(3));
+                self.world.node(*id).disk.plan(Planned::PowerCut { what, path, after });
+            }
             let (is_early, end) = (outcome.leader.is_none(), self.world.now() + pause);
             outcome.early.extend(is_early.then_some((*id, self.world.now())));
             if self.pass(*pause, has_leader) && is_early {
-                outcome.note_leader(self.world);
+                outcome.note_leader(self.world, &self.acked);
             }
             self.pass(end.saturating_sub(self.world.now()), |_| false);
         }
-        if let Some((id, change)) = plan.second_strike {
-            let delay = self.prng.below(400) * MS;
-            self.pass(delay, |_| false);
+        if let Some((id, change, during)) = plan.second_strike {
+            let delay = during.map_or(self.prng.below(400) * MS, |_| PATIENCE);
+            self.pass(delay, |world| !world.node(id).is_up());
+            self.world.node(id).disk.clear_plan();
             self.stop(&[id], Stop::PowerCut);
             self.change(id, change, backup);
             self.world.boot(id);
         }
         if outcome.leader.is_none() && self.pass(PATIENCE, has_leader) {
-            outcome.note_leader(self.world);
+            outcome.note_leader(self.world, &self.acked);
         }
         self.follow_advice(&plan.starts.iter().map(|(id, _)| *id).collect::<Vec<_>>())?;
         Ok(outcome)
@@ -245,11 +286,15 @@ impl Admin<'_> {
         };
         let left =
             (!facts.serving && node.left_because.contains("`zk-server")).then(|| node.left_because.clone());
-        facts.unusable.or(facts.waits).map(|text| text.to_string()).or(left)
+        let doubt = facts.doubt.map(|doubt| format!("{doubt}: `zk-server trust`"));
+        facts.unusable.or(facts.waits).map(|text| text.to_string()).or(left).or(doubt).or(node.advice.clone())
     }
 
     fn run_command(&mut self, id: i64, text: &str) {
         let (is_up, names_trust) = (self.world.node(id).is_up(), text.contains("`zk-server trust`"));
+        if self.world.node_mut(id).advice.take_if(|advice| advice == text).is_some() {
+            return self.world.ask(id, Act::Resign { successor: None });
+        }
         if is_up && text.contains("`zk-server resync`") {
             let done = self.world.counters.acts;
             self.world.ask(id, Act::Resync { reason: "as the message says".into() });

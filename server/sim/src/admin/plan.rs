@@ -1,6 +1,6 @@
 //! What the administrator of one seed does.
 
-use zk_core::config::OnUnusable;
+use zk_core::config::{OnUnusable, Rules};
 
 use super::files::Change;
 use crate::clock::{MS, Nanos};
@@ -28,6 +28,12 @@ const ACCIDENTS: [Change; 9] = [
     Change::RestoreHistory,
 ];
 
+/// The beginning of the name of a disk operation, and a part of its path.
+type Operation = (&'static str, &'static str);
+/// Any time, a cut, an installation, and a refill.
+const REPAIRS: [Option<Operation>; 5] =
+    [None, None, Some(("sync", "/.keeping")), Some(("", "/installing")), Some(("", ".refilling"))];
+
 fn one_of<T: Copy>(prng: &mut Prng, choices: &[T]) -> T {
     choices[prng.below(choices.len() as u64) as usize]
 }
@@ -35,8 +41,15 @@ fn one_of<T: Copy>(prng: &mut Prng, choices: &[T]) -> T {
 pub(super) fn options(seed: u64) -> Options {
     let prng = &mut Prng::new(seed, "options");
     let voters = one_of(prng, &[1, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
+    let is_dynamic = voters > 1 && prng.chance(300);
     Options {
         seed,
+        rules: Rules {
+            reconfig_enabled: is_dynamic,
+            standalone_enabled: !is_dynamic,
+            skip_acl: is_dynamic,
+            ..Rules::default()
+        },
         standalone: voters == 1,
         autocreate: prng.chance(650) || voters == 1,
         split: prng.chance(300),
@@ -86,6 +99,8 @@ pub(super) struct Plan {
     /// The member of the backup, and whether it runs meanwhile.
     pub source: i64,
     pub is_live: bool,
+    /// The backup is of the leader instead, and ends with a write that is never committed.
+    pub has_open_end: bool,
     /// It misses the last writes.
     pub laggard: Option<i64>,
     /// No write is from the last second before the stop.
@@ -97,8 +112,10 @@ pub(super) struct Plan {
     pub starts: Vec<(i64, Nanos)>,
     /// It starts only when the others serve again.
     pub gone: Option<i64>,
-    /// A power cut and another change during the repair.
-    pub second_strike: Option<(i64, Change)>,
+    /// A voter that is becoming an observer at the stop.
+    pub demoted: Option<i64>,
+    /// A power cut and another change during the repair, at any time or at this disk operation.
+    pub second_strike: Option<(i64, Change, Option<Operation>)>,
     pub resyncs: bool,
 }
 
@@ -139,7 +156,12 @@ impl Plan {
             changes: options.machines().map(&mut change).collect(),
             starts: ids.iter().map(|id| (*id, one_of(prng, &[0, 0, 70, 300, 1_000, 5_000]) * MS)).collect(),
             second_strike: (intent == Intent::Chaos && prng.chance(400))
-                .then(|| (chosen, one_of(prng, &ACCIDENTS[..6]))),
+                .then(|| (chosen, one_of(prng, &ACCIDENTS[..6]), one_of(prng, &REPAIRS))),
+            demoted: (options.rules.reconfig_enabled
+                && intent != Intent::Restore
+                && laggard.or(gone).is_none())
+            .then(|| one_of(prng, &ids)),
+            has_open_end: !options.standalone && prng.chance(200),
             source: one_of(prng, &ids),
             is_live: prng.chance(700),
             is_at_rest: prng.chance(750),

@@ -16,13 +16,16 @@ const REACHABLE_AFTER: Nanos = 250 * MS;
 pub(super) struct Outcome {
     /// The first leader, and when it began to serve.
     pub leader: Option<(i64, Nanos)>,
+    /// That leader had none of the writes.
+    pub is_empty: bool,
     /// The members that ran by then, and their starts.
     pub early: Vec<(i64, Nanos)>,
 }
 
 impl Outcome {
-    pub(super) fn note_leader(&mut self, world: &World) {
+    pub(super) fn note_leader(&mut self, world: &World, acked: &BTreeSet<String>) {
         self.leader = world.leaders().first().map(|leader| (*leader, world.now()));
+        self.is_empty = self.leader.is_some_and(|(leader, _)| served(world, leader, acked).is_empty());
         self.early.retain(|(id, _)| world.node(*id).is_up());
     }
 }
@@ -61,11 +64,16 @@ impl Story<'_> {
                 .filter(|(_, at)| at + REACHABLE_AFTER <= elected_at)
                 .map(|(id, _)| plan.change_of(*id))
         };
-        let is_new = outcome.leader.is_some() && plan.change_of(leader) == Change::Empty;
+        let is_new = outcome.is_empty && plan.change_of(leader) == Change::Empty;
         let outvotes = is_new && plan.second_strike.is_none() && reachable().any(Change::leaves_data);
         require(!outvotes, "EmptyMembersOutvoteNone", "an emptied member leads beside one with data")?;
         let init_limit = options.init_limit * options.tick_ms * MS;
-        let quorum_at = outcome.early.get(options.voters as usize / 2).map_or(0, |(_, at)| *at);
+        // A change of the members needs a quorum of the old voters, and one of the new ones.
+        let quorum_without = |left: Option<i64>| {
+            let voters = options.voters as usize - usize::from(left.is_some());
+            outcome.early.iter().filter(|(id, _)| Some(*id) != left).nth(voters / 2).map_or(0, |(_, at)| *at)
+        };
+        let quorum_at = quorum_without(None).max(quorum_without(plan.demoted));
         let has_waited = outcome.leader.is_none() || elected_at >= quorum_at + init_limit;
         let has_kept =
             world.nodes.iter().any(|node| node.disk.paths().iter().any(|path| path.contains("/kept-")));
@@ -113,7 +121,7 @@ impl Story<'_> {
     /// In the end, an untouched member serves each write that it had, or lists a copy of it that only a person deletes.
     pub(super) fn judge_copies(&self, world: &World) -> Result<(), Violation> {
         for (node, held) in world.nodes.iter().zip(&self.held) {
-            let is_struck = self.plan.second_strike.is_some_and(|(id, _)| id == node.id);
+            let is_struck = self.plan.second_strike.is_some_and(|(id, ..)| id == node.id);
             if is_struck || !matches!(self.plan.change_of(node.id), Change::Nothing | Change::Move) {
                 continue;
             }

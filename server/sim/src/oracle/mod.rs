@@ -225,4 +225,13 @@ impl Oracles {
             self.committed.lost.insert(node, old);
         }
     }
+
+    /// A member has taken its files back, so it must have all that they had. Its epochs stay.
+    pub fn take_back(&mut self, node: i64) {
+        if let (Some(ledger), Some(old)) = (self.ledgers.get_mut(&node), self.committed.lost.get(&node)) {
+            let epochs = (ledger.accepted, ledger.current);
+            ledger.clone_from(old);
+            (ledger.accepted, ledger.current) = epochs;
+        }
+    }
 }

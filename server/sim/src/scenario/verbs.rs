@@ -2,7 +2,7 @@
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
 //!   `restart N..`, `pause N.. for MS`, `wipe N [autocreate]`, `shed N` (it sends its clients away), `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
-//!   `accept-loss` (from now on, trees may differ from the history),
+//!   `forget-lineage N` (as if another server had written its files), `accept-loss` (from now on, trees may differ from the history),
 //!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACT` (what an operator may ask of a member; see `acts.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
 //!   `move S to N`, `stall S`, `hang-up S`, `create S PATH [ephemeral]`,
@@ -49,7 +49,9 @@ impl Player {
         }
         match *verb {
             "elect" | "drain" | "stop" | "crash" | "restart" | "pause" | "wipe" | "shed" | "plain"
-            | "lose" | "change-acl" | "accept-loss" | "ask" => self.member_verb(verb, rest, later),
+            | "lose" | "change-acl" | "forget-lineage" | "accept-loss" | "ask" => {
+                self.member_verb(verb, rest, later)
+            }
             "hold" | "release" | "deliver" | "break" | "partition" | "heal" => self.network_verb(verb, rest),
             "hold-disk" | "release-disk" | "fill-disk" | "free-disk" | "fail-disk" | "fail-fsync"
             | "cut-power" | "damage" | "damage-txn" | "copy-files" | "write-back" | "shorten"
@@ -95,6 +97,9 @@ impl Player {
             ("plain", [member]) => id(member).map(|id| self.world.options.plain_member = Some(id)),
             ("lose", [member, path]) => self.falsify(id(member)?, |tree| without_node(tree, path)),
             ("change-acl", [member, path]) => self.falsify(id(member)?, |tree| with_other_acl(tree, path)),
+            ("forget-lineage", [member]) => {
+                id(member).map(|id| self.world.node(id).disk.delete(&format!("{DATA_DIR}/version-2/lineage")))
+            }
             ("accept-loss", []) => {
                 self.world.oracles.damaged.extend(self.world.options.machines());
                 Ok(())

@@ -15,7 +15,7 @@ use crate::clock::MS;
 use crate::event::Event;
 use crate::log_records::records;
 use crate::oracle::ledger::Ledger;
-use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH, DATA_DIR};
+use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH, DATA_DIR, store_config};
 use crate::wrong_tree::{with_node, without_node};
 
 /// Bytes that a zeroed block takes. Files are small here.
@@ -217,11 +217,12 @@ impl World {
         self.node(id).disk.paths().into_iter().filter_map(named).max_by_key(|(_, zxid)| *zxid)
     }
 
-    /// A wrong tree comes of applying a log, so the snapshot is one that the member wrote itself. No two members get the same
-    /// wrong tree: a quorum of equal trees is right by definition.
+    /// No file precedes a snapshot that came from a leader, so only its fingerprint can show that it has changed. No two members get
+    /// the same wrong tree: a quorum of equal trees is right by definition.
     fn make_tree_wrong(&mut self, id: i64) {
         let received = self.oracles.ledgers.get(&id).map_or(Zxid::ZERO, |ledger| ledger.received);
-        if self.newest_snapshot(id).is_none_or(|(_, zxid)| zxid <= received) {
+        let noted = zk_store::read_lineage(&self.node(id).disk, &store_config(&self.options)).snapshots;
+        if self.newest_snapshot(id).is_none_or(|(_, zxid)| zxid <= received && !noted.contains_key(&zxid)) {
             return;
         }
         let choice = self.damage_prng.below(1 << 16) as usize;

@@ -200,6 +200,9 @@ impl World {
                 self.node_mut(id).proc.iter_mut().for_each(|process| process.led = None);
                 self.step_taken(Step::RoleChanged, id, None);
             }
+            Observation::Note(text) if text.contains("`zk-server resign`") => {
+                self.node_mut(id).advice = Some(text.to_string());
+            }
             Observation::LeftRole { why, .. } => {
                 self.node_mut(id).left_because.clone_from(why);
                 self.oracles.check(self.oracles.busy.left_role(id, why));

@@ -100,10 +100,11 @@ impl World {
         let is_write = |(_, body): &(Zxid, Bytes)| {
             LoggedTxn::decode(body.clone()).is_ok_and(|txn| txn.header.op != OpCode::Error as i32)
         };
-        if matches!(op, PersistOp::Keep(Keep::Tail(txns)) if !txns.iter().any(is_write)) {
+        if matches!(op, PersistOp::Keep(Keep::Tail { txns, .. }) if !txns.iter().any(is_write)) {
             self.oracles
                 .check(Err(Violation::new("NoNeedlessCopy", format!("{id} keeps a tail without a write"))));
         }
+        self.node_mut(id).damage.takes_back |= matches!(op, PersistOp::Mark(Mark::TakeBack));
         self.counters.held_loads += u64::from(matches!(op, PersistOp::Load { unapplied: Some(_), .. }));
         if let PersistOp::WriteCurrentEpoch(epoch) | PersistOp::InstallSnapshot { current: epoch, .. } = op {
             self.oracles.epochs.entering(id, *epoch);
@@ -171,6 +172,9 @@ impl World {
     /// Recovery must find what was promised and nothing else, and make it durable before the member uses it.
     fn recovered(&mut self, id: i64, found: &Recovery) {
         self.oracles.check(self.oracles.epochs.found(id, found.current));
+        if std::mem::take(&mut self.node_mut(id).damage.takes_back) && found.resync.is_none() {
+            self.oracles.take_back(id);
+        }
         if found.resync.is_some() && found.history.is_missing() {
             // It may have served once more since the mark was asked for.
             self.node_mut(id).wiped = true;

@@ -2,5 +2,7 @@
 
 pub(crate) mod keep;
 pub(crate) mod list;
+pub(crate) mod manifest;
 pub(crate) mod quarantine;
+mod resync_end;
 pub(crate) mod room;

@@ -8,8 +8,8 @@
 //!    damaged, it also gets the record of what the member owes.
 //! 4. A fence is removed: the data that it excluded is in the quarantine.
 //! 5. The mark records that the data has been set aside.
-//! 6. If the directory belonged to another member, it now belongs to this one: the configurations of the other member get
-//!    other names, and `myid` is written again. The promises of the other member are not kept.
+//! 6. If the directory belonged to another member, it now belongs to this one: the configurations of the other member go
+//!    into the quarantine, and `myid` is written again. The promises of the other member are not kept.
 //!
 //! While the mark exists, the only history of this member is the one that a leader sends, even if other settings allow an
 //! empty directory.
@@ -19,9 +19,10 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zk_jute::damage::{Promised, Quarantined};
+use zk_jute::damage::Promised;
 use zk_jute::{Epoch, Zxid};
 
+use super::manifest::Manifest;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
@@ -32,8 +33,8 @@ use crate::names::{
 };
 use crate::read_errors::ReadErrors;
 use crate::record::epoch_file::{EpochFile, read_epoch};
+use crate::record::promise_files;
 use crate::record::promises::{Promises, Stage};
-use crate::record::{lineage, promise_files};
 use crate::store::Store;
 use crate::utc::utc;
 
@@ -46,13 +47,16 @@ pub struct Resync {
     pub since_ms: i64,
     pub reason: String,
     /// The data has been set aside.
-    moved: bool,
+    pub(super) moved: bool,
     /// Id of the member that requested it, if known. For another member the mark has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    member: Option<i64>,
+    pub(super) member: Option<i64>,
     /// The last transaction of the old data. Earlier releases leave it out.
     #[serde(default)]
-    last: i64,
+    pub(super) last: i64,
+    /// Other members have outvoted the tree of the old data.
+    #[serde(default)]
+    pub(super) diverged: bool,
 }
 
 pub(crate) fn read_resync<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<Resync>, StoreError> {
@@ -111,6 +115,7 @@ impl<D: Disk> Store<D> {
                 moved: false,
                 member: self.cfg.my_id,
                 last: last.0,
+                diverged: self.damage.as_ref().is_some_and(|(damage, _)| damage.diverged),
             })
         });
         self.fail_unless_full(marked)
@@ -128,7 +133,8 @@ impl<D: Disk> Store<D> {
         self.ready_for_marks()?;
         let marked = self.free_name(KEPT, since_ms).and_then(|quarantine| {
             let (reason, member) = ("a user chose the data of another member".to_owned(), self.cfg.my_id);
-            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, last: 0 })
+            let (last, diverged) = (self.last_intact().unwrap_or_default().0, false);
+            self.write_resync(&Resync { quarantine, since_ms, reason, moved: false, member, last, diverged })
         });
         self.fail_unless_full(marked)
     }
@@ -143,45 +149,7 @@ impl<D: Disk> Store<D> {
         self.fail_on_error(removed).map(drop)
     }
 
-    /// How far the data of `resync` went, whatever the member may claim.
-    pub(crate) fn quarantined(&self, resync: &Resync) -> Quarantined {
-        let old = self.layout.in_quarantine(&resync.quarantine);
-        let owed = self.record.promises.clone().filter(|record| record.stage == Stage::Owing);
-        let record =
-            owed.or_else(|| Some(promise_files::read(&self.disk, &old)?.promises)).unwrap_or_default();
-        let epochs = lineage::read(&self.disk, &old).epochs;
-        // The member may have logged more behind the mark.
-        let last = if resync.last > 0 { record.durable.max(Zxid(resync.last)) } else { Zxid::ZERO };
-        Quarantined { committed: epochs.point(record.committed), last: epochs.point(last) }
-    }
-
-    /// Copies the old data back if no leader has replaced it yet, and returns the ends of its epochs.
-    pub(crate) fn take_quarantine_back(&self) -> Result<Option<Vec<Zxid>>, StoreError> {
-        let owes = self.record.promises.as_ref().is_some_and(|record| record.stage == Stage::Owing);
-        let lacks_data = owes || self.ready().is_ok() && !self.has_history;
-        let Some(resync) = read_resync(&self.disk, &self.layout)?.filter(|_| lacks_data) else {
-            return Ok(None);
-        };
-        let old = self.layout.in_quarantine(&resync.quarantine);
-        for (from, to) in old.data_dirs().iter().zip(self.layout.data_dirs()) {
-            // A user may have deleted the quarantine.
-            for name in files::list(&self.disk, from)
-                .unwrap_or_default()
-                .iter()
-                .filter(|name| names::is_history(name))
-            {
-                files::copy_file(
-                    &self.disk,
-                    files::Window::open_lenient(&self.disk, &from.join(name))?,
-                    &to.join(name),
-                )?;
-            }
-            files::sync_dir(&self.disk, &to)?;
-        }
-        Ok(promise_files::read(&self.disk, &old).map(|found| found.promises.epoch_ends))
-    }
-
-    fn write_resync(&mut self, resync: &Resync) -> Result<(), StoreError> {
+    pub(super) fn write_resync(&mut self, resync: &Resync) -> Result<(), StoreError> {
         let text = serde_json::to_string(resync).expect("a resync is plain JSON");
         self.write_reserved(&self.layout.data_root.join(RESYNC), &text)
     }
@@ -222,12 +190,19 @@ impl<D: Disk> Store<D> {
             if stranger.is_none() && !gives_up {
                 self.promise_again(&resync.quarantine)?;
             }
+            let reason = match resync.diverged {
+                _ if gives_up => "the data before a user chose that of another member",
+                true => "the data before a resync; the other members had another tree",
+                false => "the data before a resync; no leader has proven that it has all its transactions",
+            };
+            let dir = self.layout.data_root.join(&resync.quarantine);
+            Manifest::new(&resync.quarantine, reason, Zxid(resync.last)).write(&self.disk, &dir)?;
             files::remove_durably(&self.disk, &self.layout.data_root.join(FENCED))?;
             resync.moved = true;
             self.write_resync(&resync)?;
         }
-        if let (Some(other), Some(my_id)) = (stranger, self.cfg.my_id) {
-            self.take_over(&other, my_id)?;
+        if let (Some(_), Some(my_id)) = (stranger, self.cfg.my_id) {
+            self.take_over(&resync.quarantine, my_id)?;
         }
         if gives_up {
             return files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC)).map(|_| None);
@@ -245,13 +220,16 @@ impl<D: Disk> Store<D> {
         Ok(found.filter(|found| found.parse() != Ok(my_id)))
     }
 
-    /// Makes the directory belong to this member. The configurations of the member `other`, which may be of another
-    /// ensemble, get names that no server reads.
-    fn take_over(&self, other: &str, my_id: i64) -> Result<(), StoreError> {
-        let (root, suffix) = (&self.layout.data_root, format!(".of-server-{other}"));
-        let theirs = |name: &&String| name.contains(".dynamic.") && !name.contains(".of-server-");
-        for name in files::list(&self.disk, root)?.iter().filter(theirs) {
-            files::rename(&self.disk, &root.join(name), &root.join(format!("{name}{suffix}")))?;
+    /// Makes the directory belong to this member. The configurations of the other member, which may be of another ensemble, go
+    /// into the quarantine.
+    fn take_over(&self, quarantine: &str, my_id: i64) -> Result<(), StoreError> {
+        let (Self { disk, .. }, root) = (self, &self.layout.data_root);
+        let aside = root.join(quarantine);
+        for name in files::list(disk, root)?.iter().filter(|name| name.contains(".dynamic.")) {
+            disk.create_dir_all(&aside).map_err(StoreError::io(&aside, "create"))?;
+            files::copy_file(disk, files::Window::open(disk, &root.join(name))?, &aside.join(name))?;
+            files::sync_dir(disk, &aside)?;
+            files::remove(disk, &root.join(name))?;
         }
         files::write_small(&self.disk, &root.join(MY_ID), &format!("{my_id}\n"))
     }
@@ -303,20 +281,6 @@ impl<D: Disk> Store<D> {
             None => Ok(()),
         }
     }
-}
-
-/// Names of all quarantines, oldest first.
-///
-/// # Errors
-/// [`StoreError::Io`] if the directories cannot be listed.
-pub fn quarantines<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<String>, StoreError> {
-    let mut found = Vec::new();
-    for root in [&cfg.data_dir, &cfg.log_dir] {
-        found.extend(files::list(disk, root)?.into_iter().filter(|name| name.starts_with(QUARANTINE)));
-    }
-    found.sort_unstable();
-    found.dedup();
-    Ok(found)
 }
 
 /// An estimate of the bytes that a resync needs: the newest snapshot, everything logged since it began, and the next

@@ -1,11 +1,11 @@
 //! Removes files from a quarantine if the member's new history does not fit beside them.
 //!
-//! The newest intact snapshot and the logs after it always stay. No zxid proves that the leader has their writes: emptied members
-//! may have elected it, even in an epoch that this member has seen before.
+//! If a leader has had all its transactions, any file may go. Otherwise the newest intact snapshot and the logs after it stay.
 
 use std::path::PathBuf;
 
-use crate::aside::quarantine::read_resync;
+use super::manifest::Manifest;
+use super::quarantine::read_resync;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
@@ -15,7 +15,7 @@ use crate::names::{Layout, Named, QUARANTINE};
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
-/// A quarantine whose older files may go.
+/// A quarantine that may give up files.
 #[derive(Debug)]
 pub struct SpareFiles {
     files: Layout,
@@ -52,7 +52,11 @@ impl<D: Disk> Store<D> {
 fn superseded(logs: &[Named], newest_first: &[Named], intact: Option<usize>) -> Vec<PathBuf> {
     let needed = intact.map_or(logs.len(), |at| needed_after(logs, newest_first[at].zxid).len());
     let snapshots = newest_first.iter().skip(intact.unwrap_or(0) + 1);
-    let mut files: Vec<&Named> = snapshots.chain(&logs[..logs.len() - needed]).collect();
+    by_zxid(snapshots.chain(&logs[..logs.len() - needed]))
+}
+
+fn by_zxid<'a>(files: impl Iterator<Item = &'a Named>) -> Vec<PathBuf> {
+    let mut files: Vec<_> = files.collect();
     files.sort_by_key(|file| file.zxid);
     files.into_iter().map(|file| file.path.clone()).collect()
 }
@@ -63,6 +67,9 @@ impl SpareFiles {
     fn oldest_first<D: Disk>(&self, disk: &D, damaged: bool) -> Option<Vec<PathBuf>> {
         let logs = files::list_logs(disk, &self.files).ok()?;
         let snapshots = files::list_snapshots(disk, &self.files).ok()?;
+        if Manifest::read(disk, &self.files.snap_dir).is_some_and(|manifest| !manifest.only_copy) {
+            return Some(by_zxid(snapshots.iter().chain(&logs)));
+        }
         let is_intact =
             |snapshot: &Named| load_within(disk, &snapshot.path, self.max_record, &mut NullSink).is_ok();
         let intact = snapshots.iter().position(is_intact);
@@ -122,7 +129,7 @@ fn remove_until<D: Disk>(
     Ok(removed)
 }
 
-/// Removes the older files and the damaged snapshots of the quarantine `name`, until `has_room` is true. Returns `None` while the
+/// Removes the spare files and the damaged snapshots of the quarantine `name`, until `has_room` is true. Returns `None` while the
 /// resync of that quarantine is under way. It reads snapshots, and may run on any thread.
 ///
 /// # Errors

@@ -10,6 +10,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::log::chain::{self, Seen};
 use crate::names::Layout;
+use crate::record::lineage::read_lineage;
 use crate::{files, mutants};
 
 /// Why a walk ended early.
@@ -22,7 +23,8 @@ enum Stop {
 
 /// The transactions after `from`, up to `until`, which must be durable. `None` if `from` itself is not in the logs, for then nothing
 /// proves that the learner shares this history. `None` too if they take more than `most` bytes, or if a log among them
-/// begins with a new epoch. The first transaction of an epoch may follow any other, so a deleted log would leave no gap there.
+/// begins with an epoch that the table of epochs does not have there. The first transaction of an epoch may follow any other, so a
+/// deleted log leaves no gap.
 ///
 /// # Errors
 /// A disk that cannot be read. A gap or damage is no error here: it gives `None`.
@@ -34,7 +36,7 @@ pub fn read_history<D: Disk>(
     most: usize,
 ) -> Result<Option<Vec<LoggedTxn>>, StoreError> {
     let (mut found, mut bytes, mut proven, mut stop) = (Vec::new(), 0, false, None);
-    let mut file = PathBuf::new();
+    let (mut file, epochs) = (PathBuf::new(), read_lineage(disk, cfg).epochs);
     let mut visit = |path: &Path, _, seen| {
         let Seen::New(txn) = seen else { return Ok(()) };
         let zxid = txn.zxid();
@@ -43,12 +45,13 @@ pub fn read_history<D: Disk>(
             path.clone_into(&mut file);
         }
         bytes += txn.bytes.len();
+        let last = found.last().map_or(from, LoggedTxn::zxid);
         if !proven {
             proven = zxid == from || mutants::is_active("logged_history_unproven");
             stop = (!proven).then_some(Stop::Useless);
         } else if zxid > until {
             stop = Some(Stop::Complete);
-        } else if bytes > most || begins_log && zxid.counter() == 1 {
+        } else if bytes > most || begins_log && zxid.counter() == 1 && !epochs.goes_on(last, zxid) {
             stop = Some(Stop::Useless);
         } else {
             found.push(txn);

@@ -1,11 +1,12 @@
 //! The file `lineage`. Its loss only hides a later fault, so a member overwrites it in place, and ignores its errors.
 //!
-//! It has 64-bit numbers in big-endian order: the counts of epochs and of floors, the last zxid and the time of each epoch, the
-//! id and the floor of each voter, and a CRC-32.
+//! It has 64-bit numbers in big-endian order: the counts of epochs, floors and snapshots; the last zxid and the time of each epoch;
+//! the id and the floor of each voter; the zxid and the two sums of each snapshot; and a CRC-32.
 
-use zk_jute::epochs::{Lineage, Point};
+use zk_jute::epochs::{Fingerprint, Lineage, Point};
 use zk_jute::{Reader, ServerId, Zxid};
 
+use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::files;
 use crate::names::{LINEAGE, Layout};
@@ -13,23 +14,31 @@ use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
 
-fn encode(Lineage { epochs, floors }: &Lineage) -> Vec<u8> {
-    let counts = [epochs.rows().len() as i64, floors.len() as i64];
-    let rows = epochs.rows().iter().map(|row| [row.zxid.0, row.began_ms.unwrap_or(UNKNOWN_TIME)]);
-    let pairs = [counts].into_iter().chain(rows).chain(floors.iter().map(|(id, floor)| [id.0, floor.0]));
-    let body: Vec<u8> = pairs.flatten().flat_map(i64::to_be_bytes).collect();
+fn encode(Lineage { epochs, floors, snapshots }: &Lineage) -> Vec<u8> {
+    let counts = [epochs.rows().len(), floors.len(), snapshots.len()].map(|count| count as i64);
+    let epochs = epochs.rows().iter().flat_map(|row| [row.zxid.0, row.began_ms.unwrap_or(UNKNOWN_TIME)]);
+    let floors = floors.iter().flat_map(|(id, floor)| [id.0, floor.0]);
+    let snapshots = snapshots.iter().flat_map(|(zxid, tree)| [zxid.0, tree.digest, tree.rest.cast_signed()]);
+    let numbers = counts.into_iter().chain(epochs).chain(floors).chain(snapshots);
+    let body: Vec<u8> = numbers.flat_map(i64::to_be_bytes).collect();
     [&body[..], &u64::from(crc32fast::hash(&body)).to_be_bytes()].concat()
 }
 
 fn decode(bytes: &[u8]) -> Option<Lineage> {
     let mut reader = Reader::new(bytes.to_vec().into());
-    let mut pair = || reader.i64().ok().zip(reader.i64().ok());
-    let (epochs, floors) = pair()?;
-    let row = |(zxid, time)| Point { zxid: Zxid(zxid), began_ms: (time != UNKNOWN_TIME).then_some(time) };
-    let epochs = (0..epochs).map_while(|_| pair().map(row)).collect();
-    let floors = (0..floors).map_while(|_| pair().map(|(id, floor)| (ServerId(id), Zxid(floor)))).collect();
-    let lineage = Lineage { epochs, floors };
+    let mut next = || reader.i64().ok();
+    let (epochs, floors, snapshots) = (next()?, next()?, next()?);
+    let row = |zxid, time| Point { zxid: Zxid(zxid), began_ms: (time != UNKNOWN_TIME).then_some(time) };
+    let epochs = (0..epochs).map_while(|_| Some(row(next()?, next()?))).collect();
+    let floors = (0..floors).map_while(|_| Some((ServerId(next()?), Zxid(next()?)))).collect();
+    let snapshot = |_| Some((Zxid(next()?), Fingerprint { digest: next()?, rest: next()?.cast_unsigned() }));
+    let lineage = Lineage { epochs, floors, snapshots: (0..snapshots).map_while(snapshot).collect() };
     bytes.starts_with(&encode(&lineage)).then_some(lineage)
+}
+
+/// Empty if the file is missing or damaged.
+pub fn read_lineage<D: Disk>(disk: &D, cfg: &StoreConfig) -> Lineage {
+    read(disk, &Layout::new(cfg))
 }
 
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Lineage {
@@ -43,7 +52,7 @@ impl<D: Disk> Store<D> {
         let path = self.layout.in_snap_dir(LINEAGE);
         // Without fsyncs, each power cut takes a member back.
         let floors = if self.cfg.force_sync { lineage.floors.clone() } else { Default::default() };
-        let bytes = encode(&Lineage { floors, epochs: lineage.epochs.clone() });
+        let bytes = encode(&Lineage { floors, ..lineage.clone() });
         let file = self.disk.open(&path, true).or_else(|_| self.disk.create(&path));
         let _ = file.and_then(|mut file| file.write_at(0, &bytes));
     }
@@ -56,9 +65,15 @@ mod tests {
     #[test]
     fn the_format_stays_and_no_flipped_bit_passes() {
         let rows = [Point::default(), Point { zxid: Zxid(0x1_0000_0005), began_ms: Some(9) }];
-        let lineage = Lineage { epochs: rows.into_iter().collect(), floors: [(ServerId(2), Zxid(4))].into() };
+        let snapshots = [(Zxid(3), Fingerprint { digest: 7, rest: u64::MAX })].into();
+        let lineage = Lineage {
+            epochs: rows.into_iter().collect(),
+            floors: [(ServerId(2), Zxid(4))].into(),
+            snapshots,
+        };
         let bytes = encode(&lineage);
-        assert_eq!(bytes[..64], [2, 1, 0, i64::MIN, 0x1_0000_0005, 9, 2, 4].map(i64::to_be_bytes).concat());
+        let numbers = [2, 1, 1, 0, i64::MIN, 0x1_0000_0005, 9, 2, 4, 3, 7, -1];
+        assert_eq!(bytes[..96], numbers.map(i64::to_be_bytes).concat());
         assert_eq!(decode(&[&bytes[..], b"the end of a longer one"].concat()), Some(lineage));
         for bit in 0..8 * bytes.len() {
             let mut damaged = bytes.clone();

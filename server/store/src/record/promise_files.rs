@@ -13,7 +13,7 @@ use zk_jute::Zxid;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::names::{LINEAGE, Layout, PROMISES, PROMISES_COPY};
+use crate::names::{COPIED, LINEAGE, Layout, PROMISES, PROMISES_COPY};
 use crate::record::promises::{LEN, PromiseWriter, Promises, Stage};
 use crate::store::Store;
 use crate::{files, mutants};
@@ -179,7 +179,11 @@ impl<D: Disk> Store<D> {
     /// As [`Store::sync`].
     pub fn mark_copy(&mut self, is_copy: bool) -> Result<(), StoreError> {
         self.ready()?;
-        let written = self.promise(|promises| promises.copy = is_copy);
+        let written = self.promise(|promises| promises.copy = is_copy).and_then(|()| match is_copy {
+            true if self.cfg.force_sync => Ok(()),
+            true => self.write_reserved(&self.layout.in_snap_dir(COPIED), ""),
+            false => self.remove_marks(&[COPIED]),
+        });
         self.fail_on_error(written)
     }
 

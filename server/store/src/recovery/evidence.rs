@@ -45,6 +45,7 @@ impl<D: Disk> Store<D> {
             clean: if let Ok(Marker::At(zxid)) = marker { Some(zxid) } else { None },
             is_same_boot: false,
             has_resync: files::exists(disk, &layout.data_root.join(RESYNC))?,
+            has_voters: self.cfg.asks_voters,
             is_replaced: false,
             is_unmarked: false,
         };

@@ -29,6 +29,8 @@ pub(crate) struct Evidence {
     /// The machine has not restarted since it wrote the record.
     pub(crate) is_same_boot: bool,
     pub(crate) has_resync: bool,
+    /// See [`crate::StoreConfig::asks_voters`].
+    pub(crate) has_voters: bool,
     /// All snapshots and logs are newer than the record, or without one, than `clean`.
     pub(crate) is_replaced: bool,
     /// A user has removed `clean` or `logs-elsewhere`. Earlier releases name that remedy.
@@ -44,6 +46,18 @@ pub(crate) struct Loaded<'a> {
     /// The transactions after which a new epoch begins.
     pub(crate) epoch_ends: &'a [Zxid],
     pub(crate) end: LogEnd,
+}
+
+impl Loaded<'_> {
+    /// What the history lacks of one that was logged up to `durable`, with these ends of epochs. A start and the scrub both ask this.
+    pub(crate) fn shortfall(&self, durable: Zxid, epoch_ends: &[Zxid]) -> Option<Fault> {
+        // The first transaction of an epoch follows any other, so only the record shows that an end is lost.
+        let is_lost = |end: &&Zxid| (self.from..self.last).contains(end) && !self.epoch_ends.contains(end);
+        match epoch_ends.iter().find(is_lost) {
+            Some(end) if !mutants::is_active("epoch_ends_ignored") => Some(Fault::LostEpochEnd(*end)),
+            _ => (self.last < durable).then_some(Fault::Short(self.last, durable)),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -139,30 +153,26 @@ impl Evidence {
         recorded.max(self.clean.unwrap_or_default())
     }
 
-    fn contradiction(
-        &self,
-        found: &Found,
-        &Loaded { from, last, epoch_ends, end }: &Loaded<'_>,
-    ) -> Option<Fault> {
-        let promises = &found.promises;
-        let is_lost = |end: &&Zxid| (from..last).contains(end) && !epoch_ends.contains(end);
-        // The echo lacks up to a second. Only a power cut explains that it is alone beside a torn log.
-        let lacks_last_second =
-            !found.is_first && found.lost.is_some() && promises.stage == Stage::Running && self.is_same_boot;
-        Some(match promises.epoch_ends.iter().find(is_lost) {
+    fn contradiction(&self, found: &Found, loaded: &Loaded<'_>) -> Option<Fault> {
+        let (promises, last) = (&found.promises, loaded.last);
+        // The echo lacks up to a second, and a log can lose its end without a trace. Only a power cut explains that the echo is
+        // alone. A server without other voters cannot ask for that second, so it refuses only a log with signs of damage.
+        let lacks_last_second = !found.is_first
+            && found.lost.is_some()
+            && promises.stage == Stage::Running
+            && self.is_same_boot
+            && (self.has_voters || loaded.end != LogEnd::Clean);
+        Some(match loaded.shortfall(promises.durable, &promises.epoch_ends) {
             _ if promises.diverged => Fault::Diverged,
             _ if mutants::is_active("promises_ignored") => return None,
-            Some(end) if !mutants::is_active("epoch_ends_ignored") => Fault::LostEpochEnd(*end),
-            _ if last < promises.durable => Fault::Short(last, promises.durable),
+            Some(fault) => fault,
             _ if promises.has_dropped(last) && !mutants::is_active("cut_log_returns") => {
                 Fault::CutReturned(last, promises.durable)
             }
             // With these files, the member would vote with an epoch whose history it may lack.
             _ if promises.stage == Stage::Owing && promises.owed_epoch.is_some() => Fault::Owing,
             _ if matches!(promises.stage, Stage::Unsure { .. }) => Fault::Unrecorded,
-            _ if lacks_last_second && end != LogEnd::Clean && !mutants::is_active("echo_counts_as_exact") => {
-                Fault::Unrecorded
-            }
+            _ if lacks_last_second && !mutants::is_active("echo_counts_as_exact") => Fault::Unrecorded,
             _ => return None,
         })
     }

@@ -2,16 +2,17 @@
 //!
 //! A start also accepts damage that its snapshot covers. Two rules keep the repair of that damage from doing harm. The log
 //! stays, because it keeps a start from reading the older logs, which may be damaged too. Its intact records stay in
-//! `damaged.ZXID`, because another member may need them for a refill. In a log, they would hide the gap from a Java leader.
+//! `damaged-ZXID`, because another member may need them for a refill. In a log, they would hide the gap from a Java leader.
 
 use std::path::Path;
 
 use zk_jute::Zxid;
 
+use crate::aside::keep::keep_damaged;
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::files::{self, Window, copy_file};
+use crate::files;
 use crate::log::chain::{NO_HEADER, TornTail, Walked};
 use crate::log::reader::{HEADER, HEADER_LEN};
 use crate::names::{Named, log_name};
@@ -86,14 +87,9 @@ impl<D: Disk> Store<D> {
 
     /// The snapshot has these transactions, so a member also starts if the disk has no room for the copy.
     fn keep_damaged(&self, log: &Named) -> Result<Option<Repair>, StoreError> {
-        let Self { disk, layout, .. } = self;
-        let to = layout.damaged_log(log.zxid);
-        match Window::open(disk, &log.path).and_then(|from| copy_file(disk, from, &to)) {
-            Err(StoreError::NoSpace { .. }) => files::remove_durably(disk, &to).map(|_| None),
-            copied => {
-                copied.and_then(|()| files::sync_dir(disk, &layout.log_dir))?;
-                Ok(Some(Repair::DamagedLogKept { from: log.path.clone(), to }))
-            }
+        match keep_damaged(&self.disk, &self.layout, log.zxid, &log.path) {
+            Err(StoreError::NoSpace { .. }) => Ok(None),
+            copied => copied.map(|to| Some(Repair::DamagedLogKept { from: log.path.clone(), to })),
         }
     }
 }

@@ -219,7 +219,8 @@ impl<D: Disk> Store<D> {
             quarantined: resync.as_ref().map(|resync| self.quarantined(resync)).unwrap_or_default(),
             lineage: lineage::read(&self.disk, &self.layout),
             is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
-            is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy),
+            is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy)
+                || files::exists(&self.disk, &self.layout.in_snap_dir(names::COPIED))?,
             fence,
             resync,
             clean,
@@ -229,7 +230,7 @@ impl<D: Disk> Store<D> {
         })
     }
 
-    fn read_record(&mut self) {
+    pub(crate) fn read_record(&mut self) {
         self.record =
             PromiseWriter::of(promise_files::read(&self.disk, &self.layout).map(|found| found.promises));
     }

@@ -50,10 +50,10 @@ impl<D: Disk> Store<D> {
     fn keep_intact(&mut self, now_ms: i64) -> Result<Trusted, StoreError> {
         self.refiller = None;
         files::remove_durably(&self.disk, &self.layout.refill_tmp())?;
-        let epoch_ends = self.take_quarantine_back()?;
+        self.undo_resync()?;
         let (evidence, seen) = (self.read_evidence()?, self.last_intact()?);
         let record = self.record.promises.clone().unwrap_or_default();
-        let intact = self.find_intact(&epoch_ends.unwrap_or(record.epoch_ends), seen)?;
+        let intact = self.find_intact(&record.epoch_ends, seen)?;
         let (last, is_empty) = (intact.last, intact.snapshot.is_none() && intact.end.is_none());
         if is_empty && intact.has_rest && !(self.cfg.asks_voters && self.record.promises.is_some()) {
             let what = format!(
@@ -64,7 +64,7 @@ impl<D: Disk> Store<D> {
         self.last_durable = self.last_durable.max(seen);
         let kept = intact.has_rest.then(|| self.free_name(KEPT, now_ms)).transpose()?;
         if let Some(name) = &kept {
-            self.keep_as(name)?;
+            self.keep_as(name, "the files before `zk-server trust` cut them")?;
             self.cut_rest(&intact)?;
         }
         let logged = evidence.logged().max(self.last_durable);

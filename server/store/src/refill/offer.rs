@@ -2,6 +2,7 @@
 
 use zk_jute::damage::{Gap, Offer};
 
+use crate::aside::keep::damaged_copy;
 use crate::aside::quarantine::moved_aside;
 use crate::config::StoreConfig;
 use crate::disk::Disk;
@@ -45,8 +46,8 @@ pub fn read_offer<D: Disk>(
     if !offer.txns.is_empty() || gap.after.epoch() != gap.until.epoch() {
         return Ok(offer);
     }
-    let copies = logs.into_iter().map(|log| Named { path: layout.damaged_log(log.zxid), ..log });
-    read(copies.filter(|copy| matches!(files::exists(disk, &copy.path), Ok(true))).collect())
+    let copy = |log: Named| Some(Named { path: damaged_copy(disk, &layout, log.zxid)?, ..log });
+    read(logs.into_iter().filter_map(copy).collect())
 }
 
 /// `reaches_back`: the files begin at or before the gap.

@@ -1,16 +1,17 @@
 //! Copies each log after a snapshot, record by record, and stops at each gap until another member has filled it.
 //!
 //! A copy replaces its log in one step, when it is known to be complete. So a crash leaves each gap closed or as visible as it
-//! was. The damaged log stays as `damaged.ZXID`.
+//! was. The damaged log stays in `damaged-ZXID`.
 
 use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::txn::LoggedTxn;
 
+use crate::aside::keep::keep_damaged;
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::files::{self, Window, copy_file};
+use crate::files;
 use crate::log::chain::needed_after;
 use crate::log::draft::LogDraft;
 use crate::log::reader::record_len;
@@ -183,8 +184,7 @@ impl<D: Disk> Refiller<D> {
         }
         draft.finish()?;
         if files::exists(disk, &layout.log(log))? {
-            copy_file(disk, Window::open_lenient(disk, &layout.log(log))?, &layout.damaged_log(log))?;
-            files::sync_dir(disk, &layout.log_dir)?;
+            keep_damaged(disk, layout, log, &layout.refill_tmp())?;
         }
         files::rename(disk, &layout.refill_tmp(), &layout.log(log))?;
         self.has_replaced = true;

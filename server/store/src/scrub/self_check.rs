@@ -18,6 +18,7 @@ use crate::log::tail::LogTail;
 use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, Named, parse_snapshot};
 use crate::purge::MIN_RETAIN;
 use crate::record::epoch_file::{EpochFile, read_epoch};
+use crate::recovery::judge::{Loaded, LogEnd};
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
@@ -110,34 +111,28 @@ impl Claims {
         let logs = files::list_logs(disk, &self.layout)?;
         let logs = chain::needed_after(&logs, after.unwrap_or(Zxid::ZERO));
         let logs = &logs[..logs.partition_point(|log| log.zxid <= self.durable)];
-        let (mut last, mut is_growing) = (after.unwrap_or(Zxid::ZERO), false);
+        let from = after.unwrap_or(Zxid::ZERO);
+        let (mut last, mut epoch_ends) = (from, Vec::new());
         let walked = chain::walk(disk, logs, self.max_record, after, &mut |file, offset, seen| {
             let Seen::New(txn) = seen else { return Ok(()) };
-            // The first transaction of an epoch follows any other, so only the record shows that an end is lost.
-            if let Some(end) = self.epoch_ends.iter().find(|end| last < **end && **end < txn.zxid()) {
-                return Err(StoreError::corrupt(
-                    file,
-                    offset,
-                    format!("the log before this one has lost {end}"),
-                ));
-            }
-            (last, is_growing) = (txn.zxid(), txn.zxid() > self.durable);
+            epoch_ends.extend((txn.zxid().epoch() > last.epoch()).then_some(last));
+            last = txn.zxid();
             // Only an error ends a walk, and a slow reader might never reach the end of a busy log.
-            if is_growing { Err(StoreError::corrupt(file, offset, "not durable yet")) } else { Ok(()) }
+            if last > self.durable {
+                Err(StoreError::corrupt(file, offset, "not durable yet"))
+            } else {
+                Ok(())
+            }
         });
-        if is_growing {
-            return Ok(());
-        }
         // A snapshot may cover the damaged end of the last log. A start still refuses it once a new epoch follows.
-        if let Some(TornTail { file, offset, what, .. }) = walked?.torn {
+        if last <= self.durable
+            && let Some(TornTail { file, offset, what, .. }) = walked?.torn
+        {
             return Err(StoreError::Corrupt { file, offset, what });
         }
-        if last < self.durable {
-            let file = logs.last().map_or(&self.layout.log_dir, |log| &log.path);
-            let what = format!("the log ends with {last}, and {} was durable", self.durable);
-            return Err(StoreError::refused(file, what));
-        }
-        Ok(())
+        let loaded = Loaded { from, last, epoch_ends: &epoch_ends, end: LogEnd::Clean };
+        let fault = loaded.shortfall(self.durable, &self.epoch_ends);
+        fault.map_or(Ok(()), |fault| Err(StoreError::incomplete(&self.layout.log_dir, fault.to_string())))
     }
 
     /// All faults, one text each, with its file.

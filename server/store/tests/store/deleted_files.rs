@@ -2,6 +2,7 @@
 
 use crate::common::*;
 use zk_jute::Zxid;
+use zk_jute::epochs::{Lineage, Point};
 use zk_store::{MemDisk, Store, StoreError, read_history};
 
 /// A snapshot of nothing, and a log for each range of `(epoch, first, last)`. The last log is open.
@@ -25,6 +26,10 @@ fn a_learner_gets_no_history_across_the_place_where_a_log_may_be_missing() {
     };
     assert_eq!(count(zxid(1, 2), zxid(1, 8)), Some(6), "the counter shows that no log is missing");
     assert_eq!(count(zxid(2, 1), zxid(3, 2)), Some(4), "the epoch changes within a log");
+    assert_eq!(count(zxid(1, 2), zxid(2, 3)), None, "nothing shows where the first epoch ends");
+    let epochs = [zxid(1, 8), zxid(2, 3)].map(|zxid| Point { zxid, began_ms: None }).into_iter().collect();
+    store.note_lineage(&Lineage { epochs, ..Lineage::default() });
+    assert_eq!(count(zxid(1, 2), zxid(2, 3)), Some(9));
     remove(&disk, "log.100000005");
     assert_eq!(count(zxid(1, 2), zxid(2, 3)), None);
     assert_eq!(count(zxid(1, 4), zxid(2, 3)), None);

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{Disk, MemDisk, Store, StoreConfig, StoreError, kept_histories};
+use zk_store::{AsideKind, Disk, MemDisk, Store, StoreConfig, StoreError, list_aside};
 
 fn cfg(split: bool) -> StoreConfig {
     StoreConfig { log_dir: if split { "/log" } else { "/data" }.into(), ..config() }
@@ -28,7 +28,7 @@ fn tail(first: u32, last: u32) -> Vec<(Zxid, bytes::Bytes)> {
 fn join(store: &mut Store<MemDisk>) -> Result<(), StoreError> {
     let last = store.last_durable();
     if last.epoch() == Epoch::new(1) {
-        store.keep_tail(&tail(3, last.counter()))?;
+        store.keep_tail(zxid(1, 2), &tail(3, last.counter()))?;
         store.truncate(zxid(1, 2))?;
         store.keep_history("x")?;
         store.write_accepted_epoch(Epoch::new(2))?;
@@ -39,7 +39,8 @@ fn join(store: &mut Store<MemDisk>) -> Result<(), StoreError> {
 
 /// Puts the copy in the place of the data, and returns its transactions.
 fn kept(disk: &MemDisk, split: bool) -> Vec<Zxid> {
-    assert_eq!(kept_histories(disk, &cfg(split)).expect("list"), [Path::new("/data/kept-x")]);
+    assert_eq!(aside(disk, &cfg(split), AsideKind::Kept), ["kept-x"]);
+    assert_eq!(aside(disk, &cfg(split), AsideKind::Cut), ["cut-100000003"], "a second attempt adds no copy");
     for root in ["/data", "/log"].map(Path::new).iter().take(1 + usize::from(split)) {
         disk.rename(&root.join("version-2"), &root.join("leaders")).expect("rename");
         disk.rename(&root.join("kept-x"), &root.join("version-2")).expect("rename");
@@ -82,43 +83,60 @@ fn without_room_for_the_copy_the_history_stays() {
     store
         .install_snapshot(&image("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1))
         .expect_err("out of use");
-    assert!(kept_histories(&disk, &config()).expect("list").is_empty());
+    assert!(aside(&disk, &config(), AsideKind::Kept).is_empty());
     assert_eq!(recovered(&disk).1.last_logged, zxid(1, 6));
 }
 
+/// Faults: of two different tails with the same first zxid, only the longer one stayed. A restore by hand took the cuts away.
 #[test]
-fn a_cut_leaves_the_one_before_it() {
-    let disk = MemDisk::new();
-    let mut store = member(&disk, false);
-    for first in [3, 5] {
-        store.keep_tail(&tail(first, 6)).expect("keep");
-    }
-    let cuts: Vec<String> = names(&disk).into_iter().filter(|name| name.starts_with("cut.")).collect();
-    assert_eq!(cuts, ["cut.100000003", "cut.100000005"]);
-}
-
-/// Fault: of two different tails with the same first zxid, only the longer one stayed.
-#[test]
-fn cuts_of_two_histories_with_the_same_zxids_both_stay() {
+fn each_cut_stays_outside_of_the_history_with_its_range() {
     let disk = MemDisk::new();
     let mut store = member(&disk, false);
     let other = |name| [(zxid(1, 3), txn(name, zxid(1, 3)).bytes)];
-    for txns in [&tail(3, 5)[..], &tail(3, 6), &tail(3, 4), &other("second"), &other("third")] {
-        store.keep_tail(txns).expect("keep");
+    for txns in [&tail(3, 6)[..], &tail(3, 4), &other("second"), &other("third"), &other("second")] {
+        store.keep_tail(zxid(1, 2), txns).expect("keep");
     }
-    let cuts: Vec<String> = names(&disk).into_iter().filter(|name| name.starts_with("cut.")).collect();
-    assert_eq!(cuts, ["cut.100000003", "cut.100000003.1", "cut.100000003.2"]);
+    store.keep_tail(zxid(1, 4), &tail(5, 6)).expect("keep");
     assert_eq!(recovered(&disk).1.last_logged, zxid(1, 6));
+    names(&disk).iter().for_each(|name| remove(&disk, name));
+    let cuts = ["cut-100000003", "cut-100000003a", "cut-100000003aa", "cut-100000005"];
+    assert_eq!(aside(&disk, &config(), AsideKind::Cut), cuts);
+    let first = &list_aside(&disk, &config()).expect("list")[0];
+    assert!(first.only_copy && first.reason.ends_with("it ends at 0x100000006"), "{first:?}");
 }
 
 #[test]
-fn a_copy_gets_no_cut_of_an_earlier_epoch_back_into_its_log() {
+fn a_copy_gets_only_the_cuts_back_that_continue_its_log() {
     let disk = MemDisk::new();
     let mut store = member(&disk, false);
-    store.keep_tail(&tail(7, 8)).expect("keep");
-    store.keep_tail(&[(zxid(2, 1), txn("own", zxid(2, 1)).bytes)]).expect("keep");
+    let of_epoch = |epoch, counter| [(zxid(epoch, counter), txn("own", zxid(epoch, counter)).bytes)];
+    store.keep_tail(zxid(1, 6), &tail(7, 8)).expect("the history went on without it");
+    store.keep_tail(zxid(2, 1), &of_epoch(2, 2)).expect("keep");
+    store.keep_tail(zxid(1, 6), &of_epoch(2, 1)).expect("keep");
+    store.keep_tail(zxid(2, 9), &of_epoch(3, 1)).expect("of a history before a restore");
     store.keep_history("x").expect("keep");
-    let copied = disk.list(Path::new("/data/kept-x")).expect("list");
-    let has = |name: &str| copied.iter().any(|file| file == name);
-    assert!(has("cut.100000007") && has("log.200000001"), "{copied:?}");
+    let mut logs = disk.list(Path::new("/data/kept-x")).expect("list");
+    logs.retain(|name| name.starts_with("log."));
+    assert_eq!(logs, ["log.100000001", "log.100000004", "log.200000001", "log.200000002"]);
+}
+
+#[test]
+fn the_forms_of_earlier_releases_are_listed_and_discarded() {
+    let disk = MemDisk::new();
+    member(&disk, false);
+    let files = ["cut.100000003", "cut.100000003.1", "damaged.100000001", "log.100000001.damaged"];
+    files.iter().for_each(|name| write(&disk, name, b"x"));
+    for dir in ["/data/kept-5-a", "/data/quarantine-1"] {
+        disk.create_dir_all(Path::new(dir)).expect("create");
+        disk.create(&Path::new(dir).join("log.1")).expect("create");
+    }
+    disk.create(Path::new("/data/zoo.cfg.dynamic.1.of-server-2")).expect("create");
+    let all = list_aside(&disk, &config()).expect("list");
+    assert_eq!(
+        Vec::from_iter(all.iter().map(|one| one.only_copy)),
+        [true, true, false, true, true, true, false]
+    );
+    all.iter().for_each(|one| zk_store::discard(&disk, &config(), &one.name).expect("discard"));
+    assert_eq!(list_aside(&disk, &config()).expect("list"), []);
+    assert_eq!(recovered(&disk).1.last_logged, zxid(1, 6));
 }

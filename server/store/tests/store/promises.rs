@@ -197,8 +197,8 @@ fn a_member_that_gives_up_owes_nothing_and_keeps_its_files_through_each_power_cu
             (History::Whole, None, Zxid::ZERO),
             "after {after}"
         );
-        let kept = zk_store::kept_histories(&disk, &config()).expect("a list");
-        let has_log = |dir: &std::path::PathBuf| disk.open(&dir.join(LAST_LOG), false).is_ok();
+        let kept = aside(&disk, &config(), zk_store::AsideKind::Kept);
+        let has_log = |name: &String| disk.open(format!("/data/{name}/{LAST_LOG}").as_ref(), false).is_ok();
         assert!(kept.iter().any(has_log), "after {after}: {kept:?}");
     }
 }
@@ -392,4 +392,16 @@ fn a_first_copy_from_before_a_resync_does_not_count() {
     write(&disk, "promises", &earlier);
     remove(&disk, "log.100000007");
     assert!(refused(&disk).to_string().contains("this member has logged 0x100000008"));
+}
+
+/// Fault: without a record, a member that had copied an unproven tree counted as a witness after a restart.
+#[test]
+fn a_copy_stays_one_after_a_restart_also_without_fsyncs() {
+    for force_sync in [true, false] {
+        let (disk, cfg) = (MemDisk::new(), StoreConfig { force_sync, ..config() });
+        for is_copy in [true, false] {
+            recovered_with(&disk, cfg.clone()).0.mark_copy(is_copy).expect("a mark");
+            assert_eq!(recovered_with(&disk, cfg.clone()).1.is_copy, is_copy, "forceSync {force_sync}");
+        }
+    }
 }

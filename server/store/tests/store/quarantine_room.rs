@@ -1,9 +1,9 @@
-//! A quarantine gives up only files that add nothing to its last state, and only if that makes room.
+//! A quarantine gives up only files whose writes a later file or a leader has, and only if that makes room.
 
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{MemDisk, Store};
+use zk_store::{AsideKind, Disk, MemDisk, Store, list_aside};
 
 const OLDER: [&str; 4] = ["snapshot.0", "log.100000001", "snapshot.100000003", "log.100000004"];
 const NEWEST: &str = "snapshot.100000007";
@@ -46,6 +46,54 @@ fn a_quarantine_keeps_its_newest_intact_snapshot_and_all_later_files() {
     assert_eq!(gone(&[NEWEST, OLDER[2], OLDER[0]]), [OLDER[0], OLDER[2]]);
 }
 
+/// Fault: a member did not join if the leader's snapshot did not fit beside data that the leader had too.
+#[test]
+fn a_quarantine_that_a_leader_has_gives_up_all_files_unless_its_tree_was_outvoted() {
+    let gone = |has_diverged| {
+        let mut store = set_aside(&[LAST_LOG], has_diverged).1;
+        store.cover_quarantine().expect("cover");
+        removed(&mut store, 0, &|| false)
+    };
+    assert_eq!(gone(false), [&OLDER[..], &[NEWEST, LAST_LOG]].concat());
+    assert_eq!(gone(true), OLDER);
+}
+
+/// Fault: a user served a quarantine again. Its proof went along into the next one, and let the server delete that.
+#[test]
+fn a_proof_holds_only_for_the_directory_that_got_it() {
+    let (disk, mut store) = set_aside(&[], false);
+    store.cover_quarantine().expect("cover");
+    let only = || list_aside(&disk, &config()).expect("list").remove(0);
+    assert!(!only().only_copy);
+    disk.rename(&only().paths[0], "/data/quarantine-later".as_ref()).expect("rename");
+    assert!(only().only_copy);
+}
+
+#[test]
+fn a_member_takes_its_files_back_whole_or_not_at_all_and_keeps_its_epochs() {
+    for (after, survival) in
+        (1..60).flat_map(|after| [(after, Survival::Nothing), (after, Survival::Everything)])
+    {
+        let (disk, mut store) = set_aside(&[LAST_LOG], false);
+        accept(&mut store, 4);
+        disk.fail_after(after);
+        let is_done = store.take_back().is_ok();
+        assert!(is_done || after < 59, "the test must reach the end");
+        disk.power_cut(survival);
+        let mut store = Store::open(disk.clone(), config());
+        if let Ok(found) = store.recover(Image::default) {
+            assert!(!is_done && found.quarantined.may_refill, "after {after}");
+            assert_eq!(found.accepted, Epoch::new(4), "after {after}");
+            store.take_back().expect("the second attempt");
+            store.recover(Image::default).expect_err("the files are damaged");
+        }
+        assert_eq!(store.damage().and_then(|damage| Some(damage.claim.exact()?.1)), Some(zxid(1, 9)));
+        assert!(OLDER.iter().chain(&[NEWEST, LAST_LOG]).all(|name| names(&disk).contains(&name.to_string())));
+        assert_eq!(read(&disk, "acceptedEpoch"), b"4", "after {after}");
+        assert_eq!(list_aside(&disk, &config()).expect("list"), [], "after {after}");
+    }
+}
+
 /// Fault: such a quarantine left no room for the leader's snapshot, or for the log that followed it.
 #[test]
 fn a_quarantine_makes_room_also_if_its_data_has_diverged_or_a_user_has_set_it_aside() {
@@ -59,7 +107,7 @@ fn a_quarantine_makes_room_also_if_its_data_has_diverged_or_a_user_has_set_it_as
 fn after_the_resync_each_quarantine_gives_up_all_but_its_last_intact_state() {
     for (flipped, gone) in [(&[][..], &OLDER[..]), (&[LAST_LOG, NEWEST], &[OLDER[0], NEWEST])] {
         let (disk, mut store) = set_aside(flipped, false);
-        let name = &zk_store::quarantines(&disk, &config()).expect("list")[0];
+        let name = &aside(&disk, &config(), AsideKind::Quarantine)[0];
         let thin = || zk_store::thin_quarantine(&disk, &config(), name, &|| false).expect("remove");
         assert_eq!(thin(), None);
         store

@@ -89,7 +89,7 @@ fn a_power_cut_after_any_disk_operation_of_a_refill_hides_no_gap() {
             disk.power_cut(survival);
             assert!([None, whole.clone()].contains(&refilled(&disk.fork(), &[])), "after {after}");
             assert_eq!(refilled(&disk, &[&intact]), whole, "after {after}");
-            assert_eq!(read(&disk, "damaged.100000001"), damaged, "after {after}");
+            assert_eq!(read(&disk, "/data/damaged-100000001/log.100000001"), damaged, "after {after}");
             if is_done {
                 break;
             }

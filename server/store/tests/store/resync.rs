@@ -4,7 +4,7 @@ use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{
-    Disk, MemDisk, Recovered, Store, StoreConfig, StoreError, discard, quarantines, room_for_resync,
+    AsideKind, Disk, MemDisk, Recovered, Store, StoreConfig, StoreError, discard, room_for_resync,
 };
 
 /// 2026-01-31T12:00:00Z.
@@ -61,7 +61,10 @@ fn the_data_is_aside_whole_and_what_it_promised_still_holds() {
         );
         let log_dir = if split { "/log" } else { "/data" };
         let aside = StoreConfig { log_dir: log_dir.into(), ..cfg(split) };
-        assert_eq!(quarantines(&disk, &aside).expect("list"), std::slice::from_ref(&resync.quarantine));
+        assert_eq!(
+            crate::common::aside(&disk, &aside, AsideKind::Quarantine),
+            std::slice::from_ref(&resync.quarantine)
+        );
         let refused = discard(&disk, &aside, &resync.quarantine).expect_err("under way");
         assert!(refused.to_string().contains("under way"), "{refused}");
         put_back(&disk, &aside, &resync.quarantine);
@@ -91,7 +94,7 @@ fn a_quarantine_is_removed_by_name_once_the_member_is_proven() {
     assert!(room_for_resync(&disk, &cfg(true)).expect("room") > 200);
     begin_again(&mut store).expect("resync");
     begin_again(&mut store).expect("a second one at the same time of day");
-    let names = quarantines(&disk, &cfg(true)).expect("list");
+    let names = aside(&disk, &cfg(true), AsideKind::Quarantine);
     assert_eq!(names.len(), 2, "{names:?}");
     for wrong in ["quarantine-x", "version-2", "../data"] {
         discard(&disk, &cfg(true), wrong).expect_err(wrong);
@@ -99,7 +102,7 @@ fn a_quarantine_is_removed_by_name_once_the_member_is_proven() {
     for name in &names {
         discard(&disk, &cfg(true), name).expect("remove");
     }
-    assert!(quarantines(&disk, &cfg(true)).expect("list").is_empty());
+    assert!(aside(&disk, &cfg(true), AsideKind::Quarantine).is_empty());
     assert_eq!(recovered_with(&disk, cfg(true)).1.last_logged, zxid(5, 7));
 }
 
@@ -185,7 +188,7 @@ fn check_after(disk: &MemDisk, split: bool, done: bool, context: &str) {
         (None, false) if !done && is_old(&found) => assert!(found.fence.is_some(), "{context}"),
         (Some(_), true) => {
             assert_eq!((found.last_logged, &found.fence), (Zxid::ZERO, &None), "{context}");
-            let aside = quarantines(disk, &cfg(split)).expect("list");
+            let aside = aside(disk, &cfg(split), AsideKind::Quarantine);
             assert_eq!(aside.len(), 1, "{context}: the old data is in one place");
             store.write_accepted_epoch(Epoch::new(6)).expect("accept");
             store

@@ -100,8 +100,9 @@ fn another_members_directory_is_taken_over_whole_whatever_a_power_cut_leaves() {
                 assert_eq!((found.accepted, found.last_logged), (Epoch::ZERO, Zxid::ZERO), "after {after}");
                 assert_eq!(read(&disk, "/data/myid").as_deref(), Some("1\n"), "after {after}");
                 assert_eq!(read(&disk, "/data/zoo.cfg.dynamic.100000000"), None, "after {after}");
-                let aside = "/data/zoo.cfg.dynamic.100000000.of-server-2";
-                assert!(read(&disk, aside).is_some(), "after {after}: it is kept");
+                let quarantine = found.resync.expect("under way").quarantine;
+                let aside = format!("/data/{quarantine}/zoo.cfg.dynamic.100000000");
+                assert!(read(&disk, &aside).is_some(), "after {after}: it is kept");
             }
         }
     }

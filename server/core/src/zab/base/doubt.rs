@@ -2,6 +2,7 @@
 //! doubt, until a comparison with other members has ended the doubt.
 
 use zk_jute::Zxid;
+use zk_jute::epochs::Fingerprint;
 
 use super::{Base, Ctx};
 use crate::acts::Mark;
@@ -47,7 +48,7 @@ impl Base {
 
     /// `tree` is this member's at `zxid`.
     pub(crate) fn report_of(&self, tree: &DataTree, zxid: Zxid) -> Option<TreeReport> {
-        let (fits_log, trusted) = (tree.contradiction().is_none(), self.standing.is_trusted());
+        let (fits_log, trusted) = (self.standing.objection_to(tree).is_none(), self.standing.is_trusted());
         Some(TreeReport {
             zxid,
             fingerprint: tree.fingerprint()?,
@@ -76,14 +77,22 @@ impl Base {
 }
 
 impl Ctx<'_> {
-    /// Looks for a doubt after the disk was read. The tree has none of the last transactions yet.
-    pub(super) fn examine_tree(&mut self) {
-        let contradiction =
-            self.base.tree_at(self.base.journal.appended()).and_then(|tree| tree.contradiction());
-        if let Some(first @ Mismatch { zxid, expected, actual }) = contradiction {
+    /// Looks for a doubt after the disk was read. The tree has none of the last transactions yet. The snapshot `from` has `loaded`
+    /// with that fingerprint.
+    pub(super) fn examine_tree(&mut self, (from, loaded): (Zxid, Option<Fingerprint>)) {
+        let Some(tree) = self.base.tree_at(self.base.journal.appended()) else { return };
+        // If later transactions have changed the nodes, their digests judge those.
+        let is_changed = |(written, loaded): (Fingerprint, Fingerprint)| {
+            written != loaded && [written.digest, tree.digest()].contains(&loaded.digest)
+        };
+        if let Some(first @ Mismatch { zxid, expected, actual }) = tree.contradiction() {
             self.base.digest_mismatches += 1;
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
             self.begin_doubt(Doubt::ContradictsLog(first));
+        } else if self.base.remembered.snapshot_at(from).zip(loaded).is_some_and(is_changed)
+            && !mutant!("fingerprint_ignored")
+        {
+            self.begin_doubt(Doubt::SnapshotChanged(from));
         }
     }
 
@@ -100,8 +109,10 @@ impl Ctx<'_> {
             self.base.shared.interrupt_events();
             self.base.shared.set_serving(false);
             self.forget_clients();
-            let text =
-                format!("this member takes no clients until it has compared its data with others: {doubt}");
+            let text = format!(
+                "this member takes no clients until it has compared its data with others: {doubt}. Start all voters. If they \
+                 cannot decide, run `zk-server trust` on the member with the right data"
+            );
             self.observe(Observation::Note(text.into()));
         }
     }

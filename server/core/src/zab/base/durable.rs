@@ -38,6 +38,7 @@ impl Ctx<'_> {
                 base.standing.become_whole();
             }
             IoKind::Mark(Mark::Resync { since_ms, .. }) => base.resync = Some(Resync::begun(*since_ms)),
+            IoKind::Mark(Mark::TakeBack) => base.resync = None,
             IoKind::Mark(Mark::Resynced) => {
                 if let Some(resync) = &mut base.resync {
                     resync.done();
@@ -57,13 +58,14 @@ impl Ctx<'_> {
         if matches!(done.kind, IoKind::Install { .. }) {
             base.committed_before = Zxid::ZERO;
             base.standing.need_no_image();
-            base.floors.forget_file();
+            base.remembered.forget_history();
         }
         if let IoKind::Install { image, end, .. } = &done.kind
             && done.current
         {
             base.load = LoadState::default();
             base.standing.forget_tree();
+            base.remembered.note_snapshot(image);
             base.adopt_tree((**image).clone(), self.now);
             base.journal.installed(image.last_processed(), *end);
             base.snapshots.lacks(false);
@@ -91,7 +93,8 @@ impl Ctx<'_> {
 
     pub(crate) fn record_lineage(&mut self) {
         let epochs = self.base.journal.epochs().at(self.base.known_committed());
-        if let Some(lineage) = self.base.floors.take_due(epochs, self.now.mono, self.base.config.tick_ms) {
+        if let Some(lineage) = self.base.remembered.take_due(epochs, self.now.mono, self.base.config.tick_ms)
+        {
             self.base.io.submit(PersistOp::Mark(Mark::Lineage(lineage)), self.out);
         }
     }
@@ -102,13 +105,14 @@ impl Ctx<'_> {
         base.epochs.accepted = recovery.accepted;
         base.epochs.current = recovery.current;
         base.standing.loaded(&mut recovery);
-        base.floors.loaded(&recovery.lineage);
+        base.remembered.loaded(&recovery.lineage);
         base.resync = Resync::found(recovery.resync.take(), base.standing.no_history(), base.resync.take());
         base.snapshots.lacks(!recovery.tail.is_empty());
         base.committed_before = base.committed_before.max(recovery.committed).min(recovery.last_logged);
         base.journal.reset(&mut recovery);
+        let snapshot = (recovery.replayed.from, recovery.replayed.fingerprint);
         self.take_loaded(recovery.tree, recovery.replayed);
         self.base.recall_members(recovery.last_logged, self.out);
-        self.examine_tree();
+        self.examine_tree(snapshot);
     }
 }

@@ -9,11 +9,11 @@ mod disk_lag;
 mod doubt;
 mod durable;
 mod extensions;
-mod floors;
 mod hold;
 mod load_state;
 mod local_sessions;
 mod long_txn;
+mod remembered;
 mod space;
 mod standing;
 mod tentative;
@@ -25,9 +25,9 @@ use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use self::disk_lag::DiskLag;
-use self::floors::Floors;
 use self::load_state::{LoadState, TreePlace};
 pub(crate) use self::long_txn::LongTxn;
+use self::remembered::Remembered;
 use self::standing::Standing;
 pub(crate) use self::standing::{Ballot, Refutation};
 use super::clients::Clients;
@@ -122,7 +122,7 @@ pub(crate) struct Base {
     /// `digest_mismatches` when the present tree was adopted.
     mismatches_before_tree: u64,
     pub standing: Standing,
-    pub floors: Floors,
+    pub remembered: Remembered,
     /// Room on the disk.
     pub room: Room,
     /// [`crate::space::Space::for_data`], less the transactions that the measurement did not see.
@@ -187,7 +187,7 @@ impl Base {
             digest_mismatches: 0,
             mismatches_before_tree: 0,
             standing: Standing::default(),
-            floors: Floors::default(),
+            remembered: Remembered::default(),
             room: Room::Enough,
             space_for_data: u64::MAX,
             memory: Memory::new(config.memory),
@@ -246,7 +246,7 @@ impl Base {
     }
 
     pub(crate) fn note_floors(&mut self, floors: impl IntoIterator<Item = (ServerId, Zxid)>) {
-        self.floors.note(floors, &self.quorum);
+        self.remembered.note_floors(floors, &self.quorum);
     }
 
     /// A role begins with a log that may lack the last expiry.
@@ -394,6 +394,7 @@ impl Ctx<'_> {
         self.base.io.submit(PersistOp::RollLog, self.out);
         let zxid = image.last_processed();
         self.observe(Observation::SnapshotStarted { zxid });
+        self.base.remembered.note_snapshot(&image);
         self.out.emit(Effect::Snapshot { image });
         Some(zxid)
     }

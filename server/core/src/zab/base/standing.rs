@@ -8,6 +8,7 @@ use zk_jute::damage::{History, Promised, Quarantined, Unsure};
 use crate::doubt::Doubt;
 use crate::input::Recovery;
 use crate::mutants::mutant;
+use crate::tree::DataTree;
 
 /// What has proven that a leader has another history than this member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -123,9 +124,15 @@ impl Standing {
         self.doubt.replace(doubt).is_none()
     }
 
-    /// True if the tree lacks the last digest in the own log.
+    /// True if the tree lacks the last digest in the own log, or the fingerprint of the own snapshot.
     pub(crate) const fn contradicts_log(&self) -> bool {
-        matches!(self.doubt, Some(Doubt::ContradictsLog(_)))
+        matches!(self.doubt, Some(Doubt::ContradictsLog(_) | Doubt::SnapshotChanged(_)))
+    }
+
+    /// What the own files have against `tree`. A later digest can clear a tree of the first, but not of a changed ACL.
+    pub(crate) fn objection_to(&self, tree: &DataTree) -> Option<Doubt> {
+        let changed = self.doubt.filter(|doubt| matches!(doubt, Doubt::SnapshotChanged(_)));
+        changed.or(tree.contradiction().map(Doubt::ContradictsLog))
     }
 
     /// The comparison is over, and this member may serve. If its role compares trees, a mismatch after the zxid in

@@ -114,8 +114,10 @@ impl Comparison {
         let end = ctx.base.journal.appended();
         let tree = ctx.base.tree_at(end);
         let own = tree.as_ref().and_then(|tree| ctx.base.report_of(tree, end));
-        let contradicted_at =
-            own.filter(|own| !own.trusted).and(tree).and_then(|tree| Some(tree.contradiction()?.zxid));
+        let contradicted_at = own
+            .filter(|own| !own.trusted)
+            .and(tree)
+            .and_then(|tree| Some(ctx.base.standing.objection_to(&tree)?.zxid()));
         Self {
             own,
             contradicted_at,

@@ -136,7 +136,8 @@ impl Leader {
                 .is_some_and(|epoch| *epoch > i64::from(self.epoch.get())) =>
             {
                 return Ok(Err(
-                    "its history is of a newer epoch than ours, so a quorum must have lost its data: an administrator has to choose one of the two histories"
+                    "its history is of a newer epoch than ours, so a quorum must have lost its data. It wins the next election. \
+                     To give it our data instead, run `zk-server resync` on it"
                         .to_owned(),
                 ));
             }

@@ -95,7 +95,8 @@ impl Comparison {
     /// Ends the role if `txn` must not be logged, because its digest does not fit a tree that fits its own log.
     pub(super) fn check(&mut self, ctx: &mut Ctx<'_>, txn: &LoggedTxn) -> RoleResult {
         let Some(trial) = &mut self.trial else { return Ok(()) };
-        let checks = trial.digests != LeadersDigests::Wrong && trial.tree.contradiction().is_none();
+        let checks =
+            trial.digests != LeadersDigests::Wrong && ctx.base.standing.objection_to(&trial.tree).is_none();
         let is_wrong =
             trial.tree.apply(txn, &mut WatchManager::default()).digest_mismatch.is_some() && checks;
         let is_large = trial.tree.outdated_bytes().wrapping_sub(trial.outdated) > ctx.base.memory.lag_max();
@@ -130,7 +131,7 @@ impl Comparison {
             self.outcome = Outcome::Agrees(own);
         } else {
             self.outcome = Outcome::Differs { own, leaders };
-            ctx.begin_doubt(tree.contradiction().map_or(Doubt::Disputed(end), Doubt::ContradictsLog));
+            ctx.begin_doubt(ctx.base.standing.objection_to(&tree).unwrap_or(Doubt::Disputed(end)));
         }
     }
 

@@ -12,15 +12,15 @@ const EARLIER: Zxid = Zxid::new(EPOCH, 3);
 const ENDS: [LogEnd; 3] = [LogEnd::Clean, LogEnd::Torn, LogEnd::Holed];
 
 fn all_evidence() -> impl Iterator<Item = Evidence> {
-    (0..4 * 4 * 3 * 3 * 3 * 128).map(|mut number: usize| {
+    (0..4 * 4 * 3 * 3 * 3 * 256).map(|mut number: usize| {
         let mut pick = |choices: usize| (number % choices, number /= choices).0;
         let unsure = Stage::Unsure { is_restored: pick(2) == 1, is_exact: pick(2) == 1 };
         let stage = [Stage::Running, Stage::Stopped, Stage::Owing, unsure][pick(4)];
         let clean = [None, Some(ACKED), Some(Zxid::new(EPOCH, 9))][pick(3)];
         let files = [EpochFile::Holds(EPOCH), EpochFile::Missing, EpochFile::Holds(Epoch::ZERO)];
         let epoch_files = [files[pick(3)].clone(), files[pick(3)].clone()];
-        let [diverged, is_first, is_copied, is_same_boot, has_resync, is_replaced, is_unmarked] =
-            [(); 7].map(|()| pick(2) == 1);
+        let [diverged, is_first, is_copied, is_same_boot, has_resync, has_voters, is_replaced, is_unmarked] =
+            [(); 8].map(|()| pick(2) == 1);
         let promises = Promises {
             stage,
             diverged,
@@ -31,7 +31,16 @@ fn all_evidence() -> impl Iterator<Item = Evidence> {
         };
         let lost = (!is_first).then(PathBuf::new);
         let record = Record::Found(Found { promises, path: PathBuf::new(), is_first, is_copied, lost });
-        Evidence { record, epoch_files, clean, is_same_boot, has_resync, is_replaced, is_unmarked }
+        Evidence {
+            record,
+            epoch_files,
+            clean,
+            is_same_boot,
+            has_resync,
+            has_voters,
+            is_replaced,
+            is_unmarked,
+        }
     })
 }
 
@@ -54,6 +63,15 @@ fn a_guess_never_decides_whether_a_history_is_whole() {
         let is_whole = |evidence: &Evidence| standing(evidence, ACKED, end) == Standing::Whole;
         let facts = Evidence { is_replaced: false, is_unmarked: false, ..evidence.clone() };
         assert_eq!(is_whole(&evidence), is_whole(&facts), "{evidence:?}");
+    }
+}
+
+/// Fault: a log that had lost its last records without a trace was whole, and the same log with a torn end was not.
+#[test]
+fn a_log_that_loses_its_torn_end_gains_no_vote() {
+    for evidence in all_evidence().filter(|evidence| evidence.has_voters) {
+        let is_whole = |end| standing(&evidence, ACKED, end) == Standing::Whole;
+        assert_eq!(is_whole(LogEnd::Clean), is_whole(LogEnd::Torn), "{evidence:?}");
     }
 }
 

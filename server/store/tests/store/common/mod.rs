@@ -215,3 +215,8 @@ pub(crate) fn two_logs() -> MemDisk {
 pub(crate) fn record_len() -> usize {
     12 + txn("own", zxid(1, 6)).bytes.len() + 1
 }
+
+/// The names of the old data of one kind.
+pub(crate) fn aside(disk: &MemDisk, cfg: &StoreConfig, kind: zk_store::AsideKind) -> Vec<String> {
+    zk_store::aside_of(disk, cfg, kind).into_iter().map(|one| one.name).collect()
+}

@@ -1,0 +1,83 @@
+//! What this member writes to the file `lineage`. A disk that has gone back or changed has no evidence of that in its logs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use zk_jute::epochs::{EpochTable, Fingerprint, Lineage};
+use zk_jute::{ServerId, Zxid};
+
+use crate::config::QuorumVerifier;
+use crate::time::Instant;
+use crate::tree::DataTree;
+
+/// As many as each purge keeps.
+const SNAPSHOTS_MAX: usize = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct Remembered {
+    /// See [`Lineage::floors`].
+    floors: BTreeMap<ServerId, Zxid>,
+    snapshots: BTreeMap<Zxid, Fingerprint>,
+    written: Arc<Lineage>,
+    next_write: Instant,
+}
+
+impl Remembered {
+    pub(super) fn loaded(&mut self, lineage: &Lineage) {
+        (self.floors, self.snapshots) = (lineage.floors.clone(), lineage.snapshots.clone());
+        self.written = Arc::new(lineage.clone());
+    }
+
+    /// The installation of a snapshot removes the file, and all other snapshots.
+    pub(super) fn forget_history(&mut self) {
+        (self.written, self.snapshots) = Default::default();
+    }
+
+    /// Takes the floors that a leader names. An absent voter keeps its floor.
+    pub(super) fn note_floors(
+        &mut self,
+        floors: impl IntoIterator<Item = (ServerId, Zxid)>,
+        quorum: &QuorumVerifier,
+    ) {
+        self.floors.extend(floors);
+        self.floors.retain(|voter, _| quorum.is_voter(*voter));
+    }
+
+    /// It is capped at the end of the `own` log, so that a voter which has all of this member is never below it.
+    pub(crate) fn floor_of(&self, voter: ServerId, own: Zxid) -> Zxid {
+        self.floors
+            .get(&voter)
+            .map(|floor| own.min(*floor))
+            .filter(|floor| floor.counter() != 0)
+            .unwrap_or_default()
+    }
+
+    /// Users restore any snapshot under the zxid 0, so that one gets no fingerprint.
+    pub(super) fn note_snapshot(&mut self, image: &DataTree) {
+        let zxid = image.last_processed();
+        self.snapshots.extend(image.fingerprint().filter(|_| zxid > Zxid::ZERO).map(|tree| (zxid, tree)));
+        while self.snapshots.len() > SNAPSHOTS_MAX {
+            self.snapshots.pop_first();
+        }
+    }
+
+    pub(super) fn snapshot_at(&self, zxid: Zxid) -> Option<Fingerprint> {
+        self.snapshots.get(&zxid).copied()
+    }
+
+    /// What to write now: a new epoch or snapshot at once, and other changes once in a tick.
+    pub(super) fn take_due(
+        &mut self,
+        epochs: EpochTable,
+        now: Instant,
+        tick_ms: u64,
+    ) -> Option<Arc<Lineage>> {
+        let lineage = Lineage { epochs, floors: self.floors.clone(), snapshots: self.snapshots.clone() };
+        let began = |lineage: &Lineage| lineage.epochs.rows().last().and_then(|row| row.began_ms);
+        let is_new = began(&lineage) != began(&self.written) || lineage.snapshots != self.written.snapshots;
+        ((is_new || self.next_write <= now) && lineage != *self.written).then(|| {
+            (self.written, self.next_write) = (Arc::new(lineage), now.plus_ms(tick_ms));
+            Arc::clone(&self.written)
+        })
+    }
+}

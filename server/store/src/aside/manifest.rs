@@ -1,0 +1,90 @@
+//! Old data is a directory beside `version-2`. It has files under the names that they had there, and a manifest.
+//!
+//! With `dataLogDir`, a history has two directories of one name, and the one in `dataDir` has the manifest. The beginning of the
+//! name is only a label, because released servers find `kept-*` and `quarantine-*` by it. A directory without a manifest counts as
+//! an only copy, so no failure to write one loses data.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use zk_jute::Zxid;
+
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+use crate::names::{KEEPING, MANIFEST};
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    /// The name of the directory. A user who renames it to `version-2` moves the manifest into another history.
+    pub(crate) name: String,
+    pub(crate) reason: String,
+    /// False only if another history provably has all its writes.
+    pub(crate) only_copy: bool,
+    /// The transactions are those after this zxid, up to `last`. Each is 0 if it is not known.
+    pub(crate) after: i64,
+    pub(crate) last: i64,
+    /// The [`Disk::identity`] of the log that has replaced a damaged one.
+    pub(crate) replaced_by: Option<i64>,
+}
+
+impl Manifest {
+    pub(crate) fn new(name: &str, reason: &str, last: Zxid) -> Self {
+        let (name, reason) = (name.to_owned(), reason.to_owned());
+        Self { name, reason, only_copy: true, after: 0, last: last.0, replaced_by: None }
+    }
+
+    pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {
+        let manifest: Self =
+            serde_json::from_str(&files::read_small(disk, &dir.join(MANIFEST)).ok()??).ok()?;
+        dir.ends_with(&manifest.name).then_some(manifest)
+    }
+
+    /// Only a failed fsync is an error.
+    pub(crate) fn write<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StoreError> {
+        let text = serde_json::to_string(self).expect("a manifest is plain JSON");
+        match files::write_small(disk, &dir.join(MANIFEST), &text) {
+            failed @ Err(StoreError::SyncFailed { .. }) => failed,
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Makes the directory `name` in `root`, unless it exists. It gets that name only when all that `fill` has written is durable.
+pub(crate) fn create<D: Disk>(
+    disk: &D,
+    root: &Path,
+    name: &str,
+    fill: impl FnOnce(&Path) -> Result<(), StoreError>,
+) -> Result<PathBuf, StoreError> {
+    let (partial, dir) = (root.join(KEEPING), root.join(name));
+    if !files::exists(disk, &dir)? {
+        // An earlier process may have renamed this directory without an fsync. A power cut must not undo that later.
+        files::sync_dir(disk, root)?;
+        disk.create_dir_all(&partial).map_err(StoreError::io(&partial, "create"))?;
+        if let Err(error) = empty(disk, &partial).and_then(|()| fill(&partial)) {
+            // Best effort: a full disk gets its space back, and the next attempt empties the directory too.
+            let _ = empty(disk, &partial);
+            return Err(error);
+        }
+        files::sync_dir(disk, &partial)?;
+        files::rename(disk, &partial, &dir)?;
+    }
+    files::sync_dir(disk, root).map(|()| dir)
+}
+
+/// Removes a directory of files if it exists, durably. The manifest outlasts the data.
+pub(crate) fn remove<D: Disk>(disk: &D, dir: &Path) -> Result<(), StoreError> {
+    if files::exists(disk, dir)? {
+        empty(disk, dir)?;
+        files::sync_dir(disk, dir)?;
+        disk.remove_dir(dir).map_err(StoreError::io(dir, "remove"))?;
+    }
+    files::sync_dir(disk, dir.parent().unwrap_or(Path::new("")))
+}
+
+fn empty<D: Disk>(disk: &D, dir: &Path) -> Result<(), StoreError> {
+    let mut names = files::list(disk, dir)?;
+    names.sort_by_key(|name| name == MANIFEST);
+    names.iter().try_for_each(|name| files::remove(disk, &dir.join(name)))
+}
