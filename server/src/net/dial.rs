@@ -2,15 +2,20 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::stream::Stream;
 use crate::config::HostPort;
 use crate::tls::Tls;
+
+/// How long the addresses of DNS have alone. A member behind NAT calls from an address at which another program may listen.
+const HEAD_START: Duration = Duration::from_millis(100);
 
 /// See [`zk_http::resolve`].
 pub(crate) async fn resolve(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
@@ -47,7 +52,8 @@ impl MemberDialer {
         self.connect_seen(addresses, None, limit).await
     }
 
-    /// As [`Self::connect`]. `seen_at` stands in for a name without an address: DNS learns of a new pod seconds after its start.
+    /// As [`Self::connect`], and also tries `seen_at`, from where the member has last called. DNS learns of a new pod seconds
+    /// after its start, and a cache keeps the old address for much longer.
     ///
     /// # Errors
     /// As [`Self::connect`].
@@ -69,22 +75,42 @@ impl MemberDialer {
         Err(last)
     }
 
-    /// The error names each address, because a refusal at one address must not hide a TLS fault at another.
+    /// If both ways fail, the error is that of the name.
     async fn connect_name(
         &self,
         address: &HostPort,
         seen_at: Option<IpAddr>,
         until: Instant,
     ) -> io::Result<Stream> {
-        let lookup_ends = seen_at.map_or(until, |_| Instant::now() + share(until, 2));
-        let found = within(lookup_ends, resolve(address)).await;
-        let found = found.or_else(|error| {
-            Ok::<_, io::Error>(vec![SocketAddr::new(seen_at.ok_or(error)?, address.port)])
-        })?;
+        let (seen, is_named) = (seen_at.map(|ip| SocketAddr::new(ip, address.port)), AtomicBool::new(false));
+        let mut by_name = pin!(async {
+            let found = within(until, resolve(address)).await?;
+            is_named.store(seen.is_some_and(|seen| found.contains(&seen)), Ordering::Relaxed);
+            self.connect_each(&found, &address.host, until).await
+        });
+        let Some(seen) = seen else { return by_name.await };
+        let mut by_sight = pin!(within(until, self.connect_one(seen, &address.host)));
+        let head_start = HEAD_START.min(share(until, 2));
+        let named = match timeout(head_start, &mut by_name).await {
+            Ok(named) => named,
+            Err(_) if is_named.load(Ordering::Relaxed) => by_name.await,
+            Err(_) => tokio::select! {
+                named = &mut by_name => named,
+                sighted = &mut by_sight => return if sighted.is_ok() { sighted } else { by_name.await },
+            },
+        };
+        match named {
+            Err(error) if !is_named.load(Ordering::Relaxed) => by_sight.await.or(Err(error)),
+            named => named,
+        }
+    }
+
+    /// The error names each address, because a refusal at one address must not hide a TLS fault at another.
+    async fn connect_each(&self, found: &[SocketAddr], host: &str, until: Instant) -> io::Result<Stream> {
         let (mut kind, mut causes) = (None, Vec::new());
         for (index, resolved) in found.iter().enumerate() {
             let until = Instant::now() + share(until, found.len() - index);
-            match within(until, self.connect_one(*resolved, &address.host)).await {
+            match within(until, self.connect_one(*resolved, host)).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) if found.len() == 1 => return Err(error),
                 Err(error) => {

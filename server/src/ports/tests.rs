@@ -469,6 +469,27 @@ async fn a_member_whose_name_has_no_address_is_dialled_where_it_was_seen() {
     assert_eq!(other_machine(opened.socket()), None, "a sidecar connects from such an address");
 }
 
+/// Fault: a cache of DNS kept the address of a drained pod, and its followers dialled that until `initLimit`.
+#[tokio::test]
+async fn a_member_whose_name_has_an_old_address_is_dialled_where_it_was_seen() {
+    let socket = TcpSocket::new_v4().expect("socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("bind");
+    let full = socket.listen(0).expect("listen");
+    let old = full.local_addr().expect("address");
+    let _in_backlog = TcpStream::connect(old).await.expect("the only place");
+    let listener = TcpListener::bind(("127.0.0.2", old.port())).await.expect("listener");
+    let new = listener.local_addr().expect("address");
+    let name = [HostPort { host: "127.0.0.1".to_owned(), port: old.port() }];
+    let dial = async || {
+        let opened = member_dialer(false).connect_seen(&name, Some(new.ip()), Duration::from_secs(600)).await;
+        opened.expect("a connection").socket().peer_addr().expect("address")
+    };
+    let silent = tokio::time::timeout(Duration::from_secs(30), dial()).await;
+    assert_eq!(silent.expect("no wait for the old address"), new);
+    drop(full);
+    assert_eq!(dial().await, new, "the old address refuses");
+}
+
 /// Fault: the first report came after 250 ms, so with a shorter `initLimit` the leader gave up every transfer before it.
 #[test]
 fn a_transfer_reports_progress_within_half_of_a_short_init_limit() {
