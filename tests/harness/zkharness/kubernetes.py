@@ -4,6 +4,7 @@ The cluster is the one that E2E_KUBECONFIG names; tests/k8s_operator/conftest.py
 """
 
 import contextlib
+import functools
 import json
 import os
 import re
@@ -11,9 +12,11 @@ import subprocess
 import tempfile
 import uuid
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
+from .ports import free_port
 from .servers import REPO, server_binary, wait_until
 
 CLUSTER = REPO / "tests/cluster/cluster.py"
@@ -23,6 +26,13 @@ POLL_S = 1.0
 # Names of namespaces have at most 63 characters; a part tells runs apart.
 NAME_MAX = 50
 LOG_LINES = 60
+
+
+@functools.cache
+def behind_proxy(kubeconfig):
+    """The variables of a company's machine. They exempt the cluster, and the port of the proxy is closed."""
+    server = kubectl("--kubeconfig", kubeconfig, "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}")
+    return {"HTTPS_PROXY": f"http://127.0.0.1:{free_port()}", "NO_PROXY": urlsplit(server).hostname}
 
 
 def kubectl(*arguments, stdin=None, timeout_s=CALL_TIMEOUT_S):
@@ -70,7 +80,7 @@ class Namespace:
         """`kubectl zk` as people run it; returns what it printed."""
         # kubectl finds its plugins on the path.
         path = f"{Path(server_binary()).parent}:{os.environ['PATH']}"
-        environment = dict(os.environ, PATH=path, KUBECONFIG=os.environ["E2E_KUBECONFIG"])
+        environment = dict(os.environ, PATH=path, KUBECONFIG=os.environ["E2E_KUBECONFIG"], **behind_proxy(os.environ["E2E_KUBECONFIG"]))
         command = ["kubectl", "zk", *map(str, arguments), "--namespace", self.name]
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s, env=environment)
         assert done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
