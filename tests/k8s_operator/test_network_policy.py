@@ -18,16 +18,16 @@ def selects(selector, pod):
     return selector.get("matchLabels", {}).items() <= labels.items() and all(expression["key"] in labels for expression in expressions)
 
 
-def allows(rule, peers, peer, target, port, protocol):
-    names = {one["name"]: one["containerPort"] for container in (target["spec"]["containers"] if target else []) for one in container.get("ports", [])}
-    to_port = any(one["protocol"] == protocol and names.get(one.get("port"), one.get("port", port)) == port for one in rule["ports"])
+def allows(rule, peers, peer, port, protocol):
+    assert not any(isinstance(one.get("port"), str) for one in rule["ports"]), "OVN-Kubernetes takes a name for all ports"
+    to_port = any(one["protocol"] == protocol and one.get("port", port) == port for one in rule["ports"])
     return to_port and (peers not in rule or any(peer and selects(one["podSelector"], peer) for one in rule[peers]))
 
 
 def passes(policies, source, target, port, protocol="TCP"):
     def side(pod, direction, peers, peer):
         specs = [spec for spec in policies if selects(spec["podSelector"], pod) and direction.title() in spec["policyTypes"]]
-        return any(allows(rule, peers, peer, target, port, protocol) for spec in specs for rule in spec.get(direction, []))
+        return any(allows(rule, peers, peer, port, protocol) for spec in specs for rule in spec.get(direction, []))
 
     return (not source or side(source, "egress", "to", target)) and (not target or side(target, "ingress", "from", source))
 

@@ -13,7 +13,8 @@ spec:
   policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
     - ports:
-        - port: metrics
+        # OVN-Kubernetes takes the name of a port for all ports.
+        - { port: {{ .Values.metrics.port }}, protocol: TCP }
   {{- if .Values.networkPolicy.egress }}
   egress:
     # The DNS pods of OpenShift listen on 5353.

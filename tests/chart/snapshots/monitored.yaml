@@ -20,7 +20,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        - port: metrics
+        # OVN-Kubernetes takes the name of a port for all ports.
+        - { port: 9090, protocol: TCP }
 ---
 # Source: zk-operator/templates/poddisruptionbudget.yaml
 apiVersion: policy/v1

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use zk_crd::StoreSpec;
 
-use super::service::client_ports;
+use super::service::{ELECTION, QUORUM, client_ports};
 use super::{AGENT, Blueprint, labels};
+use crate::agent;
+use crate::layout::POD_ADMIN_PORT;
 use crate::template::old_servers;
 
 /// Only members may use the quorum and election ports, because a server trusts whatever connects there. The admin port
@@ -16,13 +18,14 @@ pub(super) fn body(blueprint: &Blueprint<'_>) -> Option<Value> {
     if !policy.enabled {
         return None;
     }
-    let ports: Vec<Value> = client_ports(blueprint).into_iter().map(|(name, _)| port(name)).collect();
+    let ports: Vec<Value> = client_ports(blueprint).into_iter().map(|(_, number)| port(number)).collect();
     let mut clients = json!({ "ports": ports });
     if !policy.clients.is_empty() {
         clients["from"] = json!(policy.clients);
     }
-    let peers = [port("quorum"), port("election")];
-    let ingress = json!([{ "ports": peers, "from": [members] }, { "ports": [port("admin")] }, clients]);
+    let peers = [port(QUORUM.1), port(ELECTION.1)];
+    let ingress =
+        json!([{ "ports": peers, "from": [members] }, { "ports": [port(POD_ADMIN_PORT)] }, clients]);
     let egress =
         [dns(), json!({ "ports": peers, "to": [members] })].into_iter().chain(old_ensemble(blueprint));
     Some(policy_of(blueprint, &members["podSelector"], &ingress, egress.collect()))
@@ -45,9 +48,10 @@ pub(super) fn for_agents(blueprint: &Blueprint<'_>) -> Option<Value> {
     let store = stores
         .any(|store: &StoreSpec| store.volume.is_none())
         .then(|| json!({ "ports": [{ "protocol": "TCP" }] }));
-    let egress =
-        [dns(), json!({ "ports": [port("admin")], "to": [members(blueprint)] })].into_iter().chain(store);
-    Some(policy_of(blueprint, &agents, &json!([{ "ports": [port("report")] }]), egress.collect()))
+    let egress = [dns(), json!({ "ports": [port(POD_ADMIN_PORT)], "to": [members(blueprint)] })]
+        .into_iter()
+        .chain(store);
+    Some(policy_of(blueprint, &agents, &json!([{ "ports": [port(agent::PORT)] }]), egress.collect()))
 }
 
 /// Egress is a choice of the user, because it also cuts off what the operator does not know: sidecars, a KDC.
@@ -63,8 +67,9 @@ fn members(blueprint: &Blueprint<'_>) -> Value {
     json!({ "podSelector": { "matchLabels": labels::selector(blueprint.ensemble.name(), None) } })
 }
 
-fn port(port: impl Into<Value>) -> Value {
-    json!({ "port": port.into(), "protocol": "TCP" })
+/// Always a number. OVN-Kubernetes, the network of OpenShift, takes a name for all ports, and Cilium can skip its rule.
+fn port(number: u16) -> Value {
+    json!({ "port": number, "protocol": "TCP" })
 }
 
 /// To any address, because a node may have its own cache. The DNS pods of OpenShift listen on 5353.

@@ -14,10 +14,12 @@ use crate::membership::{MemberId, Membership};
 use crate::template::certificates::member_service;
 use crate::template::secrets::client_tls;
 
-/// The name and number of a port. Probes, monitors and policies use the name.
+/// The name and number of a port. Probes and monitors use the name.
 type Port = (&'static str, u16);
 
 const CLIENT: Port = ("client", 2181);
+pub(super) const QUORUM: Port = ("quorum", 2888);
+pub(super) const ELECTION: Port = ("election", 3888);
 const SECURE_CLIENT: Port = ("secure-client", POD_SECURE_PORT);
 
 /// The ports of a member with the present template.
@@ -26,7 +28,7 @@ pub(super) fn ports(ensemble: &ZkEnsemble) -> Vec<Port> {
 }
 
 fn of_members(secure: bool) -> Vec<Port> {
-    let mut all = vec![CLIENT, ("quorum", 2888), ("election", 3888), ("admin", POD_ADMIN_PORT)];
+    let mut all = vec![CLIENT, QUORUM, ELECTION, ("admin", POD_ADMIN_PORT)];
     all.extend(secure.then_some(SECURE_CLIENT));
     all
 }

@@ -288,20 +288,18 @@ fn clients_are_sent_to_the_ports_that_speak_as_they_do() {
     let ports = |spec: &str| {
         let ensemble = ensemble(&format!("networkPolicy: {{ enabled: true }}, {spec}"));
         let all = blueprint(&ensemble).manifests();
-        let of = |kind: &str, pointer: &str, field: &str| -> Vec<String> {
+        let of = |kind: &str, pointer: &str| -> Vec<u64> {
             let found = all.iter().find(|m| m.kind.kind == kind && m.name == "zoo").expect(kind);
             let ports = found.body.pointer(pointer).and_then(Value::as_array).expect("ports").iter();
-            ports.map(|port| port[field].as_str().expect("a name").to_owned()).collect()
+            ports.map(|port| port["port"].as_u64().expect("a number")).collect()
         };
-        (of("Service", "/spec/ports", "name"), of("NetworkPolicy", "/spec/ingress/2/ports", "port"))
+        [of("Service", "/spec/ports"), of("NetworkPolicy", "/spec/ingress/2/ports")]
     };
-    let names = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
-    let both = names(&["client", "secure-client"]);
-    assert_eq!(ports("replicas: 3"), (names(&["client"]), names(&["client"])));
-    assert_eq!(ports("tls: { client: { secretName: a } }"), (both.clone(), both.clone()));
+    assert_eq!(ports("replicas: 3"), [[2181]; 2]);
+    assert_eq!(ports("tls: { client: { secretName: a } }"), [[2181, 2281]; 2]);
     // The first port accepts TLS then. Until the members restart, it is the only port.
     let closed = "tls: { client: { secretName: a, plaintext: false } }";
-    assert_eq!(ports(closed), (both.clone(), both.clone()));
+    assert_eq!(ports(closed), [[2181, 2281]; 2]);
     // Members have both ports until they restart, and lose the second one by one.
     let plain = ensemble("");
     let pod = |ensemble: &ZkEnsemble| {
@@ -313,7 +311,10 @@ fn clients_are_sent_to_the_ports_that_speak_as_they_do() {
     let all = Blueprint { secure, ..blueprint(&plain) }.manifests();
     let service = all.iter().find(|m| m.kind.kind == "Service" && m.name == "zoo").expect("it exists");
     let left = service.body["spec"]["ports"].as_array().expect("ports").iter();
-    assert_eq!(left.map(|port| port["name"].as_str().expect("a name")).collect::<Vec<_>>(), both);
+    assert_eq!(
+        left.map(|port| port["name"].as_str().expect("a name")).collect::<Vec<_>>(),
+        ["client", "secure-client"]
+    );
 }
 
 fn services(blueprint: &Blueprint<'_>) -> BTreeMap<String, Value> {
