@@ -45,6 +45,8 @@ struct Found {
     later: usize,
     /// Some buckets that differ were not read.
     has_more: bool,
+    /// Some source could not be read, or not to its end.
+    has_gaps: bool,
     /// Nodes that a source may have deleted later. `differences` has only the first of them.
     uncertain: usize,
 }
@@ -73,10 +75,11 @@ impl Found {
                               fault in its memory does not show.";
         let znodes = |count: usize| show::counted(count as u64, "znode");
         let (certain, least) = (self.certain(), if self.has_more { "at least " } else { "" });
+        let has_all = self.later == 0 && !self.has_gaps;
         let lines = [
-            (self.differences.is_empty() && self.later == 0, format!("No znode differs. {UNSEEN}")),
+            (self.differences.is_empty() && has_all, format!("No znode differs. {UNSEEN}")),
             (
-                self.differences.is_empty() && self.later > 0,
+                self.differences.is_empty() && !has_all,
                 format!("None of the compared znodes differs. {UNSEEN}"),
             ),
             (certain > 0, format!("Different: {least}{}.", znodes(certain))),
@@ -84,6 +87,10 @@ impl Found {
             (
                 self.later > 0,
                 format!("Not compared: {} with writes that a source does not have yet.", znodes(self.later)),
+            ),
+            (
+                self.has_gaps,
+                "Not compared: the data that the warnings name. It may have other writes.".to_owned(),
             ),
             (!self.is_complete(limit), "To see more, raise --limit, or name a deeper path.".to_owned()),
         ];
@@ -105,7 +112,7 @@ pub(crate) async fn run(survey: &Survey<'_>, args: &DiffArgs) -> anyhow::Result<
     let Opened { sources, sums, has_gaps } = opened;
     ensure!(sources.len() > 1, "only {} answers, so there is nothing to compare", sources[0].name);
     ensure!(sums.iter().any(|scan| !scan.buckets.is_empty()), "{} does not exist", args.path);
-    let (mut found, mut patience) = (Found::default(), PATIENCE);
+    let (mut found, mut patience) = (Found { has_gaps, ..Found::default() }, PATIENCE);
     for buckets in rounds(&sums) {
         found.has_more = found.certain() >= args.limit;
         if found.has_more {
