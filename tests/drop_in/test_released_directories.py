@@ -66,7 +66,9 @@ def write_without_the_second(hosts):
     hosts.stop()
     hosts.start(1, 3)
     hosts.write("day2")
-    hosts.stop()
+    # If both stop at once, the follower can log a handover that the leader drops. The first must not have more than the third.
+    hosts.stop(1)
+    hosts.stop(3)
 
 
 @each_way
