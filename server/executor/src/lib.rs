@@ -204,7 +204,7 @@ fn keep<D: Disk>(store: &mut Store<D>, keep: &Keep) -> Result<(), StoreError> {
                 ?directories,
                 %commit,
                 remedy = KEPT_REMEDY,
-                "acknowledged writes are lost: the leader lacks a commit that this member had before the damage"
+                "acknowledged writes are lost: the leader lacks a commit that this member had before its resync"
             );
         }
         Keep::Covered => store.cover_quarantine()?,

@@ -83,7 +83,7 @@ pub struct Node {
     pub halted: Option<HaltReason>,
     /// Why its last role ended.
     pub left_because: String,
-    /// The line in which it has asked to resign, until the administrator has read it.
+    /// The line in which it has asked for a new election, until the administrator has read it.
     pub advice: Option<String>,
     /// Disk batches take this many times as long.
     pub disk_slowness: u64,

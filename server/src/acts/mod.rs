@@ -290,7 +290,7 @@ pub(crate) fn answer(done: Done) -> Value {
             } else {
                 format!("any writes after {last}")
             };
-            let gives_up = format!("{known}, unless a voter that has them takes part in the next election");
+            let gives_up = format!("{known}, unless another voter has them at the next election");
             json!({ "trusted": true, "last_zxid": last.to_string(), "gives_up": gives_up, "kept": kept })
         }
         Done::Initialized => json!({ "initialized": true }),

@@ -286,7 +286,7 @@ impl Storage {
             warn!(
                 ?directories,
                 remedy = zk_executor::KEPT_REMEDY,
-                "this member keeps data that its leader never had"
+                "this member keeps a history that it went on without"
             );
         }
     }

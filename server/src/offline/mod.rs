@@ -188,7 +188,8 @@ fn read_magic(file: &Path) -> anyhow::Result<Option<[u8; 4]>> {
         Ok(()) => Ok(Some(magic)),
         Err(failure) if failure.kind() == ErrorKind::UnexpectedEof => Ok(Some(magic)),
         Err(failure) if matches!(failure.kind(), ErrorKind::NotFound | ErrorKind::IsADirectory) => {
-            error!("cannot read {}: {failure}", file.display());
+            let advice = if file.is_dir() { ". Name a log or a snapshot in it" } else { "" };
+            error!("cannot read {}: {failure}{advice}", file.display());
             Ok(None)
         }
         Err(failure) => Err(anyhow::anyhow!("cannot read {}: {failure}", file.display())),

@@ -130,7 +130,7 @@ fn no_purge_and_no_resync_removes_a_kept_history() {
     member.terminate();
     member.start();
     assert_eq!(kept_nodes(member, "old"), 100);
-    assert!(member.log().contains("this member keeps data that its leader never had"));
+    assert!(member.log().contains("this member keeps a history that it went on without"));
 
     // Only the command of a person removes it.
     let name = kept.file_name().expect("name").to_str().expect("text");

@@ -41,18 +41,20 @@ impl Peer {
                 self.round = election.round();
                 true
             }
-            // This leader's quorum was restored, or that member is of another ensemble. A person decides.
-            RoleState::Leading(leader) if leader.phase == Phase::Broadcast => {
-                let text = format!(
-                    "server {from} cannot join, because it has a later configuration than this leader. All members take that \
-                     one at the next election. To begin it now, run `zk-server resign` here"
-                );
-                parts.out.emit(Effect::Observe(Observation::Note(text.into())));
-                false
-            }
-            RoleState::Leading(_) => true,
+            RoleState::Leading(leader) => leader.phase != Phase::Broadcast,
             _ => false,
         };
+        // The serving members were restored, or that one is of another ensemble. A person decides.
+        if self.serves() == Some(true)
+            && self.base.members().seen.is_none()
+            && notification.state == PeerState::Looking
+        {
+            let text = format!(
+                "server {from} has a later configuration than this member, and all members take it at the next election. If \
+                 that server cannot join, run `zk-server resign` on the leader"
+            );
+            parts.out.emit(Effect::Observe(Observation::Note(text.into())));
+        }
         self.adopt_members_if_damaged(parts);
         if ends {
             if votes {

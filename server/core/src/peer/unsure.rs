@@ -210,7 +210,7 @@ impl Peer {
         let wait = match withholder {
             Some(voter) => format!(
                 "server {voter}, which may have more and cannot lead. Do what the log of that server says. To go on without its \
-                 data, stop it and run `zk-server trust` here"
+                 data, stop it and run `zk-server trust` on each member that waits"
             ),
             None if *part != Part::Waits => return None,
             None => {
@@ -220,7 +220,7 @@ impl Peer {
                     format!("server {}", listed(absent))
                 };
                 format!(
-                    "{who}, which may have later writes. Start all voters. To give those writes up, run `zk-server trust` here"
+                    "{who}, which may have later writes. Start all voters. To give those writes up, run `zk-server trust` on each member that waits"
                 )
             }
         };

@@ -1,8 +1,12 @@
 //! What the administrator, or an accident, does to the files of a stopped member.
 
+use std::path::Path;
+
+use zk_store::Disk as _;
+
 use crate::disk::{SimDisk, Times};
 use crate::prng::Prng;
-use crate::storage::store_config;
+use crate::storage::{DATA_DIR, LOG_DIR, store_config};
 use crate::world::World;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,6 +70,17 @@ pub(super) fn in_any_order(disk: &SimDisk, prng: &mut Prng) -> Vec<String> {
         paths.sort_by_cached_key(|_| prng.below(1_000));
     }
     paths
+}
+
+/// `mv -T version-2 kept-by-hand`
+pub(super) fn keep_by_hand(disk: &SimDisk) {
+    disk.write_back();
+    for dir in [DATA_DIR, LOG_DIR].map(|root| Path::new(root).join("version-2")) {
+        if disk.exists(&dir).expect("no fault is planned") {
+            disk.rename(&dir, &dir.with_file_name("kept-by-hand")).expect("no fault is planned");
+        }
+    }
+    disk.write_back();
 }
 
 /// What `zk-server check` prints as the last zxid.

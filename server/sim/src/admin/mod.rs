@@ -284,16 +284,23 @@ impl Admin<'_> {
             let Some(HaltReason::CorruptData(text)) = &self.world.node(id).halted else { return None };
             return Some(text.clone());
         };
-        let left =
-            (!facts.serving && node.left_because.contains("`zk-server")).then(|| node.left_because.clone());
+        let left = (!facts.serving && node.left_because.contains("run `")).then(|| node.left_because.clone());
         let doubt = facts.doubt.map(|doubt| format!("{doubt}: `zk-server trust`"));
         facts.unusable.or(facts.waits).map(|text| text.to_string()).or(left).or(doubt).or(node.advice.clone())
     }
 
     fn run_command(&mut self, id: i64, text: &str) {
         let (is_up, names_trust) = (self.world.node(id).is_up(), text.contains("`zk-server trust`"));
+        let leaders = self.world.leaders();
         if self.world.node_mut(id).advice.take_if(|advice| advice == text).is_some() {
-            return self.world.ask(id, Act::Resign { successor: None });
+            let resign = |leader| self.world.ask(leader, Act::Resign { successor: None });
+            return leaders.into_iter().for_each(resign);
+        }
+        if text.contains("`mv -T version-2 kept-by-hand`") {
+            self.stop(&[id], Stop::Orderly);
+            files::keep_by_hand(&self.world.node(id).disk);
+            self.world.node_mut(id).left_because.clear();
+            return self.world.boot(id);
         }
         if is_up && text.contains("`zk-server resync`") {
             let done = self.world.counters.acts;

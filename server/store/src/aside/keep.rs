@@ -7,7 +7,7 @@ use bytes::Bytes;
 use zk_jute::Zxid;
 
 use super::list::{Aside, AsideKind, list_aside};
-use super::manifest::{self, Manifest};
+use super::manifest::{self, Hex, Manifest};
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
@@ -50,14 +50,15 @@ impl<D: Disk> Store<D> {
         let keep = |from: &PathBuf| {
             manifest::create(&self.disk, from.parent().unwrap_or(Path::new("")), name, |to| fill(from, to))
         };
-        self.layout.data_dirs().iter().map(keep).collect()
+        // The logs come first, so that the manifest describes no half of a copy.
+        self.layout.data_dirs().iter().rev().map(keep).collect()
     }
 
     /// A TRUNC can come before the proof that the leader has another history, so the copy gets its end back.
     /// Returns the directories with that end, and its last zxid.
     fn cuts_of_this_history(&self) -> Result<(Vec<PathBuf>, Zxid), StoreError> {
         let all = list_aside(&self.disk, &self.cfg)?;
-        let range = |cut: &Aside| cut.manifest.as_ref().map(|cut| (Zxid(cut.after), Zxid(cut.last)));
+        let range = |cut: &Aside| cut.manifest.as_ref().map(|cut| (cut.after.0, cut.last.0));
         let cuts =
             || all.iter().filter(|one| one.kind == AsideKind::Cut).filter_map(|cut| Some((range(cut)?, cut)));
         let (mut dirs, mut end) = (Vec::new(), self.last_durable);
@@ -106,7 +107,7 @@ impl<D: Disk> Store<D> {
             let manifest = Manifest::new(&name, "the end of a log that a leader lacked", *last);
             manifest::create(disk, &layout.log_root, &name, |dir| {
                 write_log(disk, &dir.join(&log), txns)?;
-                Manifest { after: after.0, ..manifest }.write(disk, dir)
+                Manifest { after: Hex(after), ..manifest }.write(disk, dir)
             })
         };
         let kept = keep();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use zk_jute::Zxid;
 
-use super::manifest::{self, Manifest};
+use super::manifest::{self, Hex, Manifest};
 use super::quarantine::read_resync;
 use crate::config::StoreConfig;
 use crate::disk::Disk;
@@ -67,8 +67,8 @@ pub fn list_aside<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<Vec<Aside>, St
         let (kind, reason, only_copy) = classify(&name)?;
         let manifest = Manifest::read(disk, paths.first()?);
         let (reason, only_copy) = match &manifest {
-            Some(Manifest { reason, only_copy, last: 0, .. }) => (reason.clone(), *only_copy),
-            Some(own) => (format!("{}; it ends at {}", own.reason, Zxid(own.last)), own.only_copy),
+            Some(Manifest { reason, only_copy, last: Hex(Zxid::ZERO), .. }) => (reason.clone(), *only_copy),
+            Some(own) => (format!("{}; it ends at {}", own.reason, own.last.0), own.only_copy),
             None => (reason.to_owned(), only_copy),
         };
         Some(Aside { name, kind, reason, only_copy, paths, manifest })

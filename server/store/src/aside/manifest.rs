@@ -12,7 +12,7 @@ use zk_jute::Zxid;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{KEEPING, MANIFEST};
+use crate::names::{KEEPING, MANIFEST, parse_hex};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -22,16 +22,35 @@ pub(crate) struct Manifest {
     /// False only if another history provably has all its writes.
     pub(crate) only_copy: bool,
     /// The transactions are those after this zxid, up to `last`. Each is 0 if it is not known.
-    pub(crate) after: i64,
-    pub(crate) last: i64,
+    pub(crate) after: Hex,
+    pub(crate) last: Hex,
     /// The [`Disk::identity`] of the log that has replaced a damaged one.
     pub(crate) replaced_by: Option<i64>,
+}
+
+/// A zxid as logs and commands print it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(crate) struct Hex(pub(crate) Zxid);
+
+impl From<Hex> for String {
+    fn from(Hex(zxid): Hex) -> Self {
+        zxid.to_string()
+    }
+}
+
+impl TryFrom<String> for Hex {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.strip_prefix("0x").and_then(parse_hex).map(Self).ok_or("not a zxid")
+    }
 }
 
 impl Manifest {
     pub(crate) fn new(name: &str, reason: &str, last: Zxid) -> Self {
         let (name, reason) = (name.to_owned(), reason.to_owned());
-        Self { name, reason, only_copy: true, after: 0, last: last.0, replaced_by: None }
+        Self { name, reason, only_copy: true, after: Hex(Zxid::ZERO), last: Hex(last), replaced_by: None }
     }
 
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {

@@ -543,7 +543,7 @@ pub(crate) fn check_not_mixed<D: Disk>(disk: &D, layout: &Layout) -> Result<(), 
 fn without_snapshot(first: Zxid) -> String {
     let trust = match first.counter() {
         1 => {
-            "If this is the data of ZooKeeper 3.4, which may have none, set snapshot.trust.empty=true for one start"
+            "If the logs have the whole history, as those of ZooKeeper 3.4 may, set snapshot.trust.empty=true for one start"
         }
         _ => {
             "The earlier transactions are not in the logs, so snapshot.trust.empty=true would start without them"

@@ -102,6 +102,8 @@ fn each_cut_stays_outside_of_the_history_with_its_range() {
     let cuts = ["cut-100000003", "cut-100000003a", "cut-100000003aa", "cut-100000005"];
     assert_eq!(aside(&disk, &config(), AsideKind::Cut), cuts);
     let first = &list_aside(&disk, &config()).expect("list")[0];
+    let manifest = r#"{"name":"cut-100000003","reason":"the end of a log that a leader lacked","only_copy":true,"after":"0x100000002","last":"0x100000006","replaced_by":null}"#;
+    assert_eq!(read(&disk, "/data/cut-100000003/manifest"), manifest.as_bytes(), "the format stays");
     assert!(first.only_copy && first.reason.ends_with("it ends at 0x100000006"), "{first:?}");
 }
 

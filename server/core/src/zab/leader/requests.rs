@@ -135,11 +135,11 @@ impl Leader {
                 .get(&info.server_id)
                 .is_some_and(|epoch| *epoch > i64::from(self.epoch.get())) =>
             {
-                return Ok(Err(
-                    "its history is of a newer epoch than ours, so a quorum must have lost its data. It wins the next election. \
-                     To give it our data instead, run `zk-server resync` on it"
-                        .to_owned(),
-                ));
+                return Ok(Err(format!(
+                    "its history is of a newer epoch than ours, so a quorum must have lost its data. It wins the next \
+                     election. {}",
+                    crate::zab::learner::TAKE_LEADERS_DATA
+                )));
             }
             // The voter accepted the epoch of a leader that failed before other members knew that epoch, and may not
             // follow an older one. With upstream's leader it tries again for ever. One more election gives all members

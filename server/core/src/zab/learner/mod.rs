@@ -45,8 +45,10 @@ use crate::time::Instant;
 use crate::tree::DataTree;
 
 const NEWER_HISTORY: &str = "stop this member now: it wins the next election, and its data then replaces the data of the ensemble. \
-    It cannot join, because its data is of a newer epoch than the leader's. To give it the leader's data instead, run \
-    `zk-server resync`. See docs/data-directory.md";
+    It cannot join, because its data is of a newer epoch than the leader's";
+/// A resync keeps the epochs, and waits for the end of a change of the members. This works in each case.
+pub(crate) const TAKE_LEADERS_DATA: &str = "To give it the leader's data, stop it, run `mv -T version-2 kept-by-hand` in its dataDir \
+    and dataLogDir, and start it. See docs/data-directory.md";
 
 /// In ACKEPOCH, asks for a snapshot and still counts for the epoch. Leaders, Java's too, answer each negative zxid with
 /// SNAP, and leave only -1 out of the quorum.
@@ -233,7 +235,7 @@ impl Learner {
         match event {
             // A leader of ours closes the link, and a Java leader sends its older epoch.
             LinkEvent::Closed { .. } | LinkEvent::Packet(_) if self.is_refused_as_newer(ctx, &event) => {
-                Err(RoleEnd::because(NEWER_HISTORY))
+                Err(RoleEnd::because(format!("{NEWER_HISTORY}. {TAKE_LEADERS_DATA}")))
             }
             LinkEvent::Connected => {
                 self.introduce(ctx);
@@ -319,9 +321,10 @@ impl Learner {
         };
         if self.epoch < epochs.accepted && is_bound() {
             let (epoch, accepted) = (self.epoch, epochs.accepted);
-            return Err(RoleEnd::because(format!(
-                "the leader's epoch {epoch} is less than accepted {accepted}"
-            )));
+            let why = format!("the leader's epoch {epoch} is less than accepted {accepted}");
+            // A leader holds another election only for a voter.
+            let is_stuck = !base.quorum().is_voter(base.my_id());
+            return Err(RoleEnd::because(if is_stuck { format!("{why}. {TAKE_LEADERS_DATA}") } else { why }));
         }
         Ok(())
     }
