@@ -84,6 +84,36 @@ fn full_disks_do_not_hold_up_the_restarts_that_give_them_room() {
     }
 }
 
+/// Fault: a leader that restarted for more room handed over to a full follower, although another had room.
+#[test]
+fn a_leader_that_restarts_for_room_hands_over_to_a_follower_with_room() {
+    let mut fake = with_volumes(None);
+    fake.edit(2000, Quality::Good);
+    fake.run_until(|fake| fake.restarted() == [2, 3]);
+    let roomy = fake.volumes.get_mut(&MemberId(2)).expect("a volume");
+    (roomy.requested, roomy.capacity) = (40 * GI, 40 * GI);
+    fake.volumes.get_mut(&MemberId(3)).expect("a volume").expandable = Some(false);
+    (fake.disks.stored, fake.disks.grow_offline) = (19 * GI, true);
+    fake.spec().storage.size = "40Gi".to_owned();
+    fake.run_until(|fake| fake.leader != Some(MemberId(1)));
+    let handover = "hand over from member 1 to member 2: the leader, last";
+    assert!(fake.log.iter().any(|line| line.starts_with(handover)), "{:#?}", fake.log);
+}
+
+/// Fault: the full disk of the only voter held up an observer, so the voter tried the new template first.
+#[test]
+fn an_observer_restarts_before_an_only_voter_with_a_full_disk() {
+    for voters in [1, 3] {
+        let mut fake = Fake::settled(ensemble(voters, 1));
+        fake.spec().replicas = 1;
+        fake.run_until(Fake::done);
+        fake.member(1).lie = Some(nearly_full);
+        fake.edit(2000, Quality::Good);
+        fake.run(40);
+        assert_eq!(fake.restarted(), [101, 1], "{}", fake.picture());
+    }
+}
+
 /// Fault: the status advised doubling the volumes for data, again and again.
 #[test]
 fn the_command_for_a_full_volume_of_logs_grows_that_one() {

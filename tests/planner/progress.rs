@@ -6,7 +6,7 @@ use zk_plan::{DiskState, MemberId, Observed, Plan, Step, Timestamp, plan};
 
 use crate::beginnings::all_facts;
 use crate::disk::{GI, with_volumes};
-use crate::fake::{Fake, Mutant, Quality};
+use crate::fake::{Fake, Mutant, Quality, ensemble};
 use crate::rollout_mutants::failure;
 
 /// Ticks for which a user sees a command before giving it.
@@ -131,6 +131,17 @@ fn restarts_for_full_disks_name_the_member_that_they_wait_for() {
     fake.run(80);
     let text = zk_plan::status::text::text(&fake.ensemble, &[], fake.now);
     assert!(text.contains("The next one waits for zoo-2") && text.contains("undo the last change"), "{text}");
+}
+
+/// Fault: a request for a resync waited for the resync of a damaged member, and the status did not name that one.
+#[test]
+fn the_status_names_the_resync_that_a_request_waits_for() {
+    let mut fake = Fake::settled(ensemble(5, 0));
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.damage(MemberId(2));
+    fake.member(3).store.data = 1;
+    fake.annotate(RESYNC, &format!("3@{}", fake.now));
+    assert_eq!(heal_by_status(&mut fake), ["kubectl zk resync zoo zoo-2", "kubectl zk resync zoo zoo-3"]);
 }
 
 fn names_no_command(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {

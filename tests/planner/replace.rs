@@ -6,6 +6,7 @@ use zk_crd::{ConditionType, REPLACE, RequestState};
 use zk_plan::{History, MemberId, Plan, Volume};
 
 use crate::fake::{Fake, ensemble};
+use crate::progress::heal_by_status;
 
 /// Members with volumes on their own nodes.
 fn on_local_disks(voters: i32) -> Fake {
@@ -200,4 +201,18 @@ fn the_time_of_the_resource_counts_from_the_loss_of_the_volume() {
     assert!(!replaced(&fake), "{:#?}", fake.log);
     fake.run(20);
     assert!(replaced(&fake));
+}
+
+/// Fault: a request for a new volume stayed open when that volume was lost too, so the status named no command.
+#[test]
+fn a_request_ends_if_the_new_volume_is_lost_too() {
+    let mut fake = on_local_disks(3);
+    fake.strand(MemberId(2));
+    fake.run(10);
+    ask(&mut fake, 2);
+    assert_eq!(answer(&fake.run(2)).0, RequestState::UnderWay);
+    fake.strand(MemberId(2));
+    let refusal = "the new volume of member 2 is lost too: ask again";
+    assert_eq!(answer(&fake.run(5)), (RequestState::Refused, refusal));
+    assert_eq!(heal_by_status(&mut fake), ["kubectl zk replace zoo zoo-2"]);
 }

@@ -1,9 +1,10 @@
 //! Tests requests by annotation: fences, and the recovery from one copy after a majority lost its data.
 
-use zk_crd::{FENCE, RECOVER, RequestState};
+use zk_crd::{FENCE, RECOVER, RESYNC, RequestState, ResyncPolicy};
 use zk_plan::{MemberId, Plan};
 
 use crate::fake::{Fake, ensemble};
+use crate::progress::heal_by_status;
 
 /// The state of the only request.
 fn answer(planned: &Plan) -> (RequestState, &str) {
@@ -37,6 +38,42 @@ fn a_fence_that_would_cost_the_quorum_waits_and_says_so() {
     fake.annotate(FENCE, "two");
     let planned = fake.run(3);
     assert_eq!((answer(&planned).0, fake.acts().len()), (RequestState::Refused, 1));
+}
+
+/// Fault: the status named no command while a request for a resync waited for the end of a fence.
+#[test]
+fn a_resync_that_waits_for_a_fence_gets_the_advice_to_end_it() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(FENCE, "[2, 3]");
+    fake.run(5);
+    fake.annotate(RESYNC, &format!("3@{}", fake.now));
+    assert_eq!(heal_by_status(&mut fake), ["kubectl zk unfence zoo"]);
+}
+
+/// Fault: the status named no command for a fenced member with wrong data that held up the resync of another.
+#[test]
+fn a_wrong_member_whose_fence_holds_up_another_resync_has_a_command() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(FENCE, "[2]");
+    fake.run(5);
+    fake.outvote(MemberId(2));
+    fake.annotate(RESYNC, &format!("3@{}", fake.now));
+    assert_eq!(heal_by_status(&mut fake), ["kubectl zk unfence zoo"]);
+}
+
+/// Fault: the status named a resync for a member that was about to be fenced, and the next command replaced that request.
+#[test]
+fn the_status_names_no_resync_for_a_member_that_waits_for_its_fence() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().resync.policy = ResyncPolicy::Manual;
+    fake.annotate(FENCE, "[2, 3]");
+    fake.member(3).faults = vec!["log.100000001: no end".to_owned()];
+    for command in ["kubectl zk unfence zoo", "kubectl zk resync zoo zoo-3"] {
+        fake.run(20);
+        assert_eq!(fake.next_command().as_deref(), Some(command));
+        fake.obey(command);
+    }
+    fake.run_until(|fake| fake.done() && fake.members[&MemberId(3)].faults.is_empty());
 }
 
 /// Three members, two of which have lost their volumes.
@@ -122,4 +159,14 @@ fn the_longest_copy_has_to_be_the_one_that_is_named() {
     }
     fake.run(150);
     assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: a voter that was fenced for its resync left the ensemble without a leader and without a command.
+#[test]
+fn a_voter_that_is_fenced_for_its_resync_counts_towards_a_lost_majority() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(3).store.data = 1;
+    fake.run_until(|fake| fake.acts() == ["fence member 3"]);
+    fake.wipe(MemberId(2));
+    assert_eq!(heal_by_status(&mut fake), ["kubectl zk recover zoo zoo-1"]);
 }

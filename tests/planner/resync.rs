@@ -83,6 +83,25 @@ fn no_member_copies_from_a_leader_that_differs_itself() {
     assert!(consistent(&fake) && fake.done(), "{}", fake.picture());
 }
 
+/// Fault: a wrong member copied a leader whose data no majority had confirmed.
+#[test]
+fn a_fenced_member_copies_the_leader_only_after_a_majority_has_confirmed_its_data() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.zxid += 10_000;
+    fake.member(3).store.data = 1;
+    fake.run_until(|fake| fake.acts() == ["fence member 3"]);
+    // Member 2 now shares no digest with the leader.
+    fake.member(2).lag = 400;
+    let planned = fake.run(10);
+    assert_eq!(fake.acts(), ["fence member 3"]);
+    assert!(
+        planned.summary.contains("no majority was seen to hold the leader's data"),
+        "{}",
+        planned.summary
+    );
+    fake.run_until(|fake| consistent(fake) && fake.done());
+}
+
 #[test]
 fn two_that_differ_are_dealt_with_one_after_the_other() {
     let mut fake = Fake::settled(ensemble(5, 0));
@@ -288,6 +307,16 @@ fn requests_that_cannot_be_met_say_why() {
     fake.annotate(RESYNC, "1@2027-01-15T09:00:00Z");
     let planned = fake.run(10);
     assert!(planned.status.requests[0].message.contains("the only voter"), "{:?}", planned.status.requests);
+}
+
+/// Fault: a request that had to wait held up the resync of a member that differed.
+#[test]
+fn a_request_that_waits_holds_up_no_other_resync() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(RESYNC, &format!("9@{}", fake.now));
+    fake.member(3).store.data = 1;
+    fake.run(30);
+    assert_eq!(fake.acts(), ["fence member 3", "resync member 3"]);
 }
 
 /// Fault of others: a member whose epoch file was damaged worked on, and did not come back from its next restart.

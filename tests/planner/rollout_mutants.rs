@@ -291,12 +291,7 @@ fn new_template(fake: &mut Fake) {
 /// Passes go on until `is_reached`.
 fn roll_until(fake: &mut Fake, is_reached: impl Fn(&Fake) -> bool) {
     new_template(fake);
-    let reached = (0..200).any(|_| {
-        fake.pass();
-        fake.tick();
-        is_reached(fake)
-    });
-    assert!(reached, "{}", fake.picture());
+    fake.run_until(is_reached);
 }
 
 fn is_new(fake: &Fake, id: u64) -> bool {

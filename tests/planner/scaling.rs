@@ -3,6 +3,7 @@
 use zk_crd::ConditionType;
 use zk_plan::{History, MemberId, Plan, Revision, Zxid};
 
+use crate::disk::{GI, with_volumes};
 use crate::fake::{Fake, Quality, State, ensemble};
 
 /// A settled ensemble that is asked to have this many voters and observers instead.
@@ -257,4 +258,41 @@ fn two_voters_stay_until_the_member_that_remains_has_its_vote() {
     fake.run(300);
     assert!(fake.done(), "{}", fake.picture());
     assert_eq!(fake.acts()[0], "make member 1 a voter");
+}
+
+/// Fault: the leader of two voters with full disks never left.
+#[test]
+fn the_leader_of_two_voters_leaves_although_the_other_disk_is_full() {
+    let mut fake = with_volumes(None);
+    fake.disks.stored = 19 * GI;
+    lead_by(&mut fake, 3);
+    fake.spec().replicas = 1;
+    fake.run(30);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: two voters stayed for five minutes after three refused handovers.
+#[test]
+fn the_leader_of_two_voters_is_soon_asked_again_to_hand_over() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    lead_by(&mut fake, 3);
+    fake.spec().replicas = 1;
+    fake.run_until(|fake| fake.wanted().voters.len() == 2);
+    fake.refusals = 3;
+    fake.run_until(|fake| fake.refusals == 0);
+    assert_eq!(fake.leader, Some(MemberId(3)));
+    fake.run(25);
+    assert!(fake.done(), "{}", fake.picture());
+}
+
+/// Fault: a member with faulty epoch files became the second voter.
+#[test]
+fn a_member_with_faulty_epoch_files_does_not_become_the_second_voter() {
+    let mut fake = resized((1, 0), (3, 0));
+    fake.run_until(|fake| fake.members.contains_key(&MemberId(2)));
+    fake.member(2).epoch_files_error = Some("currentEpoch: empty".to_owned());
+    fake.run(40);
+    assert_eq!(fake.wanted().voters.len(), 1, "{:?}", fake.acts());
+    fake.member(2).epoch_files_error = None;
+    fake.run_until(Fake::done);
 }

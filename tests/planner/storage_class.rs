@@ -5,6 +5,7 @@ use zk_plan::{MemberId, Room};
 
 use crate::disk::{GI, with_volumes};
 use crate::fake::Fake;
+use crate::progress::heal_by_status;
 
 fn moved(fake: &Fake) -> Vec<&str> {
     fake.acts().into_iter().filter_map(|act| act.strip_prefix("move member ")?.split(' ').next()).collect()
@@ -66,4 +67,17 @@ fn a_class_that_gives_no_volume_is_named() {
     (volume.capacity, volume.class) = (0, Some("fxied".to_owned()));
     let problems = fake.pass().status.problems;
     assert!(problems[0].detail.contains("no volume of the storage class fxied"), "{problems:?}");
+}
+
+/// Fault: the status named no command for a change of class that the grown data held up.
+#[test]
+fn data_that_has_outgrown_the_size_in_the_spec_gets_a_command() {
+    let mut fake = with_volumes(None);
+    fake.volumes.values_mut().for_each(|volume| (volume.requested, volume.capacity) = (40 * GI, 40 * GI));
+    fake.disks.stored = 25 * GI;
+    fake.run(2);
+    fake.spec().storage.storage_class_name = Some("fast".to_owned());
+    let raise = r#"kubectl patch zke zoo --type merge -p '{"spec":{"storage":{"size":"40Gi"}}}'"#;
+    assert_eq!(heal_by_status(&mut fake), [raise]);
+    assert_eq!(moved(&fake), ["2", "3", "1"]);
 }

@@ -188,3 +188,68 @@ fn a_secret_that_vanishes_is_told_of_before_a_member_needs_it() {
     assert_eq!((degraded.status.as_str(), degraded.reason.as_str()), ("True", "SecretMissing"));
     assert!(degraded.message.contains("there is no Secret a"), "{}", degraded.message);
 }
+
+/// An only voter that has left TLS in one step after a long outage. Its sidecar fails, so the last completed template still
+/// requires TLS. The nodes of the observers were lost before the outage.
+fn rescued(observers: i32) -> Fake {
+    let mut zoo = ensemble(1, observers);
+    zoo.spec.tls = Some(quorum_tls("a"));
+    let mut fake = Fake::settled(zoo);
+    fake.wanted().observers.into_iter().for_each(|id| fake.lose_node(id));
+    let broken = Revision::of(&fake.ensemble);
+    fake.quality.insert(broken.clone(), Quality::Loner);
+    fake.crash(MemberId(1), 1);
+    fake.run(40);
+    fake.spec().tls = None;
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.run_until(|fake| fake.leader.is_some());
+    let completed = fake.run(2).status.rollout.last_completed;
+    assert_eq!((level(&fake, 1), completed.as_deref()), (Level::Off, Some(broken.as_str())));
+    fake.quality.remove(&broken);
+    fake.log.clear();
+    fake
+}
+
+fn level(fake: &Fake, id: u64) -> Level {
+    Stage::of(&fake.members[&MemberId(id)].revision).tls
+}
+
+/// Fault: a new member got the last completed template, with TLS, after an outage had ended TLS.
+#[test]
+fn a_new_member_gets_no_tls_after_an_outage_has_ended_it() {
+    let mut fake = rescued(0);
+    fake.spec().replicas = 3;
+    fake.run_until(|fake| fake.members.contains_key(&MemberId(2)));
+    assert_eq!(level(&fake, 2), Level::Off);
+}
+
+/// Fault: a missing voter got TLS beside a new member without it.
+#[test]
+fn a_missing_voter_gets_no_tls_beside_a_new_member_without_it() {
+    let mut fake = rescued(0);
+    fake.spec().replicas = 3;
+    fake.run_until(|fake| fake.members.contains_key(&MemberId(2)));
+    fake.delete(MemberId(1));
+    fake.pass();
+    assert_eq!(level(&fake, 1), Level::Off);
+}
+
+/// Fault: the only voter skipped a stage of TLS while it restarted.
+#[test]
+fn the_only_voter_skips_no_stage_on_its_way_back_to_tls() {
+    let mut fake = rescued(0);
+    fake.spec().tls = Some(quorum_tls("a"));
+    for stages in Level::ALL.windows(2) {
+        fake.run_until(|fake| level(fake, 1) != stages[0]);
+        assert_eq!(level(&fake, 1), stages[1]);
+    }
+}
+
+/// Fault: a member that could not run changed the stage with each restart of the only voter, which restarted without end.
+#[test]
+fn a_lost_observer_does_not_change_the_stage_while_the_only_voter_restarts() {
+    let mut fake = rescued(1);
+    fake.edit(2000, Quality::Good);
+    fake.run(40);
+    assert_eq!((fake.restarted(), level(&fake, 1)), (vec![1], Level::Off), "{}", fake.picture());
+}

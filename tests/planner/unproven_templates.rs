@@ -205,3 +205,28 @@ fn a_quorum_that_no_client_reaches_is_not_available() {
     fake.run(200);
     assert!(fake.done(), "nothing is lost by restarting them: {:#?}", fake.log);
 }
+
+/// Fault: a resource that was created again forgot which templates had worked.
+#[test]
+fn a_resource_that_is_created_again_knows_the_last_completed_template() {
+    let (mut fake, before) = tried(3);
+    fake.recreate();
+    [1, 3].into_iter().for_each(|id| fake.delete(MemberId(id)));
+    fake.run(20);
+    assert_eq!([1, 3].map(|id| fake.member(id).revision == before), [true; 2], "{}", fake.picture());
+    assert_eq!(fake.synced(), 2);
+}
+
+/// Fault: a member without a volume counted as the one to correct first, so the only voter restarted before a dead observer.
+#[test]
+fn a_dead_observer_tries_a_template_although_a_member_without_a_volume_has_an_unproven_one() {
+    let mut fake = Fake::settled(ensemble(1, 2));
+    fake.strand(MemberId(101));
+    fake.run(2);
+    fake.member(101).revision = fake.edit(2001, Quality::Loner);
+    fake.crash(MemberId(102), 1000);
+    fake.member(102).restarts = 9;
+    fake.edit(2002, Quality::Good);
+    fake.run(40);
+    assert_eq!(fake.restarted(), [102, 1], "{}", fake.picture());
+}

@@ -259,42 +259,6 @@ fn a_silent_leader_gets_no_unproven_template() {
     assert!(walk(SILENT_LEADER, |_| {}) > 0);
 }
 
-/// Walks that have found a fault, each with that fault.
-const FOUND: &[(u64, &str)] = &[
-    (54, "no command was named while a request for a resync waited for the end of a fence"),
-    (220, "a leader that restarted for more room handed over to a full follower, although another had room"),
-    (301, "the leader of two voters with full disks never left"),
-    (400, "no command was named for a fenced member with wrong data that held up the resync of another"),
-    (707, "a resource that was created again forgot which templates had worked"),
-    (824, "a new member got the last completed template, with TLS, after an outage had ended TLS"),
-    (1004, "a request for a resync waited for another one"),
-    (1260, "a voter that was fenced for its resync left the ensemble without a leader and without a command"),
-    (
-        100_436,
-        "the full disk of the only voter held up an observer, so the voter tried the new template first",
-    ),
-    (100_447, "the same after scaling to one voter"),
-    (101_300, "the status named a resync for a member that was about to be fenced"),
-    (103_693, "two voters stayed for five minutes after three refused handovers"),
-    (104_111, "no command was named for a change of class that the grown data held up"),
-    (107_273, "the operator cannot know that the template of a member that is down has once worked"),
-    (108_647, "a member without a volume let the only voter restart before a dead observer"),
-    (108_363, "the stage of TLS changed with each restart of the only voter, so it restarted without end"),
-    (109_052, "a missing voter got TLS beside a new member without it"),
-    (110_098, "a request for a new volume stayed open when that volume was lost too"),
-    (114_022, "a wrong member copied a leader whose data no majority had confirmed"),
-    (116_432, "the only voter skipped a stage of TLS while it restarted"),
-    (119_614, "a member with faulty epoch files became the second voter"),
-];
-
-#[test]
-fn walks_that_have_found_a_fault_pass() {
-    for &(seed, fault) in FOUND {
-        println!("seed {seed}: {fault}");
-        assert!(walk(seed, |_| {}) > 0);
-    }
-}
-
 #[test]
 fn no_walk_breaks_a_promise_and_every_walk_ends() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());

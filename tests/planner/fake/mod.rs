@@ -452,7 +452,17 @@ impl Fake {
         planned
     }
 
-    /// The same with a pass every 30 s, for stories that wait for a long time. Passes take nearly all the time of these tests.
+    /// A pass and a tick, again and again until `is_reached`.
+    pub(crate) fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
+        let reached = (0..200).any(|_| {
+            self.pass();
+            self.tick();
+            is_reached(self)
+        });
+        assert!(reached, "the story does not reach its next state:\n{}", self.picture());
+    }
+
+    /// The same as [`Self::run`] with a pass every 30 s, for stories that wait for a long time. Passes take nearly all the time of these tests.
     pub(crate) fn wait(&mut self, ticks: usize) -> Plan {
         for tick in 0..ticks {
             if tick.is_multiple_of(15) {
