@@ -47,7 +47,7 @@ impl Peer {
         // The serving members were restored, or that one is of another ensemble. A person decides.
         if self.serves() == Some(true)
             && self.base.members().seen.is_none()
-            && notification.state == PeerState::Looking
+            && matches!(notification.state, PeerState::Looking | PeerState::Observing)
         {
             let text = format!(
                 "server {from} has a later configuration than this member, and all members take it at the next election. If \

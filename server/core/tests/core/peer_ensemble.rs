@@ -1,13 +1,16 @@
 //! Peers talking to each other through the shortest possible world: instant links, a disk that works. What the
 //! simulator does with faults, these tests do by hand where one exact effect matters.
 
+use std::sync::mpsc;
+
 use crate::mini::{World, create_request};
 use zk_core::config::Rules;
-use zk_core::effect::{ClientMessage, HaltReason, PersistOp};
+use zk_core::effect::{ClientMessage, Effect, HaltReason, Observation, PersistOp};
 use zk_core::facts::Role;
-use zk_core::input::DiskError;
+use zk_core::input::{DiskError, Input};
+use zk_jute::election::{Notification, PeerState};
 use zk_jute::request::{MultiResult, Request, Response};
-use zk_jute::{ErrorCode, Zxid};
+use zk_jute::{ErrorCode, ServerId, Zxid};
 
 #[test]
 fn three_members_elect_the_highest_id_and_serve() {
@@ -359,5 +362,33 @@ fn an_observer_that_is_refused_asks_the_next_member() {
     world.run_ms(1_900);
     for id in 4..=6 {
         assert!(world.facts(id).serving, "observer {id}");
+    }
+}
+
+/// Fault: the leader refused an observer with a later configuration for ever, and no member named a command.
+#[test]
+fn a_leader_names_the_remedy_for_a_member_with_a_later_configuration() {
+    for state in [PeerState::Looking, PeerState::Observing] {
+        let mut world = World::with_rules(3, 1, &Rules { reconfig_enabled: true, ..Rules::default() });
+        world.run_ms(2_000);
+        let (said, notes) = mpsc::channel();
+        world.tamper = Some(Box::new(move |_, effect| {
+            if let Effect::Observe(Observation::Note(text)) = effect {
+                said.send(text.clone()).expect("the test reads the notes");
+            }
+        }));
+        let config = "server.3=h3:2888:3888\nserver.4=h4:2888:3888:observer\nversion=600000001";
+        let notification = Notification {
+            state,
+            leader: ServerId(4),
+            zxid: Zxid(-1),
+            election_epoch: 0,
+            peer_epoch: 0,
+            version: 2,
+            config: Some(config.into()),
+        };
+        world.input(3, Input::Vote { from: ServerId(4), notification });
+        world.run_ms(10);
+        assert!(notes.try_iter().any(|text| text.contains("`zk-server resign`")), "{state:?}");
     }
 }
