@@ -80,10 +80,8 @@ impl Player {
         for node in world.nodes.iter().filter(|_| bare) {
             node.disk.wipe(INITIALIZE);
         }
-        for id in world.options.machines() {
-            if only.is_empty() || only.contains(&id) {
-                world.boot(id);
-            }
+        for id in world.options.machines().filter(|id| only.is_empty() || only.contains(id)) {
+            world.boot(id);
         }
         let mut player = Self::new(world);
         player.say(&format!("> {line}"));

@@ -1,4 +1,4 @@
-//! Copies files before the member changes them: a history or the end of a log that a leader lacks, and a damaged log.
+//! Copies a history, or the end of a log, that a leader lacks.
 //! The original does not change before the copy is complete and durable.
 
 use std::path::{Path, PathBuf};
@@ -13,9 +13,7 @@ use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
 use crate::log::dump::dump_log;
-use crate::names::{
-    self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, DAMAGED, KEPT, LOGS_ELSEWHERE, LOGS_HERE, Layout,
-};
+use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEPT, LOGS_ELSEWHERE, LOGS_HERE};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -113,35 +111,4 @@ impl<D: Disk> Store<D> {
         let kept = keep();
         self.fail_on_error(kept).map(Some)
     }
-}
-
-/// Copies the damaged log that begins with `first`, in place of an earlier copy. The file `successor` will be that log.
-pub(crate) fn keep_damaged<D: Disk>(
-    disk: &D,
-    layout: &Layout,
-    first: Zxid,
-    successor: &Path,
-) -> Result<PathBuf, StoreError> {
-    let name = format!("{DAMAGED}{:x}", first.0);
-    let manifest = Manifest::new(&name, "a damaged log; the history has its transactions", Zxid::ZERO);
-    manifest::remove(disk, &layout.log_root.join(&name))?;
-    manifest::create(disk, &layout.log_root, &name, |dir| {
-        copy_file(
-            disk,
-            Window::open_lenient(disk, &layout.log(first))?,
-            &dir.join(format!("log.{:x}", first.0)),
-        )?;
-        Manifest { only_copy: false, replaced_by: disk.identity(successor), ..manifest }.write(disk, dir)
-    })
-}
-
-/// The damaged log that the present one with this `first` zxid has replaced. After a restore, that name can be of another history.
-pub(crate) fn damaged_copy<D: Disk>(disk: &D, layout: &Layout, first: Zxid) -> Option<PathBuf> {
-    let dir = layout.log_root.join(format!("{DAMAGED}{:x}", first.0));
-    let is_own = |copy: Manifest| copy.replaced_by == disk.identity(&layout.log(first));
-    let copy = match Manifest::read(disk, &dir).is_some_and(is_own) {
-        true => dir.join(format!("log.{:x}", first.0)),
-        false => layout.log_dir.join(format!("damaged.{:x}", first.0)),
-    };
-    disk.exists(&copy).ok()?.then_some(copy)
 }

@@ -1,6 +1,7 @@
 //! Old data that a member has set aside.
 
-pub(crate) mod keep;
+pub(crate) mod damaged;
+mod keep;
 pub(crate) mod list;
 pub(crate) mod manifest;
 pub(crate) mod quarantine;

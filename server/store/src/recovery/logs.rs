@@ -8,7 +8,7 @@ use std::path::Path;
 
 use zk_jute::Zxid;
 
-use crate::aside::keep::keep_damaged;
+use crate::aside::damaged::keep_damaged;
 use crate::compression::Compression;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;

@@ -2,7 +2,7 @@
 
 use zk_jute::damage::{Gap, Offer};
 
-use crate::aside::keep::damaged_copy;
+use crate::aside::damaged::damaged_copy;
 use crate::aside::quarantine::moved_aside;
 use crate::config::StoreConfig;
 use crate::disk::Disk;

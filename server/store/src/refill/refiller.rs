@@ -7,7 +7,7 @@ use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
 use zk_jute::txn::LoggedTxn;
 
-use crate::aside::keep::keep_damaged;
+use crate::aside::damaged::keep_damaged;
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
