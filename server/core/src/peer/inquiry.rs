@@ -144,7 +144,8 @@ impl Inquiry {
             return Some(led);
         }
         let silent = self.silent(quorum);
-        if !silent.is_empty() && self.until > now {
+        let may_be_loading = self.answers.values().any(|answer| answer.has_data && answer.zxid.0 <= 0);
+        if (!silent.is_empty() || may_be_loading) && self.until > now {
             return None;
         }
         let kept = self.answers.get(&beside).map(|answer| answer.zxid).filter(|zxid| zxid.0 > 0);
@@ -296,6 +297,17 @@ mod tests {
         assert_eq!(beside(&heard([(SURVIVOR, Some(7)), (lost, None)]), soon), None, "it may yet answer");
         assert_eq!(beside(&heard([(SURVIVOR, Some(7)), (lost, None)]), late), Some(true), "it is gone");
         assert_eq!(beside(&heard([(SURVIVOR, None), (lost, Some(-1))]), late), Some(false), "no copy");
+    }
+
+    /// Fault: a voter that was still loading counted as one without data.
+    #[test]
+    fn a_member_waits_for_the_zxid_of_a_voter_that_loads() {
+        for (loading, late) in [(SURVIVOR, false), (ServerId(3), true)] {
+            let mut inquiry = heard([(SURVIVOR, Some(7)), (ServerId(3), Some(-1))]);
+            let answer = inquiry.answers.get_mut(&loading).expect("an answer");
+            (answer.zxid, answer.has_data) = (Zxid::NONE, true);
+            assert_eq!((beside(&inquiry, 0), beside(&inquiry, LIMIT_MS)), (None, Some(late)));
+        }
     }
 
     /// Seed 800067813: a member set its data aside because of a follower that had none yet, and the others were no
