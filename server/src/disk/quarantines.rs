@@ -4,7 +4,7 @@ use std::thread;
 
 use tracing::warn;
 use zk_executor::report_thinned as report;
-use zk_store::{AsideKind, FileDisk, aside_of, thin_quarantine};
+use zk_store::{Aside, AsideKind, FileDisk, aside_of, thin_quarantine};
 
 use super::Storage;
 use super::store_config::store_config;
@@ -14,27 +14,28 @@ impl Storage {
     pub(super) fn thin_quarantines(&self) {
         let (config, monitor, thinned) =
             (store_config(&self.config), self.monitor.clone(), self.thinned.clone());
-        let mut names: Vec<_> =
-            aside_of(&FileDisk, &config, AsideKind::Quarantine).into_iter().map(|one| one.name).collect();
+        let mut all = aside_of(&FileDisk, &config, AsideKind::Quarantine);
         let Some(done) = thinned.try_lock() else { return };
-        names.retain(|name| !done.contains(name));
+        all.retain(|one| !done.contains(&one.name));
         drop(done);
-        if names.is_empty() {
+        if all.is_empty() {
             return;
         }
         let thin = move || {
             let has_room = || !monitor.measure().wants_purge();
             let Some(mut done) = thinned.try_lock() else { return };
-            for name in names {
+            for Aside { name, only_copy, .. } in all {
                 match thin_quarantine(&FileDisk, &config, &name, &has_room) {
                     Ok(None) => {}
                     Ok(Some(removed)) if has_room() => report(&removed),
                     Ok(Some(removed)) => {
                         report(&removed);
-                        warn!(
-                            name,
-                            "the space is short, and a quarantine has its last state: delete it, or grow the volume"
-                        );
+                        if only_copy {
+                            warn!(
+                                name,
+                                "the space is short, and a quarantine has its last state: delete it, or grow the volume"
+                            );
+                        }
                         done.push(name);
                     }
                     Err(error) => warn!(%error, name, "the quarantine cannot give up files"),

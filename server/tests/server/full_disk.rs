@@ -239,7 +239,8 @@ fn a_volume_of_the_advised_size_takes_a_flood_beside_a_quarantine() {
     assert_eq!(ensemble.members[down].terminate(), Some(0));
     flood();
     assert!(ensemble.members.iter().all(|member| !member.log().contains("no space left")));
-    assert!(ensemble.members[resynced].log().contains("removed older files from the quarantine"));
+    let log = ensemble.members[resynced].log();
+    assert!(log.contains("removed files from the quarantine") && !log.contains("has its last state"));
 }
 
 /// Restarts the member if it exited, as an operator would when there is space.
