@@ -115,9 +115,15 @@ impl<D: Disk> Store<D> {
         next.generation = next.generation.saturating_add(1);
         next.boot = self.disk.boot().unwrap_or(0);
         let [first, second] = paths(&self.layout);
-        // Only the first copy has the last zxid, so it must not be torn before the second has it too.
-        self.write_copy(&second, &next, 2)?;
-        self.record.first = self.write_copy(&first, &next, 1)?;
+        if read_copy(&self.disk, &first).is_some() {
+            // Only the first copy has the last zxid, so it must not be torn before the second has it too.
+            self.write_copy(&second, &next, 2)?;
+            self.record.first = self.write_copy(&first, &next, 1)?;
+        } else {
+            // A second copy of this boot without the first one would look like damage after a kill.
+            self.record.first = self.write_copy(&first, &next, 1)?;
+            self.write_copy(&second, &next, 2)?;
+        }
         self.record.promises = Some(next);
         Ok(())
     }
