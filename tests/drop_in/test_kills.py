@@ -16,7 +16,7 @@ BUSY = {"snapCount": 200, "selfCheck.intervalMs": 1000}
 
 
 def assert_healthy(hosts, writers):
-    """A `cut-*` is no fault: a killed leader can have writes that nobody saw acknowledged."""
+    """A `cut-*` is no fault: if a leader is killed before a quorum has logged its last writes, it later cuts them."""
     wait_writes(writers, 10)
     for member in hosts.running():
         member.wait_ready()
@@ -28,7 +28,7 @@ def assert_healthy(hosts, writers):
 @pytest.mark.full
 @pytest.mark.timeout(300 + 20 * ROUNDS)
 @pytest.mark.parametrize("split", (False, True), ids=("defaults", "dataLogDir_no_autocreate"))
-def test_kills_stop_no_healthy_ensemble_and_call_nobody(tmp_path, split):
+def test_kills_stop_no_healthy_ensemble_and_raise_no_alarm(tmp_path, split):
     choice = random.Random(int(split))
     with Hosts(tmp_path, OURS, settings=BUSY, split=split) as hosts:
         hosts.start()
