@@ -14,8 +14,8 @@ impl Storage {
     pub(super) fn thin_quarantines(&self) {
         let (config, monitor, thinned) =
             (store_config(&self.config), self.monitor.clone(), self.thinned.clone());
-        let mut all = aside_of(&FileDisk, &config, AsideKind::Quarantine);
         let Some(done) = thinned.try_lock() else { return };
+        let mut all = aside_of(&FileDisk, &config, AsideKind::Quarantine);
         all.retain(|one| !done.contains(&one.name));
         drop(done);
         if all.is_empty() {

@@ -68,6 +68,10 @@ struct Heard {
 }
 
 impl Heard {
+    const fn first(report: Report, at: Instant) -> Self {
+        Self { report, at, count: 0, went_back: false, has_leader: false }
+    }
+
     fn is_recent(&self, config: &PeerConfig, now: Instant) -> bool {
         now.ms_since(self.at) <= config.sync_limit.max(3) * config.tick_ms
     }
@@ -77,8 +81,10 @@ impl Heard {
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     heard: BTreeMap<ServerId, Heard>,
-    /// Since when a quorum has waited for an absent voter, or a debtor for a candidate.
-    since: Option<Instant>,
+    /// Since when a quorum has waited for an absent voter.
+    absent_since: Option<Instant>,
+    /// Since when this member, as a debtor, has had no candidate.
+    lacks_since: Option<Instant>,
     pub consent: Consent,
     /// The member has undone a resync, so it needs no second request for the next one.
     pub has_taken_back: bool,
@@ -87,13 +93,7 @@ pub(crate) struct Census {
 impl Census {
     /// Returns true if the voter must be asked once more.
     pub(crate) fn hear(&mut self, from: ServerId, report: Report, at: Instant) -> bool {
-        let heard = self.heard.entry(from).or_insert(Heard {
-            report,
-            at,
-            count: 0,
-            went_back: false,
-            has_leader: false,
-        });
+        let heard = self.heard.entry(from).or_insert(Heard::first(report, at));
         let went_back = heard.went_back || report.kind == Kind::WentBack;
         *heard = Heard { report, at, count: heard.count.saturating_add(1), went_back, has_leader: false };
         heard.count < HEARD_AT
@@ -102,14 +102,7 @@ impl Census {
     /// The voter serves under a leader, and sends no report meanwhile. Its last one still bounds what this member has lost.
     pub(crate) fn hear_leader(&mut self, from: ServerId, at: Instant) {
         let report = Report { kind: Kind::Whole, claim: Promised::default(), floor: Zxid::ZERO };
-        let heard = self.heard.entry(from).or_insert(Heard {
-            report,
-            at,
-            count: 0,
-            went_back: false,
-            has_leader: true,
-        });
-        heard.has_leader = true;
+        self.heard.entry(from).or_insert(Heard::first(report, at)).has_leader = true;
     }
 
     /// The most that another voter has seen this member log.
@@ -139,8 +132,8 @@ impl Census {
             heard.has_leader || heard.report.kind == Kind::Whole && covers(heard.report.claim, owed)
         };
         let lacks = recent().any(|heard| heard.report.has_data()) && !recent().any(could_lead);
-        self.since = lacks.then(|| self.since.unwrap_or(now));
-        self.since.take_if(|since| now.ms_since(*since) >= config.init_limit * config.tick_ms).is_some()
+        self.lacks_since = lacks.then(|| self.lacks_since.unwrap_or(now));
+        self.lacks_since.take_if(|since| now.ms_since(*since) >= config.init_limit * config.tick_ms).is_some()
     }
 
     /// `own` is what the files of this member show.
@@ -191,7 +184,7 @@ impl Census {
         let may_go_on = config.autocreate && quorum.is_quorum(with_me(|_| true))
             || quorum.is_quorum(with_me(|heard| heard.went_back));
         let since = (may_go_on && cause != Cause::Unrecorded && !absent.is_empty())
-            .then(|| self.since.unwrap_or(now));
+            .then(|| self.absent_since.unwrap_or(now));
         let has_waited = since.is_some_and(|since| now.ms_since(since) >= config.init_limit * config.tick_ms);
         let part = match most {
             _ if unknown.is_some()
@@ -206,7 +199,7 @@ impl Census {
             (_, zxid) if mutant!("short_copy_owes_its_own_epoch") => Part::Owes((own.0, zxid)),
             _ => Part::Owes(most),
         };
-        self.since = since;
+        self.absent_since = since;
         Finding { part, absent, withholder }
     }
 }

@@ -397,16 +397,13 @@ impl Peer {
         self.act_on_answers(parts);
     }
 
-    /// A notification of another member may be an answer.
+    /// A notification of another voter may be an answer.
     pub(super) fn act_heard(
         &mut self,
         parts: &mut CtxParts<'_>,
         from: ServerId,
         notification: &Notification,
     ) {
-        if !self.base.quorum().is_voter(from) {
-            return;
-        }
         let Some(PendingAct { step: Step::Asking(inquiry), .. }) = &mut self.acting else { return };
         let asks_again = inquiry.hear(from, notification);
         if let Some(refilling) = self.role.refilling() {

@@ -36,12 +36,16 @@ impl Peer {
         }
         let votes = told.is_voter(from) && notification.state == PeerState::Looking;
         self.announced_members = Some(told);
-        let ends = match &self.role {
+        let ends = match &mut self.role {
             RoleState::Looking(election) => {
                 self.round = election.round();
                 true
             }
             RoleState::Leading(leader) => leader.phase != Phase::Broadcast,
+            RoleState::Pausing(until) => {
+                *until = parts.now.mono;
+                false
+            }
             _ => false,
         };
         // The serving members were restored, or that one is of another ensemble. A person decides.

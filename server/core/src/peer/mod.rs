@@ -37,6 +37,7 @@ use handover_pause::HandoverPause;
 use pending_act::PendingAct;
 use read_only::ReadOnlyService;
 use refill::Refilling;
+use roles::FailedAttempts;
 use waiting::WaitingLinks;
 use watch_guard::WatchGuard;
 use zk_jute::damage::{Claim, Promised};
@@ -162,8 +163,7 @@ pub struct Peer {
     watch_guard: WatchGuard,
     /// Disk failures since the last time a role served; doubles the rest.
     disk_failures: u32,
-    /// Attempts to learn since the last one that led to service; lengthens the pause before the next.
-    failed_attempts: u32,
+    failed_attempts: FailedAttempts,
     /// Times this member began to learn; spreads observers over observer masters.
     learn_attempts: u64,
 }
@@ -192,7 +192,7 @@ impl Peer {
             handover_pause: HandoverPause::default(),
             watch_guard: WatchGuard::default(),
             disk_failures: 0,
-            failed_attempts: 0,
+            failed_attempts: FailedAttempts::default(),
             learn_attempts: 0,
         };
         peer.load(&mut CtxParts { now, out });

@@ -66,9 +66,6 @@ impl Peer {
         from: ServerId,
         notification: &Notification,
     ) {
-        if !self.base.quorum().is_voter(from) {
-            return;
-        }
         if matches!(notification.state, PeerState::Leading | PeerState::Following)
             && notification.peer_epoch != 0
         {

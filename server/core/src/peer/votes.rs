@@ -30,8 +30,10 @@ impl Peer {
         if self.members_announced(parts, from, notification) {
             return;
         }
-        self.hear_report(parts, from, notification);
-        self.act_heard(parts, from, notification);
+        if self.base.quorum().is_voter(from) {
+            self.hear_report(parts, from, notification);
+            self.act_heard(parts, from, notification);
+        }
         if notification.state == PeerState::Looking {
             self.hurry_refill(parts);
         }
