@@ -72,6 +72,8 @@ pub enum Reason {
     Bootstrapping,
     /// cert-manager has not issued the certificate that `issuerRef` asks for, or its Secret has no `ca.crt`.
     CertificateNotReady,
+    /// A claim of a member is deleted, so its data ends with its pod.
+    ClaimDeleted,
     /// The times of the backups cannot be trusted, because a clock is or was wrong.
     ClockWrong,
     /// Members take no clients, because their data may be wrong and no quorum has confirmed it.
@@ -134,7 +136,7 @@ pub enum Reason {
     NoLeader,
     /// Members have different data, and no majority of the voters agrees. You must decide which data is right.
     NoMajority,
-    /// A member cannot stop because its node does not answer, or cannot start because no node can use its volume.
+    /// The node of a member does not answer, or no node can use or mount its volume.
     NodeLost,
     /// The annotation `zkensemble.dev/pause` is not `"true"`.
     NotPaused,

@@ -62,9 +62,9 @@ fn fate(status: &ZkEnsembleStatus, member: &MemberStatus) -> String {
             .any(|it| it.member.as_ref() == Some(&member.name) && it.reason == reason.to_string())
     };
     match &member.zxid {
-        // The request stays valid, and a node counts as lost only after some minutes.
+        // The request stays valid, and Kubernetes may need a minute to find a node lost.
         None if is_silent_voter(member) => {
-            "does not answer: if its volume is on a lost node, which must be off, its claims are deleted"
+            "does not answer: if its volume cannot be mounted or is on a lost node, its claims are deleted"
                 .to_owned()
         }
         _ if has(Reason::DataUnusable) => {

@@ -45,12 +45,14 @@ pub use crate::concerns::gate::Closed;
 pub use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 pub use crate::concerns::turn::Concern;
-use crate::concerns::{agenda, hibernation, nodes, reload, rollout, scaling, storage};
+use crate::concerns::{agenda, hibernation, nodes, reload, resync, rollout, scaling, storage};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::{MemberFacts, discard_command, set_aside};
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
+pub use crate::observation::loss::Loss;
+pub use crate::observation::memory_limit::TooSmall;
 pub use crate::observation::observed::{
     Ending, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, UpgradeDelay, Volume,
 };
@@ -189,7 +191,7 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut steps = storage::upkeep(&scene);
     steps.extend(decision.steps.iter().cloned());
     // Last, so that a member that is slow to answer delays no other step.
-    steps.extend(nodes::zones(&scene));
+    steps.extend(resync::permissions(&scene).into_iter().chain(nodes::zones(&scene)));
     let fixed = observed.migrates(ensemble) || observed.first_members.is_some();
     let guests = if fixed { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
     if let Some(concern) = decision.concern {

@@ -1,9 +1,9 @@
-//! Decides which nodes can run a member, by the scheduling fields of `spec.podTemplate`. Free resources do not count.
+//! Decides which nodes can run a member, by the scheduling fields of `spec.podTemplate` and those that admission adds. Free resources do not count.
 
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
-use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
+use k8s_openapi::api::core::v1::{Affinity, Node, NodeSelector, PodSpec, Taint, Toleration};
 use zk_crd::PodTemplate;
 
 use crate::observation::observed::Room;
@@ -14,6 +14,25 @@ use crate::volumes::affinity;
 #[must_use]
 pub fn zone(node: &Node) -> Option<&str> {
     node.metadata.labels.as_ref()?.get(ZONE).map(String::as_str)
+}
+
+/// `template` with the scheduling fields that admission has added to `asked` to make the pod `real`. The next pod will get them too.
+#[must_use]
+pub fn admitted(template: &PodTemplate, asked: &PodSpec, real: &PodSpec) -> PodTemplate {
+    let mut template = template.clone();
+    let is_added = |one: &&Toleration| !asked.tolerations.iter().flatten().any(|other| other == *one);
+    template.tolerations.extend(real.tolerations.iter().flatten().filter(is_added).cloned());
+    let is_added =
+        |(key, _): &(String, String)| !asked.node_selector.as_ref().is_some_and(|all| all.contains_key(key));
+    template.node_selector.extend(real.node_selector.clone().into_iter().flatten().filter(is_added));
+    if required(real.affinity.as_ref()) != required(asked.affinity.as_ref()) {
+        template.affinity.clone_from(&real.affinity);
+    }
+    template
+}
+
+fn required(affinity: Option<&Affinity>) -> Option<&NodeSelector> {
+    affinity?.node_affinity.as_ref()?.required_during_scheduling_ignored_during_execution.as_ref()
 }
 
 /// What `nodes` offer to members with this template. `taken` has the names of the nodes with a voter.
@@ -43,9 +62,7 @@ pub fn repels(node: &Node, template: &PodTemplate) -> bool {
 
 fn accepts(node: &Node, template: &PodTemplate) -> bool {
     let label = |key| node.metadata.labels.as_ref().and_then(|labels| labels.get(key));
-    let of_nodes = template.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-    let required =
-        of_nodes.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());
+    let required = required(template.affinity.as_ref());
     template.node_selector.iter().all(|(key, value)| label(key) == Some(value))
         && required.is_none_or(|required| affinity::unmet(required, from_ref(&node.metadata)).is_none())
         && !repels(node, template)
@@ -64,6 +81,19 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Fault: with a toleration from a RuntimeClass, no member on a local volume was restarted.
+    #[test]
+    fn a_toleration_counts_if_admission_adds_it_and_not_if_the_user_has_removed_it() {
+        let node = "{ metadata: {}, spec: { taints: [{ key: for, effect: NoSchedule }] } }";
+        let node: Node = zk_crd::strict::sample(node).expect("a node");
+        let real =
+            "{ containers: [], tolerations: [{ key: for, operator: Exists }], nodeSelector: { pool: zk } }";
+        let real: PodSpec = zk_crd::strict::sample(real).expect("a pod");
+        let added = admitted(&PodTemplate::default(), &PodSpec::default(), &real);
+        assert!(!repels(&node, &added) && added.node_selector.contains_key("pool"));
+        assert_eq!(admitted(&PodTemplate::default(), &real, &real), PodTemplate::default());
+    }
 
     #[test]
     fn selectors_affinity_and_taints_decide_which_nodes_count() {

@@ -46,6 +46,8 @@ pub enum Step {
     Move { member: MemberId, uid: String, reason: String },
     /// Ask a member to remove the logs and snapshots that it does not need.
     Purge { member: MemberId, reason: String },
+    /// Tell a member whether it may replace damaged data without a [`Self::Resync`].
+    Heal { member: MemberId, alone: bool },
     /// Tell a member the zone of its node, for clients that prefer their own zone.
     Zone { member: MemberId, zone: String },
     /// Grow a member's volume to `bytes`.
@@ -101,6 +103,7 @@ impl Step {
             Self::Replace { .. } => "replace",
             Self::Move { .. } => "move",
             Self::Purge { .. } => "purge",
+            Self::Heal { .. } => "heal",
             Self::Zone { .. } => "zone",
             Self::Expand { .. } => "expand",
         }
@@ -125,6 +128,7 @@ impl Step {
             | Self::Replace { member, .. }
             | Self::Move { member, .. }
             | Self::Purge { member, .. }
+            | Self::Heal { member, .. }
             | Self::Zone { member, .. }
             | Self::Expand { member, .. } => Some(*member),
         }
@@ -165,6 +169,10 @@ impl std::fmt::Display for Step {
                 write!(f, "move member {member} to a new volume: {reason}")
             }
             Self::Purge { member, reason } => write!(f, "purge member {member}: {reason}"),
+            Self::Heal { member, alone: true } => {
+                write!(f, "let member {member} heal alone if it gets no turn")
+            }
+            Self::Heal { member, alone: false } => write!(f, "let member {member} heal only on request"),
             Self::Zone { member, zone } => write!(f, "tell member {member} that it runs in zone {zone}"),
             Self::Expand { member, bytes, reason } => {
                 write!(f, "grow the volume of member {member} to {} MiB: {reason}", bytes >> 20)

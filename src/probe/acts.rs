@@ -36,6 +36,7 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
             (*member, Act::Promote { members: members.clone(), version: *version })
         }
         Step::Purge { member, .. } => (*member, Act::Purge { quarantine: None }),
+        Step::Heal { member, alone } => (*member, Act::Heal { alone: *alone }),
         Step::Zone { member, zone } => (*member, Act::Zone { name: zone.clone() }),
         Step::Record { .. }
         | Step::Start { .. }
@@ -55,6 +56,8 @@ fn limit(act: &Act) -> Duration {
         | Act::Unfence { .. }
         | Act::Trust { .. }
         | Act::Purge { .. }
+        | Act::Connect { .. }
+        | Act::Heal { .. }
         | Act::Zone { .. } => Duration::from_secs(5),
         // These may take longer: a successor may have to catch up, a quorum has to log a change, a disk has to be
         // measured or cleared, or the member waits for others that are gone.

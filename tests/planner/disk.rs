@@ -249,3 +249,16 @@ fn a_member_whose_file_system_grows_in_a_new_pod_is_restarted_once_and_the_leade
     assert_eq!(restarts.len(), 3, "{:?}", fake.acts());
     assert_eq!(restarts[2], format!("restart member {leader}"));
 }
+
+/// Fault: the leader refused writes for two minutes, in which the operator waited for the file systems to grow in place.
+#[test]
+fn a_full_disk_gets_its_new_pod_at_once() {
+    for (is_full, restarts) in [(false, 0), (true, 1)] {
+        let mut fake = with_volumes(None);
+        crate::progress::disks_fill(&mut fake);
+        fake.members.values_mut().for_each(|member| member.store.disk_critical = is_full);
+        fake.spec().storage.size = "40Gi".to_owned();
+        fake.run(3);
+        assert_eq!(fake.restarted().len(), restarts, "{}", fake.picture());
+    }
+}

@@ -89,6 +89,23 @@ fn a_lost_majority_is_recovered_while_pods_of_lost_nodes_are_left() {
     assert_eq!(fake.members[&MemberId(1)].revision, Revision::of(&fake.ensemble));
 }
 
+/// Fault: the status and `recover` waited for the toleration of 300 s, the grace period, and a minute without a leader.
+#[test]
+fn a_node_that_does_not_answer_counts_at_once_for_the_status_and_for_requests() {
+    for (lost, verb) in [(&[2][..], "replace"), (&[1, 2], "recover")] {
+        let mut fake = crate::disk::with_volumes(None);
+        (fake.disks.are_local, fake.toleration) = (true, 150);
+        lost.iter().for_each(|id| fake.lose_node(MemberId(*id)));
+        let problems = fake.pass().status.problems;
+        assert!(problems.iter().any(|it| it.message.contains("on node node-2")), "{problems:?}");
+        let command = fake.next_command().expect("a command");
+        assert!(command.contains(verb), "{command}");
+        fake.obey(&command);
+        fake.run(15);
+        assert_eq!(fake.synced(), 3, "{}", fake.picture());
+    }
+}
+
 /// A kubelet that is short of memory evicts without the time to drain.
 #[test]
 fn a_leader_leaves_a_node_in_trouble_before_it_has_to() {

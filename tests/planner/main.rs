@@ -3,6 +3,7 @@
 mod admission;
 mod beginnings;
 mod bootstrap;
+mod careless;
 mod causes;
 mod certificates;
 mod chroot;

@@ -170,3 +170,21 @@ fn a_voter_that_is_fenced_for_its_resync_counts_towards_a_lost_majority() {
     fake.wipe(MemberId(2));
     assert_eq!(heal_by_status(&mut fake), ["kubectl zk recover zoo zoo-1"]);
 }
+
+/// Fault: while the operator was down, a damaged member stayed out until a user acted.
+#[test]
+fn members_may_heal_alone_unless_the_policy_is_manual_or_the_ensemble_is_paused() {
+    let holds: [fn(&mut Fake); 2] = [
+        |fake| fake.spec().resync.policy = zk_crd::ResyncPolicy::Manual,
+        |fake| fake.annotate(zk_crd::PAUSE, "true"),
+    ];
+    for hold in holds {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        fake.heal_alone = Some([].into());
+        fake.pass();
+        assert_eq!(fake.heal_alone, Some([1, 2, 3].map(MemberId).into()));
+        hold(&mut fake);
+        fake.pass();
+        assert_eq!(fake.heal_alone, Some([].into()));
+    }
+}

@@ -10,6 +10,7 @@ use zk_crd::{AutoExpandSpec, FENCE, LEAD, MOVE, REPLACE, RESYNC, ResyncPolicy};
 use zk_plan::{History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble};
+use crate::careless;
 use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::neighbours::Neighbours;
 use crate::progress::heal_by_status;
@@ -250,6 +251,14 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
     heal_by_status(&mut fake);
     fake.spec().resync.policy = ResyncPolicy::Automatic;
     diverge(&mut fake, seed);
+    if fake.audits && !fake.local {
+        if fake.volumes.is_empty() {
+            give_volumes(&mut fake, &mut random);
+        }
+        fake.limit_memory(256 << 20);
+        heal_by_status(&mut fake);
+        careless::errs(&mut fake, seed);
+    }
     fake.log.len()
 }
 

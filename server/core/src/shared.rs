@@ -55,6 +55,8 @@ pub struct Shared {
     pub backlog: Arc<Backlog>,
     /// The availability zone of this member. Empty if it is unknown.
     pub zone: RwLock<Arc<str>>,
+    /// With `data.unusable=wait`: the operator lets this member replace damaged data if no request comes.
+    pub heals_alone: AtomicBool,
     /// It follows a resize of the container.
     pub memory: RwLock<MemoryBudget>,
     /// An [`Extensions`].

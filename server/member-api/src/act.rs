@@ -1,5 +1,7 @@
 //! The requests that change a member.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::reconfig::{TextOrList, Version};
@@ -54,6 +56,10 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quarantine: Option<String>,
     },
+    /// Call these members once at these addresses, unless they are connected. DNS may not have the addresses yet.
+    Connect { addresses: Vec<(i64, IpAddr)> },
+    /// With `data.unusable=wait`: whether to replace damaged data if no `resync` comes for 30 s. It outlasts a restart.
+    Heal { alone: bool },
     /// Give this availability zone to clients that ask, until the process ends.
     Zone { name: String },
     /// Change the members. Only the leader accepts this, and it answers when the change is in force there. The fields
@@ -90,6 +96,8 @@ impl Act {
             Self::Resync { .. } => "resync",
             Self::Discard { .. } => "discard",
             Self::Purge { .. } => "purge",
+            Self::Connect { .. } => "connect",
+            Self::Heal { .. } => "heal",
             Self::Zone { .. } => "zone",
             Self::Reconfig { .. } => "reconfig",
         }

@@ -110,6 +110,8 @@ pub struct MemberFacts<Id = i64> {
     pub config: Option<String>,
     /// The settings that it has reloaded. None for a server that reloads none.
     pub reload: Option<ReloadFacts>,
+    /// What the act `heal` has set. None for a server without that act.
+    pub heals_alone: Option<bool>,
     /// The availability zone that it gives to clients, or empty. None for a server that gives none.
     pub zone: Option<String>,
     /// Why it serves without the flags of ClickHouse Keeper.

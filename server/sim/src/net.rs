@@ -32,6 +32,8 @@ pub(crate) enum Dns {
     Up,
     Slow,
     Down,
+    /// A cache gives the old address of a member that has restarted.
+    Old,
 }
 
 /// Which end of a link: 0 opened it, 1 accepted it.

@@ -59,6 +59,8 @@ pub struct Proc {
     pub busy_until: Nanos,
     /// Its resolver has had an answer for the other members.
     pub has_addresses: bool,
+    /// The start of each member from which a vote last came.
+    pub callers: BTreeMap<i64, u64>,
 }
 
 /// One member.
@@ -69,6 +71,8 @@ pub struct Node {
     pub proc: Option<Proc>,
     /// Which start of the process this is; numbers never repeat.
     pub boot: u64,
+    /// The start whose address DNS gives while its answers are old.
+    pub cached_boot: u64,
     /// The process stands still until then.
     pub paused_until: Option<Nanos>,
     /// An operator emptied the directory: no `initialize`, no autocreate.
@@ -104,6 +108,7 @@ impl Node {
             clock,
             proc: None,
             boot: 0,
+            cached_boot: 0,
             paused_until: None,
             wiped: false,
             has_served: false,
@@ -161,6 +166,7 @@ impl Proc {
             waken: BTreeSet::new(),
             busy_until: 0,
             has_addresses: false,
+            callers: BTreeMap::new(),
         }
     }
 

@@ -50,7 +50,7 @@ pub enum FaultKind {
     BreakClient,
     /// A client stands still past its session's timeout.
     StallClient,
-    /// The name servers are slow or down for a while.
+    /// The name servers are slow or down, or give old answers, for a while.
     Dns,
     /// An administrator sends a client away, as `rebalance` does.
     Shed,

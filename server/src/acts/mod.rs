@@ -8,7 +8,11 @@ pub mod client;
 mod promote;
 pub mod socket;
 
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -30,12 +34,15 @@ use crate::disk::status::StorageStatus;
 use crate::disk::store_config::store_config;
 use crate::handle::{Handle, Message};
 use crate::lifecycle::{ExitGuard, Lifecycle};
+use crate::ports::election_port::ElectionPort;
 
 /// Longest request in bytes: much longer than any list of members.
 pub(crate) const REQUEST_MAX: usize = 16 << 10;
 /// How long the answer to an act may take. After that the caller gets an error, but the member continues with the
 /// act.
 const ACT_LIMIT: Duration = Duration::from_secs(60);
+/// The file in `dataDir` that keeps the permission of [`Act::Heal`]. Most damage shows at a start, when the operator may be away.
+const HEALS_ALONE: &str = "heals-alone";
 
 /// Why an act was not done, grouped by what the caller can do about it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -113,6 +120,8 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
 #[derive(Debug)]
 pub struct Acts {
     driver: Handle,
+    /// `None` for a standalone server.
+    election: Option<Arc<ElectionPort>>,
     storage: StorageHandle,
     disk: Arc<StorageStatus>,
     shared: Arc<Shared>,
@@ -124,7 +133,7 @@ pub struct Acts {
 
 impl Acts {
     pub fn new(
-        driver: Handle,
+        (driver, election): (Handle, Option<Arc<ElectionPort>>),
         (storage, disk): (StorageHandle, Arc<StorageStatus>),
         shared: Arc<Shared>,
         config: &Config,
@@ -132,7 +141,8 @@ impl Acts {
     ) -> Self {
         *shared.zone.write() = config.client.zone.as_str().into();
         let (store, following) = (store_config(&config.storage), config.following.clone());
-        Self { driver, storage, disk, shared, store, following, lifecycle, turn: Semaphore::new(1) }
+        shared.heals_alone.store(store.data_dir.join(HEALS_ALONE).exists(), Ordering::Relaxed);
+        Self { driver, election, storage, disk, shared, store, following, lifecycle, turn: Semaphore::new(1) }
     }
 
     /// Delays the exit of the process, so that the answer being written can be sent.
@@ -179,6 +189,15 @@ impl Acts {
                 *self.shared.zone.write() = name.as_str().into();
                 return Ok(json!({ "zone": name }));
             }
+            Act::Connect { addresses } => {
+                let no_port = || Failure::new(Fault::State, "a standalone server calls no member");
+                let port = self.election.as_ref().ok_or_else(no_port)?;
+                BTreeMap::from_iter(addresses)
+                    .into_iter()
+                    .for_each(|(id, at)| port.connect(ServerId(id), at));
+                return Ok(json!({ "connecting": true }));
+            }
+            Act::Heal { alone } => return self.let_heal(alone).await,
             Act::Purge { quarantine: None } => return self.purge().await,
             Act::Purge { quarantine: Some(name) } if !name.starts_with("quarantine-") => {
                 return Err(Failure::new(
@@ -246,6 +265,21 @@ impl Acts {
             "a resync needs about {needed} bytes beside the last state of the old data, and only {free} can be free: grow the volume"
         );
         Err(Failure::new(Fault::Disk, text))
+    }
+
+    async fn let_heal(&self, alone: bool) -> Result<Value, Failure> {
+        let directory = self.store.data_dir.clone();
+        let written = spawn_blocking(move || {
+            let mark = directory.join(HEALS_ALONE);
+            match if alone { fs::write(&mark, "") } else { fs::remove_file(&mark) } {
+                Err(error) if alone || error.kind() != ErrorKind::NotFound => Err(error),
+                _ => File::open(directory).and_then(|directory| directory.sync_all()),
+            }
+            .map_err(|error| Failure::new(Fault::Disk, format!("{}: {error}", mark.display())))
+        });
+        written.await.map_err(unavailable)??;
+        self.shared.heals_alone.store(alone, Ordering::Relaxed);
+        Ok(json!({ "heals_alone": alone }))
     }
 
     async fn discard(&self, name: String) -> Result<Value, Failure> {

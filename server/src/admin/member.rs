@@ -2,6 +2,7 @@
 //! has no such command.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 use zk_core::client::why_no_keeper_features;
@@ -107,6 +108,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
         reload: Some(admin.config.live.get().facts.clone()),
+        heals_alone: Some(admin.shared.heals_alone.load(Ordering::Relaxed)),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),
         clean_marker: disk.clean_marker,

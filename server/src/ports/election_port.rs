@@ -149,6 +149,15 @@ impl ElectionPort {
         }
     }
 
+    /// Opens a connection to member `to` if there is none, and tries `address` beside those of its name.
+    pub fn connect(self: &Arc<Self>, to: ServerId, address: IpAddr) {
+        let addresses = self.addresses(to);
+        let peer = if to == self.my_id || addresses.is_empty() { None } else { self.peer(to) };
+        if let Some(peer) = peer.filter(|peer| peer.state.lock().connected.is_none()) {
+            self.spawn_dial(to, peer, addresses, Some(address));
+        }
+    }
+
     fn addresses(&self, id: ServerId) -> Vec<HostPort> {
         self.members.line(id).map_or_else(Vec::new, |line| line.election)
     }

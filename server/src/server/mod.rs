@@ -337,7 +337,8 @@ impl Server {
             ElectionPort::new(members.clone(), &config.net, transport(), driver, record, runtime.clone())
         });
         let disk = (storage_handle.clone(), storage_status.clone());
-        let acts = Acts::new(driver.clone(), disk, shared.clone(), &config, lifecycle.clone());
+        let acts =
+            Acts::new((driver.clone(), election.clone()), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);

@@ -78,6 +78,38 @@ fn a_member_that_cannot_use_its_data_begins_again_from_the_leaders() {
     eventually("it takes part after another start", || is_synced(member));
 }
 
+/// Fault: while its operator was down, a damaged member stayed out until a user acted.
+#[test]
+#[ignore = "slow"]
+fn the_permission_to_heal_alone_outlasts_a_restart_and_so_does_its_end() {
+    let dir = tempfile::tempdir().expect("directory");
+    std::fs::write(dir.path().join("token"), TOKEN).expect("token");
+    let settings = format!("data.unusable=wait\nadmin.actsTokenFile={}", dir.path().join("token").display());
+    let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &settings);
+    ensemble.start();
+    let leader = ensemble.leader();
+    let mut client = ensemble.members[leader].client();
+    (0..20).for_each(|round| drop(client.create(&format!("/n{round}"), b"x").expect("create")));
+    let one = ensemble.others(leader)[0];
+    let member = &mut ensemble.members[one];
+    for alone in [true, false, false, true] {
+        let answer =
+            http_post(member.admin_port, "/acts/heal", Some(TOKEN), &json!({ "alone": alone }).to_string());
+        assert_eq!(answer.expect("answer"), (200, json!({ "heals_alone": alone })));
+        member.kill();
+        member.spawn(&[]);
+        eventually("it takes part", || is_synced(member));
+        assert_eq!(member.facts().expect("facts")["heals_alone"], alone);
+    }
+    member.kill();
+    damage_log(&member.data().join("version-2"));
+    member.spawn(&[]);
+    eventually("it waits", || member.role() == "unusable");
+    std::thread::sleep(std::time::Duration::from_secs(25));
+    assert_eq!(member.role(), "unusable", "the operator has the first turn");
+    eventually("it heals", || is_synced(member));
+}
+
 #[test]
 fn a_member_that_waits_with_data_of_no_use_still_stops_and_says_so() {
     let dir = tempfile::tempdir().expect("directory");

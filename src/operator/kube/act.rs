@@ -42,6 +42,7 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Replace { .. } => "MemberReplaced",
         Step::Move { .. } => "MemberMoving",
         Step::Purge { .. } => "MemberPurged",
+        Step::Heal { .. } => "MemberHealingSet",
         Step::Zone { .. } => "MemberZoneSet",
         Step::Expand { .. } => "VolumeGrowing",
     }
@@ -226,7 +227,7 @@ impl PassContext<'_> {
         }
     }
 
-    async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
+    pub(super) async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
         let token = seen.token.as_deref().unwrap_or_default();
         let host = seen.host(member).unwrap_or_default();
         let tls = self.member_tls(seen, member).await?;

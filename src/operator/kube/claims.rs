@@ -52,6 +52,7 @@ impl RefusedExpansions {
                     .find_map(|kind| holds(claim, kind)?.message.clone()),
                 awaits_pod: holds(claim, "FileSystemResizePending")
                     .and_then(|condition| Some(condition.last_transition_time.as_ref()?.0)),
+                is_deleted: claim.metadata.deletion_timestamp.is_some(),
             };
             Some((id, volume))
         };

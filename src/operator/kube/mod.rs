@@ -25,6 +25,7 @@ mod events;
 mod evict;
 #[cfg(test)]
 mod fake;
+mod introductions;
 mod invalid;
 pub mod lease;
 mod member_tls;
@@ -45,6 +46,7 @@ mod seen;
 mod storage;
 mod taken;
 mod templates;
+mod unstarted;
 mod unwatched;
 mod upgrade_slots;
 mod volume_nodes;

@@ -125,7 +125,8 @@ impl Cluster {
             let voters = seen.pods.iter().filter(|(id, _)| Component::of(**id) == Component::Voter);
             let taken = voters.filter_map(|(_, pod)| pod.spec.as_ref()?.node_name.as_deref()).collect();
             let nodes = self.nodes.state();
-            let room = placement::room(&ensemble.spec.pod_template, nodes.iter().map(Arc::as_ref), &taken);
+            let template = seen.admitted(&ensemble.spec.pod_template);
+            let room = placement::room(&template, nodes.iter().map(Arc::as_ref), &taken);
             *known = (!nodes.is_empty()).then(|| (room, Instant::now()));
         }
         known.map(|(room, _)| room)

@@ -165,6 +165,7 @@ impl Cluster {
             }
         }
         self.find_lost_nodes(seen, now).await;
+        self.find_unstarted(seen, now).await;
         self.find_volume_limits(ensemble, seen).await;
         seen.observed.agent_runs = seen
             .agents

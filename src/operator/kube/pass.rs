@@ -16,6 +16,7 @@ use super::apply::Applied;
 use super::claims::RefusedExpansions;
 use super::context::{Outcome, PassContext};
 use super::events::Event;
+use super::introductions::Introductions;
 use super::publish::Published;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
@@ -52,6 +53,7 @@ pub struct Memory {
     admission: Admission,
     room: Option<(Room, Instant)>,
     announced: Announced,
+    introductions: Introductions,
     unwatched: Option<UnwatchedObjects>,
     /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
     /// from the API server.
@@ -93,13 +95,16 @@ impl Cluster {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
         let mut steps = Vec::new();
-        let Memory { applied, refused_expansions, retries, unsure, .. } = &mut *memory;
+        let Memory { applied, refused_expansions, retries, unsure, introductions, .. } = &mut *memory;
         let mut context =
             PassContext { cluster: self, ensemble: &ensemble, applied, refused_expansions, retries, unsure };
         let owned = context.own_claims(&seen).await;
         let acted = match ensemble.reconciliation_paused() {
-            true => Ok(None),
-            false => context.carry_out(&plan, &seen, &mut steps).await,
+            true => context.take_steps(&plan, &seen, &mut steps).await,
+            false => {
+                context.introduce(&seen, introductions).await;
+                context.carry_out(&plan, &seen, &mut steps).await
+            }
         };
         let acted = owned.and(acted);
         let why = match &acted {
@@ -283,11 +288,22 @@ impl<'a> PassContext<'a> {
             Err(error) if error.spares_members() => failed = failed.or(Some(error)),
             Err(error) => return Err(error),
         }
+        let waits = self.take_steps(plan, seen, steps).await;
+        failed.map_or(waits, Err)
+    }
+
+    /// Carries out the steps, and adds the kind of each that is done to `steps`.
+    async fn take_steps(
+        &mut self,
+        plan: &Plan,
+        seen: &Seen,
+        steps: &mut Vec<&'static str>,
+    ) -> Result<Option<String>, Error> {
         self.retries.retain(|step| plan.steps.iter().map(Step::key).any(|asked| asked == step));
         if let Some(why) = seen.expired().filter(|_| !plan.steps.is_empty()) {
-            return failed.map_or(Ok(Some(why)), Err);
+            return Ok(Some(why));
         }
-        let mut waits = None;
+        let (mut waits, mut failed) = (None, None);
         for step in &plan.steps {
             match self.step(step, plan, seen).await {
                 Ok(Outcome::Done) => {

@@ -93,6 +93,15 @@ pub(super) fn unplaced(pod: &Pod) -> Option<&str> {
     (status == "False" && pod.metadata.deletion_timestamp.is_none()).then(|| message.trim_end_matches('.'))
 }
 
+/// Since when the pod has had a node that has started none of its containers. A kubelet mounts all volumes before it makes the sandbox.
+pub(super) fn without_sandbox_since(pod: &Pod) -> Option<Timestamp> {
+    let status = pod.status.as_ref()?;
+    let scheduled = status.conditions.as_ref()?.iter().find(|found| found.type_ == "PodScheduled")?;
+    let has_sandbox = condition(pod, "PodReadyToStartContainers").is_some_and(|(holds, _)| holds == "True");
+    let waits = scheduled.status == "True" && status.phase.as_deref() == Some("Pending") && !has_sandbox;
+    Some(scheduled.last_transition_time.as_ref().filter(|_| waits)?.0)
+}
+
 /// Whether the scheduler names the place of a volume as a cause.
 pub(super) fn waits_for_volume(pod: &Pod) -> bool {
     /// The texts of present and of older Kubernetes versions.

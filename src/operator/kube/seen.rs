@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, PodSpec};
+use zk_crd::PodTemplate;
 use zk_plan::template::objects::{
     Component, Kind, PENDING_RESTARTS, Record, has_secure_port, revision_of_config,
 };
-use zk_plan::{MemberId, Observed, PendingRestarts, Revision};
+use zk_plan::{MemberId, Observed, PendingRestarts, Revision, placement};
 
 use super::apply::ObjectVersions;
 
@@ -81,6 +82,15 @@ impl Seen {
         let pods = self.pods.values().filter_map(|pod| pod.spec.as_ref());
         let held = self.sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
         pods.chain(held)
+    }
+
+    /// `template` with what admission has added to the pod of a member.
+    pub(super) fn admitted(&self, template: &PodTemplate) -> PodTemplate {
+        let both = self.pods.iter().find_map(|(id, pod)| {
+            let asked = self.sets.get(&Component::of(*id))?.spec.as_ref()?.template.spec.as_ref()?;
+            Some((asked, pod.spec.as_ref()?))
+        });
+        both.map_or_else(|| template.clone(), |(asked, real)| placement::admitted(template, asked, real))
     }
 
     /// The replicas with which a new set keeps the pods that exist.

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Node, NodeSelector, PersistentVolume, Pod};
 use kube::api::ListParams;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
-use zk_crd::ZkEnsemble;
+use zk_crd::{PodTemplate, ZkEnsemble};
 use zk_plan::volumes::affinity;
 use zk_plan::{MemberId, Observed, Process, placement};
 
@@ -34,7 +34,7 @@ enum Reach {
 }
 
 impl Reach {
-    fn of(affinities: &[NodeSelector], nodes: &[Arc<Node>], ensemble: &ZkEnsemble) -> Self {
+    fn of(affinities: &[NodeSelector], nodes: &[Arc<Node>], template: &PodTemplate) -> Self {
         let fits =
             |required, node: &Node| affinity::unmet(required, std::slice::from_ref(&node.metadata)).is_none();
         for required in affinities {
@@ -51,7 +51,7 @@ impl Reach {
             if says(first, "Ready", "Unknown") {
                 return Self::Silent { node: first.name_any() };
             }
-            if placement::repels(first, &ensemble.spec.pod_template) {
+            if placement::repels(first, template) {
                 return Self::Tainted { node: first.name_any() };
             }
         }
@@ -62,16 +62,16 @@ impl Reach {
 impl Cluster {
     /// Reads the volumes of each pod that has no node, or whose node is lost or takes no new pod.
     pub(super) async fn find_volume_limits(&self, ensemble: &ZkEnsemble, seen: &mut Seen) {
-        let mut nodes = None;
+        let (mut nodes, template) = (None, seen.admitted(&ensemble.spec.pod_template));
         for (id, pod) in &seen.pods {
             let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
             // The watch is enough: a taint can also come right after a step.
             let own = name.and_then(|name| self.nodes.get(&ObjectRef::new(name)));
-            let is_repelled = own.is_some_and(|node| placement::repels(&node, &ensemble.spec.pod_template));
+            let is_repelled = own.is_some_and(|node| placement::repels(&node, &template));
             if !is_repelled && unplaced(pod).is_none() && !is_lost(&seen.observed, *id) {
                 continue;
             }
-            match self.reach(ensemble, pod, seen, &mut nodes).await {
+            match self.reach(&template, pod, seen, &mut nodes).await {
                 Ok(reach) => mark(&mut seen.observed, *id, pod, reach),
                 Err(error) => {
                     // The volume may be local, so the member may not start again.
@@ -91,7 +91,7 @@ impl Cluster {
     /// `nodes` has the nodes if this pass has read them before.
     async fn reach(
         &self,
-        ensemble: &ZkEnsemble,
+        template: &PodTemplate,
         pod: &Pod,
         seen: &Seen,
         nodes: &mut Option<Vec<Arc<Node>>>,
@@ -112,23 +112,27 @@ impl Cluster {
             }
             *nodes = Some(all);
         }
-        Ok(Reach::of(&affinities, nodes.as_deref().unwrap_or_default(), ensemble))
+        Ok(Reach::of(&affinities, nodes.as_deref().unwrap_or_default(), template))
     }
 }
 
 fn is_lost(observed: &Observed, id: MemberId) -> bool {
-    observed.members.get(&id).is_some_and(|member| matches!(member.process, Process::Lost { .. }))
+    observed.members.get(&id).is_some_and(|member| {
+        matches!(member.process, Process::Lost { .. })
+            || member.node.as_ref().is_some_and(|node| node.is_down)
+    })
 }
 
 fn mark(observed: &mut Observed, id: MemberId, pod: &Pod, reach: Reach) {
     let Some(member) = observed.members.get_mut(&id) else { return };
     let has_no_node = unplaced(pod).is_some();
-    let is_out =
-        matches!((&member.process, has_no_node), (Process::Lost { .. }, _) | (Process::Failed { .. }, true));
     match reach {
         Reach::Nowhere { needs } if has_no_node => member.process = Process::Stranded { needs },
-        Reach::Silent { node } if is_out => drop(observed.cut_off.insert(id, node)),
-        Reach::Silent { node } | Reach::Tainted { node } => {
+        Reach::Silent { node } => {
+            observed.cut_off.extend(member.facts.is_none().then_some((id, node)));
+            observed.tied.insert(id);
+        }
+        Reach::Tainted { node } => {
             observed.tied.insert(id);
             if has_no_node {
                 let cause =

@@ -12,8 +12,8 @@ use super::rollout_state::Rollout;
 use super::scene::Scene;
 use super::turn::{Concern, Turn};
 use super::{
-    fencing, hibernation, lead, nodes, recovery, relocation, repair, replace, resync, scaling, storage,
-    storage_class,
+    deleted_claims, fencing, hibernation, lead, nodes, recovery, relocation, repair, replace, resync,
+    scaling, storage, storage_class,
 };
 use crate::step::Step;
 
@@ -21,7 +21,7 @@ use crate::step::Step;
 type Ask = fn(&Scene<'_>) -> Turn;
 
 /// All concerns, the most urgent first.
-const AGENDA: [(Concern, Ask); 18] = [
+const AGENDA: [(Concern, Ask); 19] = [
     (Concern::Bootstrap, |scene| scene.rollout.turn(Concern::Bootstrap)),
     (Concern::Hibernation, hibernation::decide),
     (Concern::LostMembers, |scene| scene.rollout.turn(Concern::LostMembers)),
@@ -36,6 +36,7 @@ const AGENDA: [(Concern, Ask); 18] = [
     (Concern::Scaling, scaling::half_done),
     (Concern::Rollout, |scene| scene.rollout.turn(Concern::Rollout)),
     (Concern::Volumes, storage::restart),
+    (Concern::DeletedClaims, deleted_claims::decide),
     (Concern::Scaling, scaling::decide),
     (Concern::Move, relocation::decide),
     (Concern::StorageClass, storage_class::decide),
@@ -71,7 +72,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Decision {
         // Another concern may wait for the present leader to settle. If the leader moved meanwhile, the two concerns would hand over
         // back and forth without end. A request of a user or a new member may wait for hours, and a failing node cannot.
         let blocks = |(other, _): &(Concern, String)| match other {
-            Concern::Move | Concern::StorageClass | Concern::Lead => false,
+            Concern::Move | Concern::StorageClass | Concern::DeletedClaims | Concern::Lead => false,
             Concern::Scaling => scaling::removes_voter(scene),
             _ => true,
         };

@@ -14,7 +14,7 @@ use super::scene::Scene;
 use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
-use crate::observation::facts::in_resync;
+use crate::observation::facts::{in_resync, set_aside};
 use crate::observation::observed::{Observed, Refusal};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
@@ -56,6 +56,10 @@ pub enum Closed {
     Tied,
     #[error("{0}")]
     Refused(Refusal),
+    #[error("{0}")]
+    TooSmall(String),
+    #[error("its claim is deleted, so a restart would delete data that no quorum of the others has")]
+    ClaimDeleted,
 }
 
 impl Closed {
@@ -77,6 +81,8 @@ impl Closed {
             | Self::Undecided
             | Self::Tied
             | Self::Refused(_)
+            | Self::TooSmall(_)
+            | Self::ClaimDeleted
             | Self::Unconfirmed
             | Self::MismatchSeen(_) => None,
         }
@@ -196,9 +202,20 @@ pub(crate) fn despite_disks(
     // This check comes first, because it limits the members that are down because of the operator to one.
     everyone_back(ensemble, view, observed, id, now)?;
     observed.refusals.get(&view.target).map_or(Ok(()), |refusal| Err(Closed::Refused(refusal.clone())))?;
+    view.too_small.as_ref().map_or(Ok(()), |limit| Err(Closed::TooSmall(limit.message.clone())))?;
     consistent(&Consistency::of(view, &observed.history))?;
     config_versions(view)?;
     quorum_without(ensemble, view, observed, id, now)
+}
+
+/// Whether all data outlasts the pod of `seat`. Each restart needs that, also that of a member which is down.
+pub(crate) fn keeps_data(view: &View<'_>, observed: &Observed, seat: &Seat<'_>) -> Result<(), Closed> {
+    let is_needed = || {
+        let others = view.synced_voters().into_iter().filter(|id| *id != seat.id).count();
+        others < view.membership.quorum()
+            || seat.facts().is_some_and(|facts| set_aside(facts).iter().any(|item| item.only_copy))
+    };
+    if observed.has_deleted_claim(seat.id) && is_needed() { Err(Closed::ClaimDeleted) } else { Ok(()) }
 }
 
 /// Why a member that joined a moment ago does not count yet.

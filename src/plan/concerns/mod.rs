@@ -2,6 +2,7 @@
 
 pub(crate) mod agenda;
 pub(crate) mod bootstrap;
+pub(crate) mod deleted_claims;
 pub(crate) mod fencing;
 pub(crate) mod gate;
 pub(crate) mod handover;

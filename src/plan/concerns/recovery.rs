@@ -5,6 +5,8 @@
 //! leader with them has real data. The longest log wins the election, and the others copy it.
 //!
 //! Voters whose volumes no node can use get new ones: first those that a quorum needs, and the others when it serves.
+//! A pod on a node that does not answer may still run, so it goes before the first empty member votes. If its node returned later,
+//! the Service would send it clients, and it could form a second quorum with the deleted pod of another voter.
 //! A voter whose data cannot be used keeps its files.
 //!
 //! Each refusal names what is missing. Data that only the lost members had is lost for good.
@@ -20,8 +22,9 @@ use super::turn::Turn;
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, fenced_for_resync, in_resync};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
+use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::view::{Leadership, Seat, Standing};
+use crate::observation::view::{Leadership, Seat};
 use crate::step::Step;
 
 /// Epoch and last transaction of a member with a history.
@@ -71,13 +74,14 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
         return Err(format!("{holders} voters have their data, which is a quorum: no recovery is needed"));
     }
     // A member that runs and does not answer may have newer data, or follow a leader that the operator cannot reach.
-    if let Some(seat) =
-        voters.iter().find(|seat| matches!(seat.standing, Standing::Silent | Standing::Terminating))
-    {
+    if let Some(seat) = voters.iter().find(|seat| seat.is_awaited()) {
         return Err(format!("member {} runs and does not answer: it may have newer data", seat.id));
     }
     let leaderless = scene.observed.history.leaderless_seconds(scene.now);
-    if leaderless.is_none_or(|seconds| seconds < NO_LEADER_GRACE_SECONDS) {
+    // Any other voter may still start, or get its logs back from the others.
+    let is_empty = |facts: &MemberFacts| facts.no_history && !in_resync(facts);
+    let lost = voters.iter().filter(|seat| seat.lacks_volume() || seat.facts().is_some_and(is_empty)).count();
+    if leaderless.is_none_or(|seconds| seconds < NO_LEADER_GRACE_SECONDS && holders + lost < voters.len()) {
         return Err(format!(
             "an election may still succeed: the operator waits until there has been no leader for {NO_LEADER_GRACE_SECONDS} s"
         ));
@@ -87,7 +91,10 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     if let Some(step) = voters.iter().find_map(|seat| new_volume(scene, seat)).filter(|_| is_short) {
         return Ok(step.into());
     }
-    begin_empty(scene, &voters, survivor)
+    let turn = begin_empty(scene, &voters, survivor)?;
+    let mut cut_off = voters.iter().filter(|seat| matches!(seat.loss, Some(Loss::CutOff(_))));
+    let first = cut_off.find_map(|seat| new_volume(scene, seat)).filter(|_| matches!(turn, Turn::Act(_)));
+    Ok(first.map_or(turn, Turn::from))
 }
 
 /// Whether the member was fenced to give up its data. It gets no vote before there is a leader.

@@ -1,4 +1,4 @@
-//! Gives a healthy member a new volume on another node because a user asked for it, or in a new storage class.
+//! Gives a healthy member a new volume on another node because a user asked for it, in a new storage class, or in place of a deleted claim.
 //!
 //! The member gives up a good copy of the data. So it passes the gates of both a restart and a resync.
 
@@ -35,10 +35,17 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
 pub(super) enum Purpose {
     Node,
     Class,
+    Rescue,
+}
+
+/// Moves the next of `members`. A full disk closes the gate for all other members, so its member comes first.
+pub(super) fn in_turn(scene: &Scene<'_>, members: Vec<&Seat<'_>>, purpose: Purpose) -> Turn {
+    let order = |seat: &&Seat<'_>| (!seat.is_short_of_disk(), seat.leads(), seat.voter, seat.id);
+    members.into_iter().min_by_key(order).map_or(Turn::Idle, |seat| begin(scene, seat.id, purpose))
 }
 
 /// The next step of a move, if the ensemble can do without the member and its data.
-pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
+fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
     let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
         return wait("its pod is being created");
@@ -81,6 +88,7 @@ pub(super) fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
     let reason = match purpose {
         Purpose::Node => "a user asked for it",
         Purpose::Class => "the storage class has changed",
+        Purpose::Rescue => "its claim is deleted",
     };
     Step::Move { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into()
 }

@@ -121,11 +121,11 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
     }
     only_voter(scene, seat).map_or(Ok(()), Err)?;
     match &member.process {
+        // Only a request leads here for a node that does not answer, and the user knows that the node is off.
+        _ if seat.lacks_volume() => {}
+        _ if seat.loss.is_some() => return Err(seat.lost(scene.ensemble).unwrap_or_default()),
         Process::Failed { .. } | Process::Stranded { .. } => {}
-        // Only a request leads here, and the user knows that the node is off.
-        Process::Lost { .. } if seat.cut_off.is_some() && !scene.view.counted(id) => {}
-        Process::Lost { .. } => return Err(seat.lost(scene.ensemble).unwrap_or_default()),
-        Process::Terminating => {
+        Process::Terminating | Process::Lost { .. } => {
             return Err(format!("member {id} must wait {WHAT}: {}", Closed::Terminating(id)));
         }
         Process::Running if seat.facts().is_some() => {

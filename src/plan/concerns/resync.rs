@@ -47,6 +47,19 @@ pub(crate) fn newcomer(guest: &Seat<'_>) -> Option<Step> {
     })
 }
 
+/// Tells each member in a pod whether it may replace damaged data if it gets no turn, because the operator may be away then.
+/// This is the only step of a paused ensemble.
+pub(crate) fn permissions(scene: &Scene<'_>) -> Vec<Step> {
+    let alone = scene.ensemble.spec.resync.policy == ResyncPolicy::Automatic
+        && !scene.ensemble.reconciliation_paused()
+        && scene.found.undecided.is_none();
+    let is_due = |seat: &&Seat<'_>| {
+        let differs = |facts: &MemberFacts| facts.heals_alone == Some(!alone) && !facts.draining;
+        scene.observed.membership.is_some() && seat.node().is_some() && seat.facts().is_some_and(differs)
+    };
+    scene.view.all().filter(is_due).map(|seat| Step::Heal { member: seat.id, alone }).collect()
+}
+
 /// Continues the resyncs that have begun.
 pub(crate) fn under_way(scene: &Scene<'_>) -> Turn {
     let turns = scene.view.all().filter_map(|seat| Some(go_on(scene, seat, seat.facts()?)));

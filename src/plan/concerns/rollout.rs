@@ -29,7 +29,7 @@ use crate::template::stage::Stage;
 /// Decides the next step. If the rollout waits for longer than its deadline, its phase is `Stalled`, whatever it waits
 /// for. It continues without a request when it can.
 pub(crate) fn decide(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
-    let rollout = next(ensemble, view, observed, now);
+    let rollout = without_loss(next(ensemble, view, observed, now), view, observed);
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
     let before = ensemble.status.as_ref().map(|status| &status.rollout);
     let progress = before.filter(|before| before.revision == view.target.as_str());
@@ -41,6 +41,20 @@ pub(crate) fn decide(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed
     }
     let message = format!("no progress for more than {deadline} s: {}", rollout.message);
     Rollout { phase: Phase::Stalled, message, ..rollout }
+}
+
+/// `rollout` without the restarts that would delete data.
+fn without_loss(rollout: Rollout, view: &View<'_>, observed: &Observed) -> Rollout {
+    let closed = |step: &Step| {
+        let Step::Restart { member, .. } = step else { return None };
+        Some((*member, gate::keeps_data(view, observed, view.seat(*member)?).err()?))
+    };
+    let Some((id, why)) = rollout.steps.iter().find_map(closed) else { return rollout };
+    let steps: Vec<Step> = rollout.steps.iter().filter(|step| closed(step).is_none()).cloned().collect();
+    match steps.is_empty() {
+        true => Rollout::idle(Phase::Waiting, Some(id), format!("member {id} must wait: {why}")),
+        false => Rollout::act(rollout.phase, steps).of(rollout.concern),
+    }
 }
 
 fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timestamp) -> Rollout {
@@ -85,7 +99,9 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     if let Some(waits) = missing_secret {
         return waits;
     }
-    if let Some((id, message)) = stalled.or(refused.map(|refusal| (refusal.member, refusal.to_string()))) {
+    let too_small = view.too_small.as_ref().map(|limit| (limit.member, limit.message.clone()));
+    let refusal = refused.map(|refusal| (refusal.member, refusal.to_string()));
+    if let Some((id, message)) = too_small.or(stalled).or(refusal) {
         return Rollout::idle(Phase::Stalled, Some(id), message);
     }
     let dead = dead(view, observed, now).map(|rollout| rollout.of(Concern::LostMembers));
@@ -102,7 +118,7 @@ pub(crate) fn for_lost<'a>(
     observed: &Observed,
     now: Timestamp,
 ) -> (Option<Phase>, &'a Revision) {
-    let refused = observed.refusals.contains_key(&view.target);
+    let refused = observed.refusals.contains_key(&view.target) || view.too_small.is_some();
     let phase =
         match (refused || failing(ensemble, view, observed, now).is_some(), ensemble.spec.rollout.paused) {
             (true, _) => Some(Phase::Stalled),

@@ -15,10 +15,10 @@ use zk_crd::{MAX_VOTERS, ODD_MESSAGE, Phase};
 use super::gate::{self, Closed};
 use super::handover::hand_to;
 use super::reconfigure::{change_part, reconfigure};
-use super::resync;
 use super::rollout::for_lost;
 use super::scene::Scene;
 use super::turn::Turn;
+use super::{deleted_claims, resync};
 use crate::membership::{MemberId, Membership};
 use crate::observation::facts::MemberFacts;
 use crate::observation::view::{Seat, Standing};
@@ -72,6 +72,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let idler = |seat: &Seat<'_>| seat.standing != Standing::Joined && !wanted.contains(seat.id);
     if rolling && odd(&scene.view.membership) && !scene.view.seats.iter().any(idler) {
         return Turn::Wait(format!("every member is first brought to revision {}", scene.view.target));
+    }
+    if odd(&scene.view.membership) && removes_voter(scene) && !deleted_claims::members(scene).is_empty() {
+        return Turn::Wait("the members with deleted claims first get new ones".to_owned());
     }
     let Some(leader) = scene.view.leader() else {
         return Turn::Wait(format!("the members cannot be changed: {}", Closed::NoLeader));

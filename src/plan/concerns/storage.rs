@@ -24,7 +24,7 @@ use crate::step::Step;
 const PURGE_SECONDS: i64 = 600;
 /// Seconds that a volume may take to grow before the status reports it, unless the platform reports a fault earlier.
 const SLOW: i64 = 300;
-/// Seconds that a file system gets to grow while its pod runs. Most file systems can.
+/// Seconds that a file system gets to grow while its pod runs. Most file systems can. A full disk does not wait for that.
 const ONLINE: i64 = 120;
 
 /// What the user can do about a disk that fills up.
@@ -248,19 +248,15 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
             || scene.rollout.waits_for_disk && seat.is_short_of_disk() && (!seat.outdated || !has_strays)
     };
     let due = |seat: &&Seat<'_>| {
-        let Some(member) =
-            seat.observed.filter(|_| !seat.stops() && !seat.lacks_volume() && !seat.is_fenced_or_resyncing())
-        else {
-            return false;
-        };
-        [&scene.observed.volumes, &scene.observed.log_volumes].into_iter().any(|volumes| {
-            let awaits =
-                volumes.get(&seat.id).filter(|volume| volume.grows()).and_then(|volume| volume.awaits_pod);
-            // One restart for each request. If it does not help, another one would not either.
-            awaits.is_some_and(|awaits| {
-                member.created_at < awaits && scene.now.duration_since(awaits).as_secs() >= ONLINE
-            })
-        })
+        let is_free = !seat.stops() && seat.loss.is_none() && !seat.is_fenced_or_resyncing();
+        let is_full = seat.facts().is_some_and(|facts| facts.disk() == DiskState::Critical);
+        let growing = scene.observed.volumes_of(seat.id).filter(|volume| volume.grows());
+        // One restart for each request. If it does not help, another one would not either.
+        let is_due = growing.filter_map(|volume| volume.awaits_pod).any(|awaits| {
+            seat.observed.is_some_and(|member| member.created_at < awaits)
+                && (is_full || scene.now.duration_since(awaits).as_secs() >= ONLINE)
+        });
+        is_free && is_due && gate::keeps_data(scene.view, scene.observed, seat).is_ok()
     };
     let order =
         |seat: &&Seat<'_>| (!is_out(seat), !seat.is_short_of_disk(), seat.leads(), seat.voter, seat.id);

@@ -14,10 +14,7 @@ use crate::observation::observed::Volume;
 use crate::observation::view::Seat;
 
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    // A full disk closes the gate for all other members.
-    let order = |seat: &&Seat<'_>| (!seat.is_short_of_disk(), seat.leads(), seat.voter, seat.id);
-    let next = outdated(scene).into_iter().min_by_key(order);
-    next.map_or(Turn::Idle, |seat| relocation::begin(scene, seat.id, Purpose::Class))
+    relocation::in_turn(scene, outdated(scene), Purpose::Class)
 }
 
 fn wanted(scene: &Scene<'_>) -> (Option<String>, Option<String>) {

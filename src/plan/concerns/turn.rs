@@ -29,6 +29,8 @@ pub enum Concern {
     Rollout,
     /// A member whose volume grew is restarted, because its file system grows only then.
     Volumes,
+    /// Members whose claims are deleted get new ones.
+    DeletedClaims,
     /// Members are added and removed.
     Scaling,
     /// A user asked to move a member to another node.
@@ -56,6 +58,7 @@ impl Concern {
             Self::Files => "the faulty files of a member",
             Self::Rollout => "the rollout",
             Self::Volumes => "the growth of a volume",
+            Self::DeletedClaims => "the deleted claims",
             Self::Scaling => "the change of members",
             Self::Move => "the move of a member",
             Self::StorageClass => "the change of storage class",

@@ -4,6 +4,8 @@ pub(crate) mod certificates;
 pub(crate) mod consistency;
 pub(crate) mod facts;
 pub(crate) mod history;
+pub(crate) mod loss;
+pub(crate) mod memory_limit;
 pub(crate) mod observed;
 pub(crate) mod old_reports;
 pub(crate) mod stage_progress;

@@ -36,8 +36,10 @@ pub struct Observed {
     pub volumes: BTreeMap<MemberId, Volume>,
     /// The members' log volumes, if logs have their own.
     pub log_volumes: BTreeMap<MemberId, Volume>,
-    /// Members that do not run, and whose volumes only a node that does not answer can use, each with that node.
+    /// Members that do not answer, and whose volumes only a node that does not answer can use, each with that node.
     pub cut_off: BTreeMap<MemberId, String>,
+    /// Members whose pods have never started, because their nodes cannot mount their volumes.
+    pub unmounted: BTreeSet<MemberId>,
     /// Members whose volumes only their own node can use, while a taint keeps new pods away from that node.
     pub tied: BTreeSet<MemberId>,
     /// Whether an agent still runs that copies the members' data.
@@ -120,6 +122,7 @@ impl Observed {
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
             cut_off: BTreeMap::new(),
+            unmounted: BTreeSet::new(),
             tied: BTreeSet::new(),
             agent_runs: false,
             missing_secrets: Vec::new(),
@@ -138,16 +141,28 @@ impl Observed {
         self.membership.is_none() && ensemble.spec.old_ensemble().is_some()
     }
 
-    /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members.
+    /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members. It also first
+    /// replaces deleted claims, whose data would end with the pods.
     #[must_use]
     pub fn hibernates(&self, ensemble: &ZkEnsemble) -> bool {
-        ensemble.spec.hibernate && self.membership.is_some()
+        let keeps_data = |members: &Membership| !members.ids().any(|id| self.has_deleted_claim(id));
+        ensemble.spec.hibernate && self.membership.as_ref().is_some_and(keeps_data)
+    }
+
+    /// Whether only the member's pod still keeps one of its volumes. A pod without a node keeps none.
+    pub(crate) fn has_deleted_claim(&self, id: MemberId) -> bool {
+        let keeps = |member: &ObservedMember| member.node.is_some() && !member.process.stops();
+        self.members.get(&id).is_some_and(keeps) && self.volumes_of(id).any(|volume| volume.is_deleted)
+    }
+
+    /// The member's volume for data, and that for logs.
+    pub(crate) fn volumes_of(&self, id: MemberId) -> impl Iterator<Item = &Volume> {
+        [&self.volumes, &self.log_volumes].into_iter().filter_map(move |all| all.get(&id))
     }
 
     /// Whether a file system of the member grows when its pod is created again.
     pub(crate) fn grows_in_new_pod(&self, id: MemberId) -> bool {
-        let mut own = [&self.volumes, &self.log_volumes].into_iter().filter_map(|all| all.get(&id));
-        own.any(|volume| volume.grows() && volume.awaits_pod.is_some())
+        self.volumes_of(id).any(|volume| volume.grows() && volume.awaits_pod.is_some())
     }
 }
 
@@ -168,6 +183,8 @@ pub struct Volume {
     pub fault: Option<String>,
     /// Since when its file system has waited for a new pod in order to grow.
     pub awaits_pod: Option<Timestamp>,
+    /// Whether its claim is deleted. The platform removes the volume when no pod uses it.
+    pub is_deleted: bool,
 }
 
 /// Seconds until the operator withdraws a request for more space than the resource asks for, if the volume did not

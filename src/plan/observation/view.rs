@@ -10,6 +10,8 @@ use zk_crd::{ConfigurationStatus, ZkEnsemble};
 use zk_member_api::{Role, Zxid};
 
 use super::facts::{MemberFacts, is_promoted};
+use super::loss::Loss;
+use super::memory_limit::TooSmall;
 use super::observed::{Node, Observed, ObservedMember, Process};
 use super::{stage_progress, upgrade};
 use crate::membership::{MemberId, Membership};
@@ -78,8 +80,8 @@ pub struct Seat<'a> {
     pub lag: Option<i64>,
     /// Whether it exists at another revision than the target.
     pub outdated: bool,
-    /// The node that alone can use its volume, if that node does not answer.
-    pub cut_off: Option<&'a str>,
+    /// Its node or its volume, if it has lost one.
+    pub loss: Option<Loss<'a>>,
 }
 
 /// The observed ensemble.
@@ -99,6 +101,8 @@ pub struct View<'a> {
     pub seats: Vec<Seat<'a>>,
     /// Pods or processes that exist and are not in the configuration: new members, and members that were removed.
     pub guests: Vec<Seat<'a>>,
+    /// Set if the data does not fit into the memory limit of the target revision.
+    pub too_small: Option<TooSmall>,
 }
 
 impl<'a> View<'a> {
@@ -114,8 +118,8 @@ impl<'a> View<'a> {
         let guests = observed.members.keys().filter(|id| !membership.contains(**id));
         let guests = guests.map(|id| seat(*id)).collect();
         let completed = completed(ensemble);
-        let joined = BTreeSet::new();
-        let mut view = Self { membership, target, completed, joined, leadership, seats, guests };
+        let (joined, too_small) = (BTreeSet::new(), TooSmall::find(ensemble, observed));
+        let mut view = Self { membership, target, completed, joined, leadership, seats, guests, too_small };
         view.joined = view.joined_revisions(ensemble);
         view
     }
@@ -230,9 +234,7 @@ impl<'a> View<'a> {
     /// Whether the leader counts `id` as synced. The answer of `id` itself does not matter.
     #[must_use]
     pub fn counted(&self, id: MemberId) -> bool {
-        self.leader().is_some_and(|leader| {
-            leader.my_id == id || leader.synced_voters.contains(&id) || leader.synced_observers.contains(&id)
-        })
+        self.leader().is_some_and(|leader| counts(leader, id))
     }
 
     /// Whether a voter does not answer the operator, and the platform reports its server as ready. It may follow a leader
@@ -293,31 +295,20 @@ impl<'a> Seat<'a> {
             .map(|what| if slow { "its disk is far behind those of the others" } else { what })
     }
 
-    /// A message that its node is lost, with what the user can do.
+    /// A message that its node or its volume is lost, with what the user can do.
     #[must_use]
     pub fn lost(&self, ensemble: &ZkEnsemble) -> Option<String> {
-        let (id, zk, name) = (self.id, ensemble.plugin(), ensemble.name());
-        match &self.observed?.process {
-            Process::Lost { node } if self.cut_off.is_some() => Some(format!(
-                "member {id} and its volume are on node {node}, which does not answer: bring the node back, or run \
-                 `{zk} replace {name} {id}` if it is gone for good"
-            )),
-            Process::Lost { node } => Some(format!(
-                "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
-                 is gone for good"
-            )),
-            Process::Stranded { needs } => Some(format!(
-                "the volume of member {id} needs a node with {needs}, and the cluster has none: run `{zk} replace {name} {id}` \
-                 to give the member a new volume"
-            )),
-            Process::Running | Process::Terminating | Process::Failed { .. } => None,
-        }
+        Some(self.loss?.describe(ensemble, self.id))
     }
 
     /// Whether no node that answers can use its volume.
     pub(crate) fn lacks_volume(&self) -> bool {
-        self.cut_off.is_some()
-            || self.observed.is_some_and(|member| matches!(member.process, Process::Stranded { .. }))
+        matches!(self.loss, Some(Loss::CutOff(_) | Loss::Stranded(_) | Loss::Unmounted(_)))
+    }
+
+    /// Whether it runs or stops without an answer, on a node that works. Its data is unknown, and it may soon answer.
+    pub(crate) fn is_awaited(&self) -> bool {
+        matches!(self.standing, Standing::Silent | Standing::Terminating) && self.loss.is_none()
     }
 
     /// Whether it says that its disk is full or nearly so.
@@ -499,8 +490,12 @@ fn seat<'a>(
         },
     };
     let outdated = member.is_some_and(|member| member.revision != *target);
-    let cut_off = observed.cut_off.get(&id).map(String::as_str);
-    Seat { id, voter, observed: member, standing, lag, outdated, cut_off }
+    let loss = Loss::of(id, observed, answer.is_some() || leader.is_some_and(|leader| counts(leader, id)));
+    Seat { id, voter, observed: member, standing, lag, outdated, loss }
+}
+
+fn counts(leader: &MemberFacts, id: MemberId) -> bool {
+    leader.my_id == id || leader.synced_voters.contains(&id) || leader.synced_observers.contains(&id)
 }
 
 /// Whether a member that the leader counts as synced is close enough to the leader to have joined.

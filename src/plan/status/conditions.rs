@@ -11,7 +11,7 @@ use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
-use crate::concerns::{bootstrap, reload, resync, scaling, storage, storage_class};
+use crate::concerns::{bootstrap, deleted_claims, reload, resync, scaling, storage, storage_class};
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
 use crate::observation::history::Trouble;
@@ -98,6 +98,8 @@ fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) 
     let outdated: Vec<u64> = view.seats.iter().filter(|seat| seat.outdated).map(|seat| seat.id.0).collect();
     let (reason, text) = if serves != Some(true) {
         (why, text)
+    } else if let Some(text) = deleted_claims::describe(scene) {
+        and((Reason::ClaimDeleted, text), decision.waits(Concern::DeletedClaims).map(str::to_owned))
     } else if let Some(found) = away(scene, down) {
         found
     } else if let Some(text) = unready(view) {
@@ -184,6 +186,8 @@ fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdi
         (true, inconsistency(scene.found), trouble)
     } else if let Some((reason, text)) = loss {
         (true, reason, text)
+    } else if let Some(text) = deleted_claims::describe(scene) {
+        (true, Reason::ClaimDeleted, text)
     } else if let Some(error) = failed {
         (true, Reason::ResyncFailed, error)
     } else if scene.rollout.phase == Phase::Stalled {

@@ -1,18 +1,17 @@
 //! What the status says about the memory of members: how much of it the data takes, whether the leader refuses writes for
 //! that, and which members were killed for lack of it.
 //!
-//! No gate depends on memory. A restart with a higher limit is the remedy, so it must not wait.
+//! Full memory closes no gate. A restart with a higher limit is the remedy, so it must not wait.
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{Reason, ZkEnsemble};
 
 use crate::concerns::scene::Scene;
+use crate::observation::memory_limit::OVERRIDES;
 use crate::observation::view::Seat;
 
 /// Seconds for which the conditions report a kill. The alert `MemberOutOfMemory` lasts as long.
 const KILL_SECONDS: i64 = 3600;
-/// Keys of `spec.config` that override the limit of the container, the stronger one first.
-const OVERRIDES: [&str; 2] = ["memory.dataMaxBytes", "memory.limitBytes"];
 
 /// The size of the member's data, in percent of the size at which the leader refuses more.
 pub(crate) fn used(seat: &Seat<'_>) -> Option<u64> {

@@ -32,6 +32,7 @@ use crate::concerns::turn::Concern;
 use crate::concerns::{handover, recovery, reload, storage, storage_class};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::loss::Loss;
 use crate::observation::observed::{Process, UpgradeDelay};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::observation::{stage_progress, upgrade};
@@ -193,17 +194,17 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
     if let Some(state) = seat.facts().and_then(|facts| exception(scene, seat, facts)) {
         return state;
     }
+    match seat.loss {
+        Some(Loss::Node(node) | Loss::CutOff(node)) => return format!("node {node} is lost"),
+        Some(Loss::Stranded(needs)) => return format!("its volume is lost: no node has {needs}"),
+        Some(Loss::Unmounted(_)) | None => {}
+    }
     let guest = scene.view.seat(seat.id).is_none();
     match (seat.standing, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Failed { detail })) => detail.clone(),
-        (_, Some(Process::Lost { node })) => format!("node {node} is lost"),
-        (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
         (Standing::Missing, _) if scene.observed.hibernates(scene.ensemble) => "stopped".to_owned(),
         (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
-        (Standing::Terminating, _) => match seat.node().filter(|node| node.is_down) {
-            Some(node) => format!("node {} is not ready", node.name),
-            None => "draining".to_owned(),
-        },
+        (Standing::Terminating, _) => "draining".to_owned(),
         (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),
         (Standing::Silent, _) => "not answering".to_owned(),
         (Standing::Apart | Standing::Joined, _) if guest => "no member".to_owned(),

@@ -4,15 +4,16 @@
 use serde_json::{Value, json};
 use zk_crd::{
     ACKNOWLEDGE, FENCE, NextCommand, Phase, Quantity, RequestKind, RequestState, ResyncPolicy,
-    ZkEnsembleStatus,
+    ZkEnsembleStatus, in_words,
 };
 
 use super::problems::migrated_volumes;
 use crate::concerns::scene::Scene;
-use crate::concerns::{recovery, relocation, requests, resync, storage, storage_class};
+use crate::concerns::{deleted_claims, recovery, relocation, requests, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{has_faulty_files, in_resync};
 use crate::observation::history::Disk;
+use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing};
 
@@ -36,6 +37,8 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
     advisor
         .delete_nodes()
         .or(first)
+        .or_else(|| advisor.raise_memory())
+        .or_else(|| advisor.add_voters())
         .or_else(|| advisor.grow())
         .or_else(|| advisor.make_room())
         .or_else(|| advisor.release())
@@ -83,8 +86,8 @@ impl Advisor<'_> {
     }
 
     fn delete_nodes(&self) -> Option<NextCommand> {
-        let node = |seat: &Seat<'_>| match &seat.observed?.process {
-            Process::Lost { node } if seat.cut_off.is_none() => Some(node.clone()),
+        let node = |seat: &Seat<'_>| match seat.loss? {
+            Loss::Node(node) => Some(node.to_owned()),
             _ => None,
         };
         let mut nodes: Vec<String> = self.scene.view.all().filter_map(node).collect();
@@ -98,7 +101,8 @@ impl Advisor<'_> {
 
     fn replace(&self) -> Option<NextCommand> {
         let is_automatic = self.scene.ensemble.spec.replace_after_seconds().is_some();
-        let mut lost = self.ids(|seat| seat.cut_off.is_some() || seat.lacks_volume() && !is_automatic);
+        let needs_no_request = |seat: &Seat<'_>| is_automatic && matches!(seat.loss, Some(Loss::Stranded(_)));
+        let mut lost = self.ids(|seat| seat.lacks_volume() && !needs_no_request(seat));
         lost.retain(|id| !self.status.given_up.contains(&id.0));
         self.ask("If the volume is gone for good", RequestKind::Replace, &lost)
     }
@@ -155,9 +159,7 @@ impl Advisor<'_> {
         };
         let mut voters = scene.view.seats.iter().filter(|seat| seat.voter);
         // A voter that is about to answer may have newer data. Until then, only a command that loses nothing is safe.
-        if voters
-            .any(|seat| matches!(seat.standing, Standing::Missing | Standing::Terminating | Standing::Silent))
-        {
+        if voters.any(|seat| seat.standing == Standing::Missing || seat.is_awaited()) {
             return self.restore_vote();
         }
         if recovery::lost_majority(scene).is_some() {
@@ -195,6 +197,16 @@ impl Advisor<'_> {
             .filter(|_| has_constraints && !self.ids(is_kept_out).is_empty())
     }
 
+    fn raise_memory(&self) -> Option<NextCommand> {
+        let memory = in_words(self.scene.view.too_small.as_ref()?.enough);
+        self.patch("To give the data room", &json!({ "resources": { "limits": { "memory": memory } } }))
+    }
+
+    fn add_voters(&self) -> Option<NextCommand> {
+        let command = self.patch("To save the data", &json!({ "replicas": 3 }));
+        command.filter(|_| deleted_claims::needs_voters(self.scene))
+    }
+
     fn grow(&self) -> Option<NextCommand> {
         let mut storage =
             storage::needed_size(self.scene, Disk::Data).map_or(Value::Null, |size| self.resized(&size));
@@ -208,7 +220,10 @@ impl Advisor<'_> {
     /// The members that are to get a new volume.
     fn moving(&self) -> impl Iterator<Item = &Seat<'_>> {
         let asked = self.scene.view.seats.iter().filter(|seat| self.is_asked(RequestKind::Move, seat.id));
-        storage_class::outdated(self.scene).into_iter().chain(asked)
+        storage_class::outdated(self.scene)
+            .into_iter()
+            .chain(deleted_claims::members(self.scene))
+            .chain(asked)
     }
 
     fn discard(&self) -> Option<NextCommand> {

@@ -1,22 +1,24 @@
 //! Lists what is wrong with the members and their disks, in one short sentence each. It names members by their pods.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{Problem, Reason, ResyncPolicy};
+use zk_crd::{Phase, Problem, Reason, ResyncPolicy};
 use zk_member_api::DiskState;
 
 use super::wording::shortened;
 use crate::concerns::gate::{self, Closed};
 use crate::concerns::scene::Scene;
-use crate::concerns::{recovery, resync, storage, storage_class};
+use crate::concerns::{deleted_claims, recovery, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
 /// The kinds of problems, worst first, and whether each is urgent.
-const KINDS: [(Reason, bool); 11] = [
+const KINDS: [(Reason, bool); 12] = [
     (Reason::NoLeader, true),
     (Reason::NoMajority, true),
+    (Reason::ClaimDeleted, true),
     (Reason::DiskFull, true),
     (Reason::MembersDivergent, true),
     (Reason::DataUnusable, true),
@@ -43,7 +45,7 @@ pub(super) fn list(scene: &Scene<'_>) -> Vec<Problem> {
     if scene.observed.membership.is_none() || scene.observed.hibernates(scene.ensemble) {
         return Vec::new();
     }
-    let of_all = [no_leader(scene), no_majority(scene), disks(scene)].into_iter().flatten();
+    let of_all = [no_leader(scene), no_majority(scene), claims(scene), disks(scene)].into_iter().flatten();
     let of_members =
         scene.view.seats.iter().filter_map(|seat| Some((Some(scene.pod(seat.id)), of_member(scene, seat)?)));
     let mut all: Vec<_> = of_all.map(|found| (None, found)).chain(of_members).collect();
@@ -90,6 +92,20 @@ fn no_majority(scene: &Scene<'_>) -> Option<Found> {
     let message = format!("The members have different data at {}", scene.found.undecided?);
     let detail = "No majority agrees. Run `lead` for the member with the right data, and `resync` for each of the others.";
     Some((Reason::NoMajority, message, detail.to_owned()))
+}
+
+fn claims(scene: &Scene<'_>) -> Option<Found> {
+    let message = deleted_claims::describe(scene)?;
+    let way = match scene.rollout.phase {
+        _ if deleted_claims::needs_voters(scene) => {
+            "Only with more voters can the operator save the data.".to_owned()
+        }
+        Phase::Paused => "The operator saves the data when the pause ends.".to_owned(),
+        Phase::Stalled => "The operator saves the data when the rollout can go on.".to_owned(),
+        _ => format!("The operator gives the members new claims in turn.{}", held_up(scene)),
+    };
+    let hibernation = if scene.ensemble.spec.hibernate { " The hibernation waits for that." } else { "" };
+    Some((Reason::ClaimDeleted, message, format!("Delete no pod, and drain no node. {way}{hibernation}")))
 }
 
 fn disks(scene: &Scene<'_>) -> Option<Found> {
@@ -140,9 +156,7 @@ fn held_up(scene: &Scene<'_>) -> String {
 
 /// A sentence if a claim of the member has no volume yet. The scheduler does not name its class.
 fn unbound(scene: &Scene<'_>, id: MemberId) -> Option<String> {
-    let mut claims =
-        [&scene.observed.volumes, &scene.observed.log_volumes].into_iter().filter_map(|all| all.get(&id));
-    let class = claims.find(|volume| volume.capacity == 0)?.class.as_ref()?;
+    let class = scene.observed.volumes_of(id).find(|volume| volume.capacity == 0)?.class.as_ref()?;
     Some(format!(" Its claim has no volume of the storage class {class} yet: check that the class exists."))
 }
 
@@ -150,7 +164,7 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
     let (reason, state) = state(scene, seat)?;
     let detail = match (reason, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Stranded { needs })) => format!("No node has {needs}."),
-        (Reason::MemberDown, Some(Process::Failed { detail })) => {
+        (_, Some(Process::Failed { detail })) if matches!(seat.loss, None | Some(Loss::Unmounted(_))) => {
             // The claim of a pod that the scheduler refuses for another reason only waits for that pod.
             let has_other_cause =
                 detail.contains("nodes are available") && !detail.to_lowercase().contains("volume");
@@ -173,23 +187,22 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
 /// What is wrong with the member, as the rest of a sentence that begins with its name.
 fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<(Reason, String)> {
     let found = |reason, text: &str| Some((reason, text.to_owned()));
-    if let Some(node) = seat.cut_off {
-        return Some((Reason::NodeLost, format!("has its volume on node {node}, which does not answer")));
+    if let Some(loss) = seat.loss {
+        let text = match loss {
+            Loss::Node(node) => format!("is on node {node}, which does not answer"),
+            Loss::CutOff(node) => format!("has its volume on node {node}, which does not answer"),
+            Loss::Stranded(_) => "has lost its volume".to_owned(),
+            Loss::Unmounted(_) => "cannot start, because its volume cannot be mounted".to_owned(),
+        };
+        return Some((Reason::NodeLost, text));
     }
-    match (seat.observed.map(|member| &member.process), seat.facts()) {
-        (None, _) => found(Reason::MemberDown, "has no pod"),
-        (Some(Process::Stranded { .. }), _) => found(Reason::NodeLost, "has lost its volume"),
-        (Some(Process::Lost { node }), _) => {
-            Some((Reason::NodeLost, format!("is on node {node}, which does not answer")))
-        }
-        (Some(Process::Failed { .. }), _) => found(Reason::MemberDown, "does not run"),
-        (Some(Process::Terminating), _) => match seat.node().filter(|node| node.is_down) {
-            Some(node) => Some((Reason::MemberDown, format!("is on node {}, which is not ready", node.name))),
-            None => found(Reason::MemberDown, "is stopping"),
-        },
-        (Some(Process::Running), None) => found(Reason::MemberDown, "does not answer"),
-        (Some(Process::Running), Some(facts)) => {
-            told(scene, seat, facts).and_then(|(reason, text)| found(reason, text))
+    match (seat.standing, seat.facts()) {
+        (_, Some(facts)) => told(scene, seat, facts).and_then(|(reason, text)| found(reason, text)),
+        (Standing::Missing, _) => found(Reason::MemberDown, "has no pod"),
+        (Standing::Dead | Standing::Lost, _) => found(Reason::MemberDown, "does not run"),
+        (Standing::Terminating, _) => found(Reason::MemberDown, "is stopping"),
+        (Standing::Silent | Standing::Apart | Standing::Joined, _) => {
+            found(Reason::MemberDown, "does not answer")
         }
     }
 }

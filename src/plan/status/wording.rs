@@ -15,7 +15,8 @@ pub fn age(since: Timestamp, now: Timestamp) -> String {
 }
 
 /// The first `max` characters of `text`, and `mark` if it has more.
-pub(super) fn shortened(text: &str, max: usize, mark: &str) -> String {
+#[must_use]
+pub fn shortened(text: &str, max: usize, mark: &str) -> String {
     text.char_indices().nth(max).map_or_else(|| text.to_owned(), |(at, _)| format!("{}{mark}", &text[..at]))
 }
 

@@ -63,7 +63,7 @@ impl Fake {
     }
 
     /// Reasons of conditions, and whether each is true.
-    fn causes(&self, target: &Revision) -> [(Reason, bool); 14] {
+    fn causes(&self, target: &Revision) -> [(Reason, bool); 15] {
         let any = |is: &dyn Fn(&FakeMember) -> bool| self.members.values().any(is);
         let absent = self.wanted().ids().any(|id| !self.members.contains_key(&id));
         let away = absent
@@ -79,7 +79,8 @@ impl Fake {
             (Reason::NoFacts, no_quorum),
             (Reason::MembersUnreachable, any(&|m| m.unreachable > 0)),
             (Reason::MemberDown, away),
-            (Reason::NodeLost, any(&|m| m.node_lost || m.store.stranded)),
+            (Reason::NodeLost, any(&|m| m.node_lost || m.store.stranded || m.store.unmountable)),
+            (Reason::ClaimDeleted, self.members.keys().any(|id| self.has_deleted_claim(*id))),
             (Reason::MemberNotReady, any(&|m| self.sidecar_fault(m).is_some())),
             (Reason::MembersOutdated, any(&|m| m.revision != *target)),
             (Reason::MembersDivergent, differ || any(&|m| m.store.diverged)),

@@ -17,6 +17,8 @@ pub(crate) struct Disks {
     pub(crate) resized_every: u64,
     /// Whether each volume is on a disk of its node.
     pub(crate) are_local: bool,
+    /// A storage class that does not exist.
+    pub(crate) missing_class: Option<String>,
     /// Members measure their disks only every so many ticks.
     pub(crate) measured_every: u64,
     /// The size that each member last measured.
@@ -28,6 +30,15 @@ pub(crate) struct Disks {
 
 impl Fake {
     pub(super) fn tick_disks(&mut self) {
+        // The adapter withdraws a claim that never got a volume, if the resource has left its class.
+        let is_in_vain = |id: &MemberId| {
+            self.has_missing_class(*id)
+                && self.ensemble.spec.storage.storage_class_name != self.disks.missing_class
+        };
+        for id in Vec::from_iter(self.volumes.keys().copied().filter(is_in_vain)) {
+            self.renew_volume(id);
+            self.delete(id);
+        }
         let disks = &mut self.disks;
         disks.ticks += 1;
         for id in disks.purging.drain(..) {
@@ -105,6 +116,7 @@ impl Fake {
             created_at: self.now,
             class,
             awaits_pod: None,
+            is_deleted: false,
             ..volume.clone()
         };
     }
@@ -115,6 +127,30 @@ impl Fake {
         class.is_some() && self.volumes.get(&id).is_some_and(|volume| volume.class != *class)
     }
 
+    pub(super) fn has_missing_class(&self, id: MemberId) -> bool {
+        self.volumes
+            .get(&id)
+            .is_some_and(|volume| volume.class.is_some() && volume.class == self.disks.missing_class)
+    }
+
+    pub(super) fn has_deleted_claim(&self, id: MemberId) -> bool {
+        self.volumes.get(&id).is_some_and(|volume| volume.is_deleted)
+    }
+
+    /// The operator ends the pod of a deleted claim only while a quorum of the other voters takes part.
+    pub(super) fn check_keeps_data(&self, id: MemberId) {
+        let members = self.wanted();
+        let takes_part = |other: &&MemberId| {
+            **other != id && self.members.get(*other).is_some_and(|it| it.state == State::Synced)
+        };
+        assert!(
+            !self.has_deleted_claim(id)
+                || members.voters.iter().filter(takes_part).count() >= members.quorum(),
+            "the operator ends the pod that keeps the data of member {id}:\n{}",
+            self.picture()
+        );
+    }
+
     /// Whether only the member's node can use its volume, and that node takes no new pod.
     pub(super) fn is_tied(&self, id: MemberId) -> bool {
         self.disks.are_local && self.members[&id].node_trouble.is_some()
@@ -122,10 +158,7 @@ impl Fake {
 
     /// The members whose volumes are on a node that does not answer.
     pub(super) fn cut_off(&self) -> BTreeMap<MemberId, String> {
-        let lost = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.node_lost && member.state == State::Terminating(0));
+        let lost = self.members.iter().filter(|(_, member)| member.node_lost);
         lost.filter(|_| self.disks.are_local).map(|(id, _)| (*id, format!("node-{id}"))).collect()
     }
 }

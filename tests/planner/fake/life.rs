@@ -5,7 +5,7 @@ use std::time::Duration;
 use zk_member_api::{Promised, Zxid};
 use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Stage};
 
-use super::{Fake, FakeMember, Quality, State, Store, TICK};
+use super::{Fake, FakeMember, OVERDUE_TICKS, Quality, State, Store, TICK};
 
 impl Fake {
     /// Hands leadership to `id`, as an election at once would. Each member that takes part writes both epoch files.
@@ -36,16 +36,16 @@ impl Fake {
             return self.delete(id);
         }
         self.uids += 1;
-        let before = self.members.remove(&id).map(|member| member.store);
-        let store = before.or_else(|| self.shelf.remove(&id));
-        let store = store.unwrap_or(Store { no_history: true, ..Store::default() });
+        self.remove_pod(id);
+        let store = self.shelf.remove(&id).unwrap_or(Store { no_history: true, ..Store::default() });
+        let cannot_start = store.stranded || store.unmountable || self.has_missing_class(id);
         let member = FakeMember {
             uid: self.uids,
             boot: self.uids,
             zone: None,
             memory_limit: self.memory_limits.get(&revision).copied(),
             revision,
-            state: if store.stranded { State::Dead(u32::MAX) } else { State::Booting(2) },
+            state: if cannot_start { State::Dead(u32::MAX) } else { State::Booting(2) },
             restarts: 0,
             oom_killed_at: None,
             created_at: self.now,
@@ -92,7 +92,7 @@ impl Fake {
     /// Loses the node of a member. Kubernetes tells the pod to go, and it stays for as long as the node object does.
     pub(crate) fn lose_node(&mut self, id: MemberId) {
         if let Some(member) = self.members.get_mut(&id) {
-            (member.node_lost, member.state) = (true, State::Terminating(15));
+            (member.node_lost, member.state) = (true, State::Terminating(OVERDUE_TICKS + self.toleration));
         }
         self.down_by_us.remove(&id);
         self.check_leader();
@@ -117,11 +117,25 @@ impl Fake {
 
     /// Removes a member as if a user had deleted its pod; its volume stays.
     pub(crate) fn delete(&mut self, id: MemberId) {
-        if let Some(member) = self.members.remove(&id) {
-            self.shelf.insert(id, member.store);
-        }
+        self.remove_pod(id);
         self.down_by_us.remove(&id);
         self.check_leader();
+    }
+
+    /// A deleted claim goes with its pod.
+    fn remove_pod(&mut self, id: MemberId) {
+        let Some(member) = self.members.remove(&id) else { return };
+        if self.has_deleted_claim(id) {
+            self.renew_volume(id);
+        } else {
+            self.shelf.insert(id, member.store);
+        }
+    }
+
+    /// Breaks a member's network disk. The next pod gets a node, and never starts.
+    pub(crate) fn lose_disk(&mut self, id: MemberId) {
+        self.delete(id);
+        self.shelf.entry(id).and_modify(|store| store.unmountable = true);
     }
 
     /// Loses a member's volume.
@@ -203,7 +217,14 @@ impl Fake {
         let leader = self.leader.filter(|_| !follows_old).and_then(|id| self.members.get(&id));
         let leader = leader.map(|leader| (leader.store.data, leader.revision.clone()));
         let leader = leader.filter(|_| !self.is_full(id));
+        let may_heal = self.heal_alone.as_ref().is_some_and(|all| all.contains(&id))
+            && leader.is_some()
+            && self.now.as_second() % 30 == 0;
         let Some(member) = self.members.get_mut(&id) else { return };
+        let store = &mut member.store;
+        if may_heal && member.state == State::Looking && store.unusable && store.fenced.is_none() {
+            store.resync = Some((ResyncPhase::MovingAside, self.now));
+        }
         let leaders_data =
             leader.filter(|(_, revision)| understand(revision, &member.revision)).map(|(data, _)| data);
         member.unreachable = member.unreachable.saturating_sub(1);
@@ -303,6 +324,11 @@ fn understand(one: &Revision, other: &Revision) -> bool {
 }
 
 impl FakeMember {
+    /// Whether its node is lost, and Kubernetes still shows the pod as running.
+    pub(super) fn is_tolerated(&self) -> bool {
+        self.node_lost && matches!(self.state, State::Terminating(left) if left > OVERDUE_TICKS)
+    }
+
     /// The member takes part from now on. Without data it gets the leader's. With data it keeps that, right or wrong.
     fn synchronize(&mut self, data: u64) {
         (self.state, self.store.until, self.store.promised) = (State::Synced, None, None);

@@ -37,6 +37,8 @@ pub(crate) use self::settings::REFUSED;
 
 /// Seconds a tick of the fake lasts.
 pub(crate) const TICK: i64 = 2;
+/// Ticks from the deletion of a pod on a lost node until the adapter reports it as lost.
+const OVERDUE_TICKS: u32 = 15;
 /// Ticks for which an even number of voters may stand while nothing keeps it from changing.
 const EVEN_TICKS: u32 = 40;
 /// Passes in a row that may ask for the very same thing. More is a loop.
@@ -91,6 +93,8 @@ pub(crate) struct Store {
     pub(crate) promised: Option<Promised>,
     /// Whether the node that it is on was deleted.
     pub(crate) stranded: bool,
+    /// Whether no node can mount it any more.
+    pub(crate) unmountable: bool,
     /// Why it is fenced, if it is.
     pub(crate) fenced: Option<String>,
     /// Its latest resync, and when it was decided.
@@ -180,6 +184,10 @@ pub(crate) struct Fake {
     pub(crate) data_bytes: u64,
     /// The memory limits of the templates that have one.
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
+    /// Ticks for which Kubernetes leaves a pod on a lost node before it tells the pod to go.
+    pub(crate) toleration: u32,
+    /// The members that may heal alone. None for servers that cannot.
+    pub(crate) heal_alone: Option<BTreeSet<MemberId>>,
     /// Whether the servers reload settings.
     pub(crate) reloads: bool,
     /// Whether the servers compare their data. Earlier releases only count the digests in their logs that do not fit it.
@@ -292,6 +300,8 @@ impl Fake {
             disks: Disks::default(),
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
+            toleration: 0,
+            heal_alone: None,
             reloads: true,
             compares: true,
             files: BTreeMap::new(),

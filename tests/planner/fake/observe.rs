@@ -34,6 +34,12 @@ impl Fake {
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
             cut_off: self.cut_off(),
+            unmounted: self
+                .members
+                .iter()
+                .filter(|(_, it)| it.store.unmountable)
+                .map(|(id, _)| *id)
+                .collect(),
             tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
             agent_runs: self.last_copy > 0,
             missing_secrets,
@@ -58,11 +64,12 @@ impl Fake {
             State::Dead(_) if member.store.stranded => Process::Stranded { needs: format!("host=node-{id}") },
             State::Dead(_) => Process::Failed { detail: "exited with 1".to_owned() },
             State::Terminating(0) if member.node_lost => Process::Lost { node: format!("node-{id}") },
-            State::Terminating(_) => Process::Terminating,
-            State::Booting(_) | State::Looking | State::Synced => Process::Running,
+            State::Terminating(_) if !member.is_tolerated() => Process::Terminating,
+            State::Booting(_) | State::Looking | State::Synced | State::Terminating(_) => Process::Running,
         };
-        let answers = matches!(member.state, State::Looking | State::Synced | State::Terminating(_));
-        let facts = (answers && member.unreachable == 0 && !member.node_lost).then(|| self.facts(id, member));
+        let answers = matches!(member.state, State::Looking | State::Synced | State::Terminating(_))
+            && !member.node_lost;
+        let facts = (answers && member.unreachable == 0).then(|| self.facts(id, member));
         let server_ready = if self.local { facts.is_some() } else { answers };
         let node = member.store.node.unwrap_or(id.0);
         ObservedMember {
@@ -180,6 +187,7 @@ impl Fake {
             epochs: self.compares.then(|| self.epochs(logged)),
             promised: store.promised,
             no_history: store.no_history,
+            heals_alone: self.heal_alone.as_ref().map(|all| all.contains(&id)),
             zone: member.zone.clone(),
             reload: self.reloads.then(|| member.reload_facts()),
             data_error: store.unusable.then(|| "history has a gap after 0x100000007".to_owned()),

@@ -4,7 +4,7 @@
 use zk_crd::{FENCE, LEAD, MOVE, RESYNC};
 use zk_plan::{MemberId, Membership, Revision};
 
-use super::{Fake, FakeMember, State};
+use super::{Fake, FakeMember, OVERDUE_TICKS, State};
 
 /// Requests to hand over that a leader may ignore before it is restarted as the leader.
 const HANDOVERS: u32 = 3;
@@ -19,6 +19,11 @@ impl Fake {
         assert_eq!(member.uid.to_string(), uid, "a step names the instance that it is for");
         let grows = self.volumes.get(&id).is_some_and(|volume| volume.awaits_pod.is_some());
         assert!(member.revision != target || grows, "only an outdated member is restarted");
+        self.check_keeps_data(id);
+        if member.is_tolerated() {
+            self.member(id.0).state = State::Terminating(OVERDUE_TICKS);
+            return;
+        }
         assert!(!matches!(member.state, State::Terminating(_)), "a stopping member is left alone");
         let told = member.store.fenced.is_some() && member.state == State::Looking && member.unreachable == 0;
         assert!(!told, "a fenced member is left alone");
@@ -185,6 +190,7 @@ impl Fake {
                 .any(|other| other.epoch_files_error.is_some() || other.store.data != leader.store.data);
         let leaves = leader.node_trouble.is_some()
             || self.has_other_class(id)
+            || self.has_deleted_claim(id)
             || self.ensemble.spec.hibernate && successor.ordinal().0 == 0
             || !Membership::wanted(&self.ensemble.spec).voters.contains(&id)
             || self.wanted().voters.len().is_multiple_of(2);

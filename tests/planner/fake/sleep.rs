@@ -19,6 +19,7 @@ impl Fake {
         for id in beyond {
             assert!(self.ensemble.spec.hibernate, "member {id} stops although the ensemble is to run");
             if runs(&self.members[&id]) {
+                self.check_keeps_data(id);
                 assert_eq!(self.last_copy, 0, "member {id} stops before the last copy");
                 let observers = self
                     .members

@@ -4,7 +4,7 @@
 use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC};
 use zk_plan::{Change, MemberId, Membership, ResyncPhase, Revision, Step, Zxid};
 
-use super::{Fake, State, Store};
+use super::{Fake, FakeMember, State, Store};
 
 impl Fake {
     pub(super) fn carry_out(&mut self, step: &Step) {
@@ -40,6 +40,13 @@ impl Fake {
                 panic!("oracle: {step}: the ensemble has begun")
             }
             Step::Purge { member, .. } => self.disks.purging.push(*member),
+            Step::Heal { member, alone } => {
+                let all = self.heal_alone.as_mut().expect("only a server that can heal alone is told");
+                assert!(
+                    if *alone { all.insert(*member) } else { all.remove(member) },
+                    "it knows that already"
+                );
+            }
             Step::Zone { member, zone } => self.member(member.0).zone = Some(zone.clone()),
             Step::Expand { member, bytes, .. } => self.expand(*member, *bytes),
         }
@@ -57,19 +64,21 @@ impl Fake {
         if recovers {
             let can_run = |other: &&MemberId| {
                 !self.cut_off().contains_key(other)
-                    && self
-                        .members
-                        .get(*other)
-                        .is_some_and(|it| !it.store.stranded && it.store.fenced.is_none())
+                    && self.members.get(*other).is_some_and(|it| {
+                        !it.store.stranded && !it.store.unmountable && it.store.fenced.is_none()
+                    })
             };
             let left = self.wanted().voters.iter().filter(can_run).count();
+            // A pod that may still run goes as soon as a member is ready to begin empty.
+            let is_ready =
+                |it: &FakeMember| it.state == State::Looking && (it.store.no_history || it.store.unusable);
             assert!(
-                left < self.wanted().quorum(),
+                left < self.wanted().quorum() || is_off && self.members.values().any(is_ready),
                 "a recovery deletes a volume that no quorum needs:\n{}",
                 self.picture()
             );
             assert!(
-                is_off || member.store.stranded,
+                is_off || member.store.stranded || member.store.unmountable,
                 "a recovery deletes a volume that a node can use:\n{}",
                 self.picture()
             );
@@ -320,6 +329,8 @@ impl Fake {
 
     fn initialize(&mut self, id: MemberId, beside: MemberId) {
         assert_eq!(self.leader, None, "no member begins empty beside a leader");
+        let may_return = self.cut_off().into_keys().any(|other| self.wanted().voters.contains(&other));
+        assert!(!may_return, "a voter on a lost node could return to a second quorum:\n{}", self.picture());
         let kept = &self.members[&beside].store;
         assert!(!kept.no_history && !kept.empty, "the survivor has data");
         let store = &mut self.member(id.0).store;

@@ -48,7 +48,7 @@ impl Configurations {
 pub enum OnUnusable {
     /// If the data is damaged, the member sets it aside and takes a leader's. If a setting may be wrong, it exits.
     Resync,
-    /// The member takes part in nothing until an operator asks for a resync.
+    /// The member takes part in nothing until an operator asks for a resync, or lets it heal alone.
     Wait,
     Exit,
 }

@@ -6,6 +6,7 @@
 //! other's logs: see [`super::refill`].
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use zk_jute::Zxid;
 use zk_jute::damage::{Claim, Damage, Refill};
@@ -20,15 +21,18 @@ use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
 
+/// How long a member that may heal alone leaves the decision to its operator, which orders the resyncs.
+const OPERATORS_TURN_MS: u64 = 30_000;
+
 impl Peer {
     /// What was read from disk cannot be used because of `why`.
     pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String, damage: Option<Damage>) {
         let policy = self.base.config.on_unusable;
         let has_others = self.base.quorum().voters().into_iter().any(|id| id != self.base.my_id());
-        let is_allowed = policy == OnUnusable::Resync || self.census.has_taken_back;
-        let may_heal = is_allowed && damage.is_some() && has_others;
+        let can_heal = damage.is_some() && has_others;
+        let heals_now = can_heal && self.needs_no_permission();
         let leaderless = self.base.config.membership.is_none();
-        if !may_heal && policy != OnUnusable::Wait || leaderless || self.drain.is_some() {
+        if !heals_now && policy != OnUnusable::Wait || leaderless || self.drain.is_some() {
             return self.halt(parts, HaltReason::CorruptData(why));
         }
         if !matches!(self.role, RoleState::Loading) {
@@ -49,7 +53,8 @@ impl Peer {
         let committed = if mutant!("damaged_member_forgets_its_commits") { Zxid::ZERO } else { committed };
         let may_refill = claim != Claim::Unknown && !diverged && !mutant!("logs_not_refilled");
         let refilling = may_refill.then(|| Box::new(Refilling::new(&parts.ctx(&mut self.base), claim)));
-        let heals_at = may_heal.then_some(parts.now.mono);
+        let heals_at =
+            can_heal.then(|| parts.now.mono.plus_ms(if heals_now { 0 } else { OPERATORS_TURN_MS }));
         self.role = RoleState::Unusable(Unusable {
             why: why.into(),
             claim,
@@ -62,6 +67,10 @@ impl Peer {
         self.answer_fence(parts);
         self.adopt_members_if_damaged(parts);
         self.begin_act(parts);
+    }
+
+    fn needs_no_permission(&self) -> bool {
+        self.base.config.on_unusable == OnUnusable::Resync || self.census.has_taken_back
     }
 
     /// Set while this member takes part in nothing because of its data.
@@ -125,9 +134,13 @@ impl Peer {
 
     /// Asks for a resync as an operator would. The rules for that keep the data until another member has as much.
     fn heal(&mut self, parts: &mut CtxParts<'_>) {
+        let is_allowed = self.needs_no_permission() || self.base.shared.heals_alone.load(Ordering::Relaxed);
         let RoleState::Unusable(unusable) = &mut self.role else { return };
         unusable.heals_at =
             Some(parts.now.mono.plus_ms(self.base.config.election_max_ms.min(self.base.config.tick_ms)));
+        if !is_allowed {
+            return;
+        }
         let act = Act::Resync { reason: Arc::clone(&unusable.why) };
         self.acting = Some(PendingAct { id: None, act, step: Step::Waiting });
         self.begin_act(parts);

@@ -1,5 +1,7 @@
 //! What a script does to members, their disks and the network between them.
 
+use std::sync::atomic::Ordering;
+
 use zk_core::acts::Act;
 use zk_core::input::Input;
 use zk_core::tree::DataTree;
@@ -47,9 +49,14 @@ impl Player {
         self.wait("the end of the process", |world| !world.node(id).is_up())
     }
 
-    /// `ask N fence [REASON] | unfence | initialize [beside SURVIVOR] | resync [REASON] | resign [SUCCESSOR]`: waits for the answer, which the transcript has.
+    /// `ask N fence [REASON] | unfence | initialize [beside SURVIVOR] | resync [REASON] | resign [SUCCESSOR] | heal alone`: waits for the answer, which the transcript has.
     pub(super) fn ask(&mut self, id: i64, act: &[&str], later: bool) -> Step {
         let act = match act {
+            ["heal", "alone"] => {
+                let process = self.world.node(id).proc.as_ref().ok_or("it does not run")?;
+                process.shared.heals_alone.store(true, Ordering::Relaxed);
+                return Ok(());
+            }
             ["fence", reason @ ..] => Act::Fence { reason: reason.join(" ").into() },
             ["unfence"] => Act::Unfence,
             ["trust"] => Act::Trust,

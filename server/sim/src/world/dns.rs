@@ -1,4 +1,4 @@
-//! Name servers that are slow or down. As the resolver of the server does, a process keeps the last address of each member.
+//! Name servers that are slow or down, or give old answers. As the resolver of the server does, a process keeps the last address of each member.
 
 use super::World;
 use crate::clock::{MS, Nanos};
@@ -9,19 +9,26 @@ use crate::net::Dns;
 /// of 300 ms and 5 s to the usual tick.
 const PATIENCE: Nanos = 15 * MS;
 const SLOW_ANSWER: Nanos = 250 * MS;
+/// How long a dial tries the address of DNS alone, in the proportion of 100 ms.
+const HEAD_START: Nanos = 5 * MS;
 
 impl World {
     pub(super) fn break_dns(&mut self) {
         self.set_dns(Dns::Up);
         self.dns = if self.fault_prng.chance(500) { Dns::Slow } else { Dns::Down };
-        self.agenda.after(self.fault_prng.between(100, 3_000) * MS, Event::Repair(Repair::Dns));
+        let lasts_ms = self.fault_prng.between(100, 3_000);
+        if lasts_ms.is_multiple_of(3) {
+            self.dns = Dns::Old;
+            self.nodes.iter_mut().for_each(|node| node.cached_boot = node.boot);
+        }
+        self.agenda.after(lasts_ms * MS, Event::Repair(Repair::Dns));
     }
 
     /// If each process has its addresses when the faults end, DNS stays as it is: the ensemble must recover without it.
     pub(super) fn repair_dns(&mut self) {
         let is_needed =
             self.nodes.iter().any(|node| node.proc.as_ref().is_none_or(|process| !process.has_addresses));
-        if self.troubled || is_needed {
+        if self.troubled || is_needed || self.dns == Dns::Old {
             self.set_dns(Dns::Up);
         }
     }
@@ -33,15 +40,19 @@ impl World {
         }
     }
 
-    /// How long the lookup of a dial takes. `None` if it fails.
-    pub(super) fn look_up(&mut self, id: i64) -> Option<Nanos> {
+    /// How long member `id` takes to find the address of `to`. `None` if it fails.
+    pub(super) fn look_up(&mut self, id: i64, to: i64) -> Option<Nanos> {
         if !self.troubled {
             self.repair_dns();
         }
-        let has_addresses = self.node(id).proc.as_ref().is_some_and(|process| process.has_addresses);
+        let (process, target) = (self.node(id).proc.as_ref()?, self.node(to));
         match self.dns {
-            Dns::Up => Some(0),
-            Dns::Slow | Dns::Down if has_addresses => Some(PATIENCE),
+            // The address from which that member has called is the only right one.
+            Dns::Old if target.boot != target.cached_boot => {
+                (process.callers.get(&to) == Some(&target.boot)).then_some(HEAD_START)
+            }
+            Dns::Up | Dns::Old => Some(0),
+            Dns::Slow | Dns::Down if process.has_addresses => Some(PATIENCE),
             Dns::Slow => Some(SLOW_ANSWER),
             Dns::Down => None,
         }

@@ -137,6 +137,8 @@ impl World {
     }
 
     fn deliver_vote(&mut self, from: i64, to: i64, bytes: Bytes) {
+        let boot = self.node(from).boot;
+        self.node_mut(to).proc.iter_mut().for_each(|process| process.callers.extend([(from, boot)]));
         match wire::decode_vote(bytes) {
             Ok(notification) => self.input(to, Input::Vote { from: ServerId(from), notification }),
             Err(text) => self.oracles.check(Err(Violation::new("Codec", text))),

@@ -64,7 +64,7 @@ impl World {
                 self.net.send_vote(now, id, to.0, wire::encode_vote(&notification));
             }
             Effect::Connect { link, to, port } => {
-                let (lookup, target) = (self.look_up(id), self.node(to.0));
+                let (lookup, target) = (self.look_up(id, to.0), self.node(to.0));
                 let (refused, target) = (!target.is_up() || lookup.is_none(), (to.0, target.boot));
                 self.net.connect(now + lookup.unwrap_or(0), (id, boot, link), target, port, refused);
             }

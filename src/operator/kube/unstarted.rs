@@ -1,0 +1,93 @@
+//! Finds the pods that have a node and do not start there, and why. Only the events of such a pod have the cause.
+
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::events::v1::Event;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
+use zk_plan::status::wording::shortened;
+use zk_plan::{Process, Timestamp};
+
+use super::claims::claims_of;
+use super::pods::without_sandbox_since;
+use super::seen::Seen;
+use super::{Cluster, api_message};
+
+/// Seconds for which a start may have warnings. A volume that leaves another node causes some.
+const USUAL: i64 = 60;
+/// Seconds after which a start has failed without a warning too. A mount that hangs causes none.
+const LONGEST: i64 = 300;
+/// Reasons of the events with which Kubernetes reports such a pod.
+const REASONS: [&str; 3] = ["FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox"];
+/// Characters of such an event.
+const CAUSE_MAX: usize = 300;
+
+impl Cluster {
+    /// Marks such members as failed, and notes those whose own volumes are the cause.
+    pub(super) async fn find_unstarted(&self, seen: &mut Seen, now: Timestamp) {
+        for (id, pod) in &seen.pods {
+            let waited = without_sandbox_since(pod).map_or(0, |since| now.duration_since(since).as_secs());
+            let member = seen.observed.members.get_mut(id);
+            let Some(member) = member.filter(|member| waited >= USUAL && member.process == Process::Running)
+            else {
+                continue;
+            };
+            let claims = claims_of(&pod.name_any(), &seen.claims);
+            let volumes: Vec<&str> =
+                claims.filter_map(|claim| claim.spec.as_ref()?.volume_name.as_deref()).collect();
+            let (detail, is_unmounted) = match self.last_warning(pod).await {
+                Ok(Some(note)) => (shortened(&note, CAUSE_MAX, ".."), blames(&note, &volumes)),
+                _ if waited < LONGEST => continue,
+                Ok(None) => ("its node waits for its volumes, and reports no cause".to_owned(), true),
+                Err(error) => (
+                    format!("its pod does not start, and its events cannot be read: {}", api_message(&error)),
+                    false,
+                ),
+            };
+            member.process = Process::Failed { detail };
+            seen.observed.unmounted.extend(is_unmounted.then_some(*id));
+        }
+    }
+
+    async fn last_warning(&self, pod: &Pod) -> Result<Option<String>, kube::Error> {
+        let events: Api<Event> = Api::namespaced(self.client.clone(), &pod.namespace().unwrap_or_default());
+        let own = format!("regarding.uid={},type=Warning", pod.uid().unwrap_or_default());
+        let all = events.list(&ListParams::default().fields(&own)).await?;
+        let is_cause =
+            |event: &Event| event.reason.as_deref().is_some_and(|reason| REASONS.contains(&reason));
+        Ok(all.into_iter().filter(is_cause).max_by_key(last_time).and_then(|event| event.note))
+    }
+}
+
+/// Each version of the API for events has its own field for that.
+fn last_time(event: &Event) -> Option<Timestamp> {
+    let in_series = event.series.as_ref().map(|series| series.last_observed_time.0);
+    let first = event.event_time.as_ref().map(|time| time.0);
+    in_series.max(first).max(event.deprecated_last_timestamp.as_ref().map(|time| time.0))
+}
+
+/// Whether the warning is about a fault of one of `volumes`. A Secret is a volume too, and a volume that another node still holds is intact.
+fn blames(note: &str, volumes: &[&str]) -> bool {
+    !note.starts_with("Multi-Attach")
+        && volumes.iter().any(|name| note.contains(&format!("volume \"{name}\"")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_fault_of_its_own_volume_counts_as_a_lost_volume() {
+        for (note, expected) in [
+            (r#"AttachVolume.Attach failed for volume "pvc-1" : rpc error: code = NotFound"#, true),
+            (r#"MountVolume.MountDevice failed for volume "pvc-1" : wrong fs type"#, true),
+            (
+                r#"Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node"#,
+                false,
+            ),
+            (r#"MountVolume.SetUp failed for volume "quorum" : secret "pvc-1" not found"#, false),
+            ("Failed to create pod sandbox: no IP addresses available", false),
+        ] {
+            assert_eq!(blames(note, &["pvc-1"]), expected, "{note}");
+        }
+    }
+}

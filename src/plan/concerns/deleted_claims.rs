@@ -1,0 +1,36 @@
+//! Gives new claims to members whose claims a user has deleted, one at a time and the leader last.
+//!
+//! Kubernetes keeps a deleted claim for as long as its pod exists. So the data can be saved until then, and any restart of such a
+//! member deletes its copy: see [`super::gate::keeps_data`].
+
+use super::relocation::{self, Purpose};
+use super::scene::Scene;
+use super::turn::Turn;
+use crate::observation::view::Seat;
+
+pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
+    relocation::in_turn(scene, members(scene), Purpose::Rescue)
+}
+
+/// The members whose data ends with their pods.
+pub(crate) fn members<'a>(scene: &Scene<'a>) -> Vec<&'a Seat<'a>> {
+    scene.view.seats.iter().filter(|seat| scene.observed.has_deleted_claim(seat.id)).collect()
+}
+
+/// Whether the only voter is among them. It needs other voters before it can get a new claim.
+pub(crate) fn needs_voters(scene: &Scene<'_>) -> bool {
+    scene.ensemble.spec.replicas == 1
+        && scene.view.membership.voters.len() == 1
+        && members(scene).iter().any(|seat| seat.voter)
+}
+
+/// A message about them, if there are any.
+pub(crate) fn describe(scene: &Scene<'_>) -> Option<String> {
+    let members = members(scene);
+    let pods = scene.pods(members.iter().map(|seat| seat.id));
+    match members.len() {
+        0 => None,
+        1 => Some(format!("A claim of {pods} is deleted, so its data ends with its pod")),
+        _ => Some(format!("Claims of {pods} are deleted, so their data ends with their pods")),
+    }
+}

@@ -1,0 +1,57 @@
+//! Finds a lower memory limit that the data does not fit. The leader decides by the smallest voter, so the first member with such
+//! a limit would stop all writes that add data.
+
+use zk_core::config::MemoryBudget;
+use zk_crd::{ZkEnsemble, thousandths};
+use zk_member_api::MemoryFacts;
+
+use super::observed::Observed;
+use crate::membership::MemberId;
+
+/// Keys of `spec.config` that override the limit of the container, the stronger one first.
+pub(crate) const OVERRIDES: [&str; 2] = ["memory.dataMaxBytes", "memory.limitBytes"];
+
+/// Why no member may get the memory limit of the resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TooSmall {
+    /// A member whose data does not fit.
+    pub member: MemberId,
+    /// It has no size of the data, so that the operator need not publish it after each write.
+    pub message: String,
+    /// A limit in bytes with room for the data to grow.
+    pub enough: u64,
+}
+
+impl TooSmall {
+    pub(super) fn find(ensemble: &ZkEnsemble, observed: &Observed) -> Option<Self> {
+        let resources = ensemble.spec.resources.as_ref()?;
+        let text = &resources.limits.as_ref()?.get("memory")?.0;
+        // Kubernetes takes 0 for no limit.
+        let limit = bytes(text).filter(|limit| *limit > 0)?;
+        let is_overridden = OVERRIDES.iter().any(|key| ensemble.spec.config.contains_key(*key));
+        let room =
+            if is_overridden { limit } else { MemoryBudget::of(usize::try_from(limit).ok()?).data as u64 };
+        let suffers = |memory: &MemoryFacts| memory.limit_bytes > limit && memory.data_bytes >= room;
+        // Only a pod has such a limit.
+        let mut pods = observed.members.iter().filter(|(_, member)| member.node.is_some());
+        let (member, memory) =
+            pods.find_map(|(id, member)| Some((*id, member.facts.as_ref()?.memory.filter(suffers)?)))?;
+        let remedy = match text.ends_with('m') {
+            true => "the suffix m means thousandths of a byte, so write Mi",
+            false => "raise it, or delete znodes",
+        };
+        let message = format!(
+            "no member is restarted, because limits.memory in spec.resources ({text}) has room for only {} MiB of data, and the \
+             members have more: {remedy}",
+            room >> 20
+        );
+        let request = resources.requests.as_ref().and_then(|all| bytes(&all.get("memory")?.0));
+        let doubled =
+            memory.data_bytes.saturating_mul(2).saturating_add(128 << 20).checked_next_power_of_two();
+        Some(Self { member, message, enough: doubled.max(request)? })
+    }
+}
+
+fn bytes(amount: &str) -> Option<u64> {
+    u64::try_from(thousandths(amount)?.1.div_ceil(1000)).ok()
+}
