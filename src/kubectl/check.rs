@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use futures::future::join_all;
 use zk_crd::{MemberState, MemberStatus, ZkEnsemble};
 use zk_plain::Plain;
@@ -12,7 +12,7 @@ use zk_plan::{MemberFacts, MemoryFacts, POD_ADMIN_PORT, pod_directories};
 
 use super::cli::{Output, Scope};
 use super::cluster::Cluster;
-use super::edits;
+use super::{edits, forward};
 
 /// Keys of `spec.config` that change how files are read.
 const PROPERTIES: [&str; 2] = ["emulate353TTLNodes", "extendedTypesEnabled"];
@@ -34,7 +34,10 @@ pub(super) async fn run(
     let ensemble = cluster.get(name).await?;
     let member = edits::member(&ensemble, member)?;
     let pod = &member.name;
-    ensure_room(cluster, &ensemble, pod).await?;
+    let members = ensemble.status.iter().flat_map(|status| &status.members);
+    let answers =
+        join_all(members.map(async |row| (row.name.as_str(), memory(cluster, scope, &row.name).await)));
+    ensure_room(member, &answers.await)?;
     let status = Command::new("kubectl")
         .args(scope.flags(cluster.namespace()))
         .args(words(&ensemble, pod, scope.output))
@@ -72,20 +75,20 @@ fn words(ensemble: &ZkEnsemble, pod: &str, output: Option<Output>) -> Vec<OsStri
 }
 
 /// Refuses a check that could get the member killed: the checker's tree counts against the limit of the member's container.
-async fn ensure_room(cluster: &Cluster, ensemble: &ZkEnsemble, pod: &str) -> anyhow::Result<()> {
-    let members = ensemble.status.iter().flat_map(|status| &status.members);
-    let answers =
-        join_all(members.map(async |member| Some((&member.name, memory(cluster, &member.name).await?))));
-    let known: Vec<(&String, MemoryFacts)> = answers.await.into_iter().flatten().collect();
+fn ensure_room(member: &MemberStatus, answers: &[(&str, Answer)]) -> anyhow::Result<()> {
+    let pod = &member.name;
+    let known: Vec<(&str, MemoryFacts)> =
+        answers.iter().filter_map(|(name, answer)| Some((*name, (*answer.as_ref().ok()?)?))).collect();
     // A member that cannot load its files has no tree, and the checker may still build one from them.
     let Some(largest) = known.iter().map(|(_, memory)| *memory).max_by_key(|memory| memory.data_bytes) else {
-        let limits = ensemble.spec.resources.as_ref().and_then(|resources| resources.limits.as_ref());
-        if limits.is_some_and(|limits| limits.contains_key("memory")) {
-            eprintln!(
-                "warning: no member reports its memory, and the check needs as much again as {} uses",
-                Plain(pod)
-            );
+        // Only a member that has joined has something to lose.
+        if let Some((_, Err(error))) = answers.iter().find(|(name, _)| name == pod && member.joined) {
+            bail!("the check could get {pod} killed, and no member tells how much memory is free: {error:#}");
         }
+        eprintln!(
+            "warning: no member reports its memory, and the check needs as much again as {} uses",
+            Plain(pod)
+        );
         return Ok(());
     };
     // A member that does not answer may be loading the same tree.
@@ -105,17 +108,16 @@ async fn ensure_room(cluster: &Cluster, ensemble: &ZkEnsemble, pod: &str) -> any
     Ok(())
 }
 
-/// None if the member does not answer, or its server is too old to report its memory.
-async fn memory(cluster: &Cluster, pod: &str) -> Option<MemoryFacts> {
-    let answer = cluster.ask(pod, POD_ADMIN_PORT, "commands/member").await.ok()?;
-    serde_json::from_str::<MemberFacts>(&answer).ok()?.memory
+/// The memory of a member. None if its server is too old to report it.
+type Answer = anyhow::Result<Option<MemoryFacts>>;
+
+async fn memory(cluster: &Cluster, scope: &Scope, pod: &str) -> Answer {
+    let answer = forward::read(cluster, scope, pod, POD_ADMIN_PORT, zk_probe::PATH).await?;
+    Ok(serde_json::from_str::<MemberFacts>(&answer)?.memory)
 }
 
 #[cfg(test)]
 mod tests {
-    use axum::routing::get;
-    use axum::{Json, Router};
-
     use super::*;
 
     fn ensemble(spec: &str) -> ZkEnsemble {
@@ -158,26 +160,37 @@ mod tests {
     }
 
     /// The refusal to check `zoo-0`, if the members have a limit of 256 MiB and report this many MiB of data.
-    async fn refusal(data: [Option<u64>; 2]) -> Option<String> {
-        let router = data.into_iter().enumerate().fold(Router::new(), |router, (ordinal, data)| {
-            let memory = data.map(|data| MemoryFacts {
+    fn refusal(data: [Option<u64>; 2]) -> Option<String> {
+        let [own, other] = data.map(|data| {
+            Ok(data.map(|data| MemoryFacts {
                 limit_bytes: 256 << 20,
                 data_bytes: data << 20,
                 ..MemoryFacts::default()
-            });
-            let path = format!("/api/v1/namespaces/n/pods/zoo-{ordinal}:8080/proxy/commands/member");
-            router.route(&path, get(async move || Json(MemberFacts { memory, ..MemberFacts::default() })))
+            }))
         });
-        ensure_room(&Cluster::of(router), &ensemble("{}"), "zoo-0").await.err().map(|error| error.to_string())
+        ensure_room(&first(true), &[("zoo-0", own), ("zoo-1", other)]).err().map(|error| error.to_string())
     }
 
-    #[tokio::test]
-    async fn a_check_that_does_not_fit_beside_the_member_is_refused() {
+    fn first(joined: bool) -> MemberStatus {
+        MemberStatus { name: "zoo-0".into(), joined, ..MemberStatus::default() }
+    }
+
+    /// Fault: if the plugin could not reach the members, the check ran without its guard beside one that served.
+    #[test]
+    fn a_member_that_serves_is_not_checked_without_its_memory() {
+        let answers = [("zoo-0", Err(anyhow::anyhow!("forbidden")))];
+        let why = ensure_room(&first(true), &answers).expect_err("a refusal").to_string();
+        assert!(why.ends_with("no member tells how much memory is free: forbidden"), "{why}");
+        assert!(ensure_room(&first(false), &answers).is_ok());
+    }
+
+    #[test]
+    fn a_check_that_does_not_fit_beside_the_member_is_refused() {
         for fits in [[Some(60), Some(60)], [Some(0), Some(120)], [None, None]] {
-            assert_eq!(refusal(fits).await, None, "{fits:?}");
+            assert_eq!(refusal(fits), None, "{fits:?}");
         }
         for too_large in [[Some(80), Some(80)], [None, Some(80)], [Some(0), Some(160)]] {
-            let why = refusal(too_large).await.expect("a refusal");
+            let why = refusal(too_large).expect("a refusal");
             assert!(
                 why.contains(
                     "limit of 318 MiB, and the member has 256 MiB: raise limits.memory in spec.resources"

@@ -1,7 +1,5 @@
 //! Connects to the API server, and explains its refusals.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
@@ -16,8 +14,6 @@ use super::edits::Edit;
 
 /// The field manager of this program's changes.
 pub(super) const MANAGER: &str = "kubectl-zk";
-/// Longest wait for the answer of a pod.
-const ASK_LIMIT: Duration = Duration::from_secs(15);
 
 /// One namespace of one cluster.
 pub(super) struct Cluster {
@@ -105,14 +101,6 @@ impl Cluster {
             Err(kube::Error::Api(status)) if status.is_conflict() => Ok(None),
             Err(error) => Err(explained(error)),
         }
-    }
-
-    /// Reads `path` from a port of `pod` through the API server, because the user may not reach the network of the pods.
-    pub(super) async fn ask(&self, pod: &str, port: u16, path: &str) -> anyhow::Result<String> {
-        let path = format!("/api/v1/namespaces/{}/pods/{pod}:{port}/proxy/{path}", self.namespace);
-        let answer = self.client.request_text(hyper::Request::get(path).body(Vec::new())?);
-        let answer = tokio::time::timeout(ASK_LIMIT, answer).await;
-        Ok(answer.map_err(|_| anyhow!("no answer within {} s", ASK_LIMIT.as_secs()))??)
     }
 
     /// Evicts a pod, if the ensemble's disruption budget allows it.

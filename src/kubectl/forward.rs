@@ -1,15 +1,21 @@
 //! Reaches a port of a pod through `kubectl port-forward`. Kubernetes encrypts the connection.
+//!
+//! The API server's proxy is no alternative: in many private clusters, the API server has no route to pods.
 
 use std::ffi::OsString;
+use std::net::Ipv4Addr;
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
+use hyper::body::Bytes;
+use hyper::header::HOST;
 use k8s_openapi::api::core::v1::Secret;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader, Lines};
+use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use zk_plan::template::objects::{TOKEN_KEY, token_secret_name};
 
 use super::cli::Scope;
@@ -18,6 +24,10 @@ use super::cluster::Cluster;
 pub(super) const START_LIMIT: Duration = Duration::from_secs(30);
 /// Bytes of kubectl's errors that are kept.
 const COMPLAINT_MAX: u64 = 4096;
+/// Longest wait in [`read`]. The forward to a lost node never starts.
+const READ_LIMIT: Duration = Duration::from_secs(15);
+/// Longest answer in [`read`], in bytes. Metrics grow with the number of chroots.
+const ANSWER_MAX: usize = 16 << 20;
 
 /// A running `kubectl port-forward`. It ends when this is dropped.
 pub(super) struct Forward {
@@ -98,6 +108,27 @@ pub(super) async fn forward(
     let mut forward = Forward::start(&scope.flags(cluster.namespace()), object, port)?;
     let port = forward.port().await?;
     Ok((forward, port))
+}
+
+/// Reads a `path` that needs no token from `port` of `pod`.
+pub(super) async fn read(
+    cluster: &Cluster,
+    scope: &Scope,
+    pod: &str,
+    port: u16,
+    path: &str,
+) -> anyhow::Result<String> {
+    let answer = async {
+        let (_forward, port) = forward(cluster, scope, &format!("pod/{pod}"), port).await?;
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
+        let request = hyper::Request::get(path).header(HOST, pod).body(Bytes::new())?;
+        let (answer, ()) = zk_http::exchange(stream, request, ANSWER_MAX, async {}).await?;
+        ensure!(answer.status().is_success(), "it answered {}", answer.status());
+        Ok(String::from_utf8_lossy(answer.body()).into_owned())
+    };
+    timeout(READ_LIMIT, answer)
+        .await
+        .with_context(|| format!("no answer within {} s", READ_LIMIT.as_secs()))?
 }
 
 /// The token that the admin ports of the ensemble `name` ask for.

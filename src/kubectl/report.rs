@@ -10,6 +10,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use futures::future::join_all;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{ControllerRevision, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, ObjectReference, PersistentVolumeClaim, Pod, Service};
@@ -31,18 +32,23 @@ const LOG_BYTES: i64 = 8 << 20;
 /// The maximum number of lines of one log. The report has the newest lines.
 const LOG_LINES: i64 = 20_000;
 /// Requests to each member, with the names of the files for their answers.
-const ASKED: [(&str, &str); 2] = [("commands/member", "member.json"), ("metrics", "metrics.txt")];
+const ASKED: [(&str, &str); 2] = [(zk_probe::PATH, "member.json"), ("/metrics", "metrics.txt")];
 
-/// Writes the report about the ensemble `name`.
+/// Reads from a pod: its name, the port and the path.
+pub(super) trait Read: AsyncFn(&str, u16, &str) -> anyhow::Result<String> {}
+impl<F: AsyncFn(&str, u16, &str) -> anyhow::Result<String>> Read for F {}
+
+/// Writes the report about the ensemble `name`. Returns a warning for each pod whose answers it lacks.
 ///
 /// # Errors
 /// There is no such ensemble, or the file cannot be written. The report notes all other faults.
 pub(super) async fn run(
     cluster: &Cluster,
+    read: impl Read,
     name: &str,
     file: Option<PathBuf>,
     now: Timestamp,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     let ensemble = cluster.get(name).await?;
     let folder = format!("{name}-{}", seconds(now).replace(':', ""));
     let file = file.unwrap_or_else(|| PathBuf::from(format!("{folder}.tar.gz")));
@@ -51,9 +57,10 @@ pub(super) async fn run(
     let filter = Filter::of(&ensemble);
     archive.add("ensemble.yaml", &filter.yaml(&ensemble)).with_context(unwritable)?;
     let seen = BTreeSet::from([("ZkEnsemble".to_owned(), name.to_owned())]);
-    Collector { cluster, name, filter, archive, seen }.collect().await.with_context(unwritable)?;
+    let warnings =
+        Collector { cluster, name, filter, archive, seen }.collect(read).await.with_context(unwritable)?;
     println!("{}", file.display());
-    Ok(())
+    Ok(warnings)
 }
 
 /// Collects the data of one ensemble.
@@ -67,7 +74,7 @@ struct Collector<'a> {
 }
 
 impl Collector<'_> {
-    async fn collect(mut self) -> std::io::Result<()> {
+    async fn collect(mut self, read: impl Read) -> std::io::Result<Vec<String>> {
         self.objects::<StatefulSet>("statefulsets").await?;
         self.objects::<ControllerRevision>("revisions").await?;
         self.objects::<Deployment>("deployments").await?;
@@ -78,11 +85,12 @@ impl Collector<'_> {
         self.objects::<PodDisruptionBudget>("budgets").await?;
         let pods = self.objects::<Pod>("pods").await?;
         self.events().await?;
+        let mut warnings = Vec::new();
         for pod in &pods {
-            self.pod(pod).await?;
+            warnings.extend(self.pod(pod, &read).await?);
         }
         self.operators().await?;
-        self.archive.finish().map(drop)
+        self.archive.finish().map(|_| warnings)
     }
 
     /// Adds the ensemble's objects of one kind, and returns them.
@@ -125,10 +133,11 @@ impl Collector<'_> {
     }
 
     /// Adds the logs and the answers of a member or an agent. Each container but the server's has its own directory.
-    async fn pod(&mut self, pod: &Pod) -> std::io::Result<()> {
+    /// Returns a warning if an answer is missing.
+    async fn pod(&mut self, pod: &Pod, read: &impl Read) -> std::io::Result<Option<String>> {
         let (name, is_agent) = (pod.name_any(), pod.labels().contains_key(AGENT));
         let (folder, port, asked) = match is_agent {
-            true => (format!("agents/{name}"), agent::PORT, &[("report", "report.json")][..]),
+            true => (format!("agents/{name}"), agent::PORT, &[("/report", "report.json")][..]),
             false => (format!("members/{name}"), POD_ADMIN_PORT, &ASKED[..]),
         };
         for (container, restarted) in containers(pod) {
@@ -141,10 +150,16 @@ impl Collector<'_> {
                 }
             }
         }
-        for (path, file) in asked {
-            self.archive.take(&format!("{folder}/{file}"), self.cluster.ask(&name, port, path).await)?;
+        let answers = join_all(asked.iter().map(|(path, _)| read(&name, port, path))).await;
+        let mut warning = None;
+        for ((_, file), answer) in asked.iter().zip(answers) {
+            let answer = answer.map_err(|error| format!("{error:#}"));
+            if let Err(why) = &answer {
+                warning.get_or_insert(format!("the report lacks {file} of {name}: {why}"));
+            }
+            self.archive.take(&format!("{folder}/{file}"), answer)?;
         }
-        Ok(())
+        Ok(warning)
     }
 
     /// Adds what the operators logged about the ensemble. They may be in any namespace, and not every user may read all.

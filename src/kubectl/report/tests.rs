@@ -91,7 +91,6 @@ async fn answer(uri: Uri, Query(query): Query<BTreeMap<String, String>>) -> Resu
         ["log", "zoo-0"] if query["container"] == "side" => format!("logged in with {SECRET}"),
         ["log", "zoo-0"] => "serving".to_owned(),
         ["log", _] => "neighbour".to_owned(),
-        ["metrics", _] => return Err(StatusCode::FORBIDDEN),
         [kind, _] => {
             let items: Vec<Value> = objects(kind).into_iter().filter(selected).collect();
             json!({ "metadata": {}, "items": items }).to_string()
@@ -105,7 +104,12 @@ async fn report() -> BTreeMap<String, String> {
     let file = tempfile::NamedTempFile::new().expect("a file");
     file.as_file().set_permissions(std::fs::Permissions::from_mode(0o644)).expect("a mode");
     let cluster = Cluster::of(Router::new().fallback(answer));
-    run(&cluster, "zoo", Some(file.path().into()), Timestamp::UNIX_EPOCH).await.expect("a report");
+    let read = async |pod: &str, port: u16, path: &str| {
+        anyhow::ensure!(path != "/metrics", "no answer");
+        Ok(format!("{pod}:{port}{path}"))
+    };
+    let warnings = run(&cluster, read, "zoo", Some(file.path().into()), Timestamp::UNIX_EPOCH).await;
+    assert_eq!(warnings.expect("a report"), ["the report lacks metrics.txt of zoo-0: no answer"]);
     assert_eq!(file.as_file().metadata().expect("a file").permissions().mode() & 0o777, 0o600);
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file.as_file()));
     let files = archive.entries().expect("entries").map(|entry| {
@@ -137,6 +141,7 @@ async fn a_report_has_what_a_diagnosis_needs() {
         ("objects/pods.yaml", &["- start"]),
         ("objects/configmaps.yaml", &["tickTime=2000"]),
         ("events.yaml", &["of the resource", "of a deleted pod"]),
+        ("members/zoo-0/member.json", &["zoo-0:8080/commands/member"]),
         ("members/zoo-0/log.txt", &["serving"]),
         ("members/zoo-0/side/log-before.txt", &["logged in with (left out)"]),
         ("operators/op/log.txt", &["kind=text", "json"]),
