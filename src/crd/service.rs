@@ -26,7 +26,7 @@ const OWN_LABELS: [&str; 3] =
     ["app.kubernetes.io/instance", "app.kubernetes.io/managed-by", "app.kubernetes.io/name"];
 
 const LABEL_MESSAGE: &str = "app.kubernetes.io/instance, app.kubernetes.io/managed-by and app.kubernetes.io/name belong to the operator";
-const VALUE_MESSAGE: &str =
+pub(super) const VALUE_MESSAGE: &str =
     "must have values of at most 63 letters, digits, -, _ and ., with a letter or digit at both ends";
 const PLACEHOLDER_MESSAGE: &str = "must write the id of the member as {memberId}";
 const CLASS_NAME_MESSAGE: &str = "must be a name such as internal or example.com/internal";
@@ -216,7 +216,7 @@ pub enum IpFamily {
     IPv6,
 }
 
-fn labels(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn labels(_: &mut SchemaGenerator) -> Schema {
     let own = OWN_LABELS.map(|label| format!("'{label}'")).join(", ");
     json_schema!({
         "type": "object",
@@ -286,7 +286,11 @@ fn common(
         ("labels", labels.keys().any(|key| OWN_LABELS.contains(&key.as_str())), LABEL_MESSAGE),
         ("labels", !labels.values().all(|value| value.is_empty() || is_word(value)), VALUE_MESSAGE),
         ("loadBalancerClass", class.is_some() && !balanced, BALANCER_MESSAGE),
-        ("loadBalancerClass", class.as_deref().is_some_and(|class| !is_class(class)), CLASS_NAME_MESSAGE),
+        (
+            "loadBalancerClass",
+            class.as_deref().is_some_and(|class| !is_qualified_name(class)),
+            CLASS_NAME_MESSAGE,
+        ),
         ("loadBalancerSourceRanges", !ranges.is_empty() && !balanced, BALANCER_MESSAGE),
         ("loadBalancerSourceRanges", !ranges.iter().all(|range| is_network(range)), RANGES_MESSAGE),
     ];
@@ -317,7 +321,7 @@ pub(super) fn validate_update(new: &ServiceSpec, old: &ServiceSpec, found: &mut 
 }
 
 /// Whether `text` is valid as the value of a label, or as the name in a key.
-fn is_word(text: &str) -> bool {
+pub(super) fn is_word(text: &str) -> bool {
     let ends = |end: Option<char>| end.is_some_and(|end| end.is_ascii_alphanumeric());
     text.len() <= 63
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
@@ -325,10 +329,11 @@ fn is_word(text: &str) -> bool {
         && ends(text.chars().next_back())
 }
 
-fn is_class(class: &str) -> bool {
-    match class.split_once('/') {
+/// Whether `text` is valid as the key of a label.
+pub(super) fn is_qualified_name(text: &str) -> bool {
+    match text.split_once('/') {
         Some((domain, name)) => is_domain(domain) && is_word(name),
-        None => is_word(class),
+        None => is_word(text),
     }
 }
 

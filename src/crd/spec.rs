@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::backup::{AgentSpec, BackupSpec};
 use super::bootstrap::{BootstrapSpec, OldEnsembleSpec};
+use super::metadata::InheritedMetadata;
 use super::pod_template::{PodTemplate, described};
 use super::protection::{AuthSpec, TlsSpec, also_accept_rule};
 use super::quantity;
@@ -170,6 +171,11 @@ pub struct ZkEnsembleSpec {
     /// The pods that write, verify and restore backups.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backup_agent: AgentSpec,
+
+    /// Labels and annotations for all objects of the ensemble except pods, which have `podTemplate` and `backupAgent`. Claims and
+    /// Secrets get them only at their creation. A change restarts nothing. Local mode ignores it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub inherited_metadata: InheritedMetadata,
 
     /// Additions to members' pods.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -12,7 +12,7 @@ use super::spec::{
 };
 pub use super::violation::Violation;
 use super::violation::{is_domain, violation};
-use super::{config_refusals, pod_template, protection, service};
+use super::{config_refusals, metadata, pod_template, protection, service};
 
 /// All errors in `ensemble` itself. Empty if it is valid.
 #[must_use]
@@ -42,6 +42,7 @@ pub fn validate(ensemble: &ZkEnsemble) -> Vec<Violation> {
     if !is_domain(&spec.cluster_domain) {
         found.push(violation("spec.clusterDomain", "must be a DNS domain such as cluster.local"));
     }
+    metadata::validate(&spec.inherited_metadata, &mut found);
     pod_template::validate(&spec.pod_template, &mut found);
     service::validate(&spec.service, &mut found);
     protection::validate(spec.tls.as_ref(), spec.auth.as_ref(), &spec.config, &mut found);

@@ -52,6 +52,20 @@ fn agree_on_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
 }
 
 #[test]
+fn inherited_metadata_needs_valid_keys_that_are_not_the_operators() {
+    let (name, prefix) = ("n".repeat(63), "p".repeat(253));
+    let long = [format!("{prefix}/{name}"), format!("{name}n"), format!("p{prefix}/n")];
+    let valid = ["team", "example.com/Cost_centre.1", "app.kubernetes.io/part-of", &long[0]];
+    let invalid = ["", "a team", "-a", "a/b/c", "/a", "a/", "Example.com/a", "a..b/c", &long[1], &long[2]];
+    let own = ["app.kubernetes.io/component", "app.kubernetes.io/instance", "zkensemble.dev/uid"];
+    for field in ["labels", "annotations"] {
+        for key in valid.iter().chain(&invalid).chain(&own) {
+            agree(&[(with(json!({ "inheritedMetadata": { field: { *key: "a" } } })), valid.contains(key))]);
+        }
+    }
+}
+
+#[test]
 fn further_logins_are_refused_where_another_setting_defeats_them() {
     let case = |also: &str, required: bool, mut spec: Value, valid: bool| {
         spec["auth"] = json!({ "secretName": "a", "required": required, "alsoAccept": [also] });

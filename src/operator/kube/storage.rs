@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tracing::info;
 use zk_crd::in_words;
 use zk_plan::template::objects::{
-    DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, storage_classes,
+    CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, claim_metadata, storage_classes,
 };
 use zk_plan::{Disk, MemberId, Timestamp};
 
@@ -237,12 +237,14 @@ impl PassContext<'_> {
         }
     }
 
-    /// Whether `set` creates volumes with another size or class than the resource asks for now, or for an earlier resource.
+    /// Whether `set` creates volumes with another size, class or metadata than the resource asks for now, or for an earlier resource.
     pub(super) fn is_outgrown(&self, set: &StatefulSet) -> bool {
         let mut claims = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
         // An admission policy may add a class to the templates, so the set records what the resource has named.
-        let named = set.metadata.annotations.as_ref().and_then(|all| all.get(STORAGE_CLASSES));
+        let recorded = |key| set.metadata.annotations.as_ref().and_then(|all| all.get(key));
+        let named = recorded(STORAGE_CLASSES);
         named.is_some_and(|named| *named != storage_classes(self.ensemble))
+            || recorded(CLAIM_METADATA) != claim_metadata(self.ensemble).as_ref()
             || claims.any(|claim| {
                 let name = claim.metadata.name.as_deref().unwrap_or_default();
                 let owner = claim.metadata.labels.as_ref().and_then(|labels| labels.get(OWNER_UID));

@@ -126,6 +126,20 @@ impl Blueprint<'_> {
             Some(labels) => labels.extend(own),
             None => body["metadata"]["labels"] = own.into(),
         }
+        self.inherit(&mut body);
         Manifest { kind, name: name.to_owned(), body }
+    }
+
+    /// Adds those labels and annotations of `spec.inheritedMetadata` that `object` does not have.
+    pub(super) fn inherit(&self, object: &mut Value) {
+        let inherited = &self.ensemble.spec.inherited_metadata;
+        for (field, entries) in [("labels", &inherited.labels), ("annotations", &inherited.annotations)] {
+            for (key, value) in entries {
+                let entry = &mut object["metadata"][field][key];
+                if entry.is_null() {
+                    *entry = value.as_str().into();
+                }
+            }
+        }
     }
 }

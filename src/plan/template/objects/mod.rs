@@ -49,8 +49,8 @@ pub use self::secret::{session_secret, token_secret, token_secret_name};
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
 pub use self::stateful_set::{
-    Awake, DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, STORAGE_CLASSES, stateful_set,
-    storage_classes,
+    Awake, CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, STORAGE_CLASSES,
+    claim_metadata, stateful_set, storage_classes,
 };
 use super::revision::Revision;
 use super::server_image::ServerImage;

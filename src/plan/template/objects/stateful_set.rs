@@ -7,18 +7,21 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
-use zk_crd::ZkEnsemble;
+use zk_crd::{InheritedMetadata, ZkEnsemble};
 
 use super::labels::{self, OWNER_UID, stateful_set_name};
 use super::spread::spread;
 use super::{Blueprint, Component, Manifest, pod};
 use crate::membership::MemberId;
+use crate::template::fnv::Fnv;
 
 /// Annotation with the pending restarts: the stopped instances whose successors need the template that the set holds
 /// now.
 pub const PENDING_RESTARTS: &str = "zkensemble.dev/stakes";
 /// Annotation with the [`storage_classes`] for which the set was created.
 pub const STORAGE_CLASSES: &str = "zkensemble.dev/storage-classes";
+/// Annotation with the [`claim_metadata`] for which the set was created.
+pub const CLAIM_METADATA: &str = "zkensemble.dev/claim-metadata";
 /// Name of the claim for the volume with the data. The name of the pod follows it.
 pub const DATA_CLAIM: &str = "data";
 /// Name of the claim for the separate volume for logs.
@@ -106,6 +109,9 @@ pub fn stateful_set(
         body["metadata"]["annotations"][PENDING_RESTARTS] = pending.to_string().into();
     }
     body["metadata"]["annotations"][STORAGE_CLASSES] = storage_classes(ensemble).into();
+    if let Some(hash) = claim_metadata(ensemble) {
+        body["metadata"]["annotations"][CLAIM_METADATA] = hash.into();
+    }
     blueprint.manifest::<StatefulSet>(&stateful_set_name(ensemble.name(), component), body)
 }
 
@@ -115,6 +121,14 @@ pub fn storage_classes(ensemble: &ZkEnsemble) -> String {
     let storage = &ensemble.spec.storage;
     let log = storage.log.as_ref().and_then(|log| log.storage_class_name.as_deref());
     format!("{},{}", storage.storage_class_name.as_deref().unwrap_or_default(), log.unwrap_or_default())
+}
+
+/// A hash of the labels and annotations that new claims inherit. None if there are none.
+#[must_use]
+pub fn claim_metadata(ensemble: &ZkEnsemble) -> Option<String> {
+    let (inherited, mut hash) = (&ensemble.spec.inherited_metadata, Fnv::default());
+    hash.field(&json!(inherited).to_string());
+    (*inherited != InheritedMetadata::default()).then(|| hash.text())
 }
 
 /// A volume claim template.
@@ -138,5 +152,6 @@ fn claim(
     if let Some(class) = class {
         claim["spec"]["storageClassName"] = class.into();
     }
+    blueprint.inherit(&mut claim);
     claim
 }

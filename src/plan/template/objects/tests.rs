@@ -72,6 +72,28 @@ fn known<K: Serialize + DeserializeOwned>(body: &Value) -> Value {
 }
 
 #[test]
+fn all_objects_and_new_claims_inherit_metadata_and_no_template_changes() {
+    let inherited = "inheritedMetadata: { labels: { a: all, team: t }, annotations: { a: all, cost: c } }";
+    let (plain, with) = (ensemble(EVERYTHING), ensemble(&format!("{EVERYTHING}, {inherited}")));
+    assert_eq!(Revision::of(&plain), Revision::of(&with));
+    let inherits = |before: &Value, after: &Value| {
+        for (field, key, value) in [("labels", "team", "t"), ("annotations", "cost", "c")] {
+            let (own, all) = (&before["metadata"][field], &after["metadata"][field]);
+            assert!(all[key] == value && all["a"].is_string(), "{after}");
+            assert!(own.as_object().into_iter().flatten().all(|(key, value)| all[key] == *value), "{after}");
+        }
+    };
+    for (before, after) in everything(&blueprint(&plain)).iter().zip(everything(&blueprint(&with))) {
+        inherits(&before.body, &after.body);
+        let (before, after) = (&before.body["spec"], &after.body["spec"]);
+        assert_eq!((&before["template"], &before["selector"]), (&after["template"], &after["selector"]));
+        for (at, claim) in before["volumeClaimTemplates"].as_array().into_iter().flatten().enumerate() {
+            inherits(claim, &after["volumeClaimTemplates"][at]);
+        }
+    }
+}
+
+#[test]
 fn every_field_of_every_object_is_one_its_kind_knows() {
     let ensemble = ensemble(EVERYTHING);
     for manifest in everything(&blueprint(&ensemble)) {

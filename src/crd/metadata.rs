@@ -1,0 +1,88 @@
+//! `ZkEnsemble.spec.inheritedMetadata`: labels and annotations for all objects of an ensemble.
+
+use std::collections::BTreeMap;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::service::{VALUE_MESSAGE, is_qualified_name, is_word, labels as service_labels};
+use super::violation::{Violation, violation};
+
+/// The operator selects its objects by these.
+const OWN_KEYS: [&str; 4] = [
+    "app.kubernetes.io/component",
+    "app.kubernetes.io/instance",
+    "app.kubernetes.io/managed-by",
+    "app.kubernetes.io/name",
+];
+const OWN_PREFIX: &str = "zkensemble.dev/";
+const OWN_MESSAGE: &str = "belongs to the operator: remove it";
+const KEY_MESSAGE: &str = "is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ \
+    and . after the prefix";
+/// The form that [`is_qualified_name`] accepts, without the length of the prefix.
+const KEY_PATTERN: &str = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
+
+/// Labels and annotations for the objects of an ensemble.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(default)]
+pub struct InheritedMetadata {
+    /// Further labels. The `labels` of a single object, such as those of `spec.service`, take precedence.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels")]
+    pub labels: BTreeMap<String, String>,
+    /// Further annotations. The `annotations` of a single object take precedence.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "annotations")]
+    pub annotations: BTreeMap<String, String>,
+}
+
+fn labels(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = service_labels(generator);
+    schema.insert("x-kubernetes-validations".to_owned(), rules());
+    schema
+}
+
+/// Kubernetes allows 256 KiB for all annotations of an object.
+fn annotations(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 32,
+        "additionalProperties": { "type": "string", "maxLength": 4096 },
+        "x-kubernetes-validations": rules(),
+    })
+}
+
+fn rules() -> Value {
+    let rule = |holds: String, message: &str| {
+        json!({
+            "rule": format!("self.all(key, {holds})"),
+            "messageExpression": format!("self.map(key, !({holds}), '%s {message}'.format([key]))[0]"),
+            // For a key with a line break, which a message must not have.
+            "message": format!("a key {message}"),
+        })
+    };
+    json!([
+        rule(format!("key.matches('{KEY_PATTERN}') && key.matches('^([^/]{{1,253}}/)?[^/]*$')"), KEY_MESSAGE),
+        rule(
+            format!("!(key in ['{}']) && !key.startsWith('{OWN_PREFIX}')", OWN_KEYS.join("', '")),
+            OWN_MESSAGE
+        ),
+    ])
+}
+
+/// Checks the rules offline.
+pub(super) fn validate(metadata: &InheritedMetadata, found: &mut Vec<Violation>) {
+    for (field, entries) in [("labels", &metadata.labels), ("annotations", &metadata.annotations)] {
+        let mut refuse = |message| found.push(violation(format!("spec.inheritedMetadata.{field}"), message));
+        for (key, value) in entries {
+            if !is_qualified_name(key) {
+                refuse(format!("{key} {KEY_MESSAGE}"));
+            } else if OWN_KEYS.contains(&key.as_str()) || key.starts_with(OWN_PREFIX) {
+                refuse(format!("{key} {OWN_MESSAGE}"));
+            } else if field == "labels" && !value.is_empty() && !is_word(value) {
+                refuse(VALUE_MESSAGE.to_owned());
+            }
+        }
+    }
+}
