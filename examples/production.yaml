@@ -5,6 +5,8 @@
 #   production-headless.NAMESPACE.svc.cluster.local, production.NAMESPACE.svc and production.NAMESPACE.svc.cluster.local (docs/tls.md)
 # - the Secret `production-users` with a jaas.conf that has the user `admin` (docs/security.md)
 # - the bucket `backups`, and its keys in the Secret `s3` (docs/backup.md)
+#
+# Give clients the addresses of all members: kubectl get zke production -o jsonpath='{.status.connectionString}'
 apiVersion: zkensemble.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

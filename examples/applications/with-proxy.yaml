@@ -16,7 +16,8 @@ spec:
           restartPolicy: Always
           # Use the image of your members. A change of it restarts the application.
           image: ghcr.io/zkensemble/zk-server:0.2.0
-          command: [zk-server, proxy, "--members=zoo:2181"]
+          # This name has the address of each member, so the proxy gets past a lost node.
+          command: [zk-server, proxy, "--members=zoo-headless:2181"]
           resources:
             requests: {cpu: 10m, memory: 20Mi}
             limits: {memory: 48Mi}

@@ -37,6 +37,10 @@ pub struct ZkEnsembleStatus {
     pub synced: i32,
     /// Label selector of the voters' pods, for the scale subresource.
     pub selector: String,
+    /// A connection string with each member that the spec asks for. With it, a client gets past a lost node to which the
+    /// Service still leads. It has the port for TLS if `spec.tls.client.plaintext` is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection_string: Option<String>,
     /// Name of the member that leads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,

@@ -8,11 +8,14 @@ use zk_core::config::DigestAlgorithm;
 use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant, Limits};
 
-use super::layout::POD_SECURE_PORT;
+use super::layout::{Layout, POD_SECURE_PORT};
+use crate::membership::Membership;
 use crate::template::secrets::client_tls;
 
 /// The key of the connection string. The keys are those of Stackable's operator, and valid in `envFrom`.
 pub const CONNECTION_KEY: &str = "ZOOKEEPER";
+/// The same with each member in place of the Service.
+const MEMBERS_KEY: &str = "ZOOKEEPER_MEMBERS";
 
 /// The condition that says whether the resource took over a path that it did not create.
 const ADOPTED: &str = "Adopted";
@@ -170,19 +173,32 @@ pub fn identity(owner: &str) -> String {
     DigestAlgorithm::Sha1.id(owner)
 }
 
-/// The content of the ConfigMap. It names the Service, so it stays right when the members change.
+/// The content of the ConfigMap. The keys with the Service stay right when the members change. With the others, a client gets
+/// past a lost node to which the Service still leads.
 #[must_use]
 pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, String> {
-    let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
-    let (host, path) =
-        (format!("{}.{namespace}.svc.{}", ensemble.name(), ensemble.spec.cluster_domain), &node.spec.path);
-    let secure = client_tls(ensemble).map(|_| ("ZOOKEEPER_TLS", format!("{host}:{POD_SECURE_PORT}{path}")));
-    let plain = [
-        (CONNECTION_KEY, format!("{host}:2181{path}")),
-        ("ZOOKEEPER_HOSTS", format!("{host}:2181")),
-        ("ZOOKEEPER_CHROOT", path.clone()),
-    ];
-    plain.into_iter().chain(secure).map(|(key, value)| (key.to_owned(), value)).collect()
+    let (name, path) = (ensemble.name(), &node.spec.path);
+    let (namespace, domain) =
+        (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.spec.cluster_domain.clone());
+    let service = format!("{name}.{namespace}.svc.{domain}");
+    let (layout, wanted) = (Layout::Cluster { namespace, domain }, Membership::wanted(&ensemble.spec));
+    let members = |secure| layout.connection(name, wanted.ids(), secure);
+    let mut data = BTreeMap::from([("ZOOKEEPER_CHROOT".to_owned(), path.clone())]);
+    for (key, plain, secure) in [
+        (CONNECTION_KEY, format!("{service}:2181"), format!("{service}:{POD_SECURE_PORT}")),
+        (MEMBERS_KEY, members(false), members(true)),
+    ] {
+        data.extend([(key.to_owned(), format!("{plain}{path}")), (format!("{key}_HOSTS"), plain)]);
+        data.extend(client_tls(ensemble).map(|_| (format!("{key}_TLS"), format!("{secure}{path}"))));
+    }
+    data
+}
+
+/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling, or from an operator that listed no members.
+#[must_use]
+pub fn is_same_connection(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
+    let lasts = |(key, _): &(&String, &String)| !key.starts_with(MEMBERS_KEY);
+    one.iter().filter(lasts).eq(other.iter().filter(lasts))
 }
 
 /// The resource as the ensemble knows it. A resource that is deleted and applied again stays the same claimant.
@@ -365,6 +381,33 @@ mod tests {
             login_refusal: None,
         };
         ZkNode { status: Some(status(node, &Ok(applied), Timestamp::UNIX_EPOCH)), ..node.clone() }
+    }
+
+    #[test]
+    fn the_config_map_has_the_service_and_each_member() {
+        let with = |spec| {
+            let ensemble = json!({ "metadata": { "name": "zoo", "namespace": "n" }, "spec": spec });
+            connection(&node(), &serde_json::from_value(ensemble).expect("a resource"))
+        };
+        let members = |port| {
+            ["0", "observer-0"]
+                .map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"))
+                .join(",")
+        };
+        let data = with(json!({ "replicas": 1, "observers": 1, "tls": { "client": { "secretName": "c" } } }));
+        let expected = json!({
+            "ZOOKEEPER": "zoo.n.svc.cluster.local:2181/app",
+            "ZOOKEEPER_HOSTS": "zoo.n.svc.cluster.local:2181",
+            "ZOOKEEPER_TLS": "zoo.n.svc.cluster.local:2281/app",
+            "ZOOKEEPER_CHROOT": "/app",
+            "ZOOKEEPER_MEMBERS": members(2181) + "/app",
+            "ZOOKEEPER_MEMBERS_HOSTS": members(2181),
+            "ZOOKEEPER_MEMBERS_TLS": members(2281) + "/app",
+        });
+        assert_eq!(json!(data), expected);
+        let (mut earlier, present) = (with(json!({})), with(json!({ "replicas": 5 })));
+        earlier.retain(|key, _| !key.contains("MEMBERS"));
+        assert!(is_same_connection(&earlier, &present) && !is_same_connection(&data, &present));
     }
 
     #[test]

@@ -353,6 +353,18 @@ mod tests {
     use super::super::fake::FakeApi;
     use super::*;
 
+    #[tokio::test]
+    async fn the_status_names_each_member_at_a_port_that_clients_can_use() {
+        let closed = "tls: { client: { secretName: c, plaintext: false } }";
+        for (tls, port) in [("", 2181), (closed, 2281)] {
+            let api = FakeApi::start();
+            let zoo = api.ensemble("zoo", &format!("replicas: 1, observers: 1, {tls}"));
+            let (_, plan) = api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
+            let servers = ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
+            assert_eq!(plan.status.connection_string, Some(servers.join(",")));
+        }
+    }
+
     /// Fault: after slow requests, a pass carried out its steps on facts that were up to two minutes old.
     #[tokio::test]
     async fn no_step_begins_on_old_facts() {

@@ -38,6 +38,7 @@ use crate::observation::{stage_progress, upgrade};
 use crate::step::Step;
 use crate::template::objects::{Component, selector_text};
 use crate::template::release::Release;
+use crate::template::secrets::client_tls;
 
 /// The status after `decision`. `steps` are those of the decision and of the upkeep.
 pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> ZkEnsembleStatus {
@@ -62,6 +63,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         ready_replicas: count(&|seat| seat.serves()),
         synced: count(&|seat| seat.voter && seat.standing == Standing::Joined),
         selector: selector_text(ensemble.name(), Some(Component::Voter)),
+        connection_string: Some(connection_string(scene)),
         leader: leader.map(|facts| scene.pod(facts.my_id)),
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
@@ -101,6 +103,17 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
     }
     status.set_stalled(ensemble.status.as_ref(), Time(now));
     status
+}
+
+/// It follows the spec, so that it does not change while a member is repaired. A migration has no observers yet.
+fn connection_string(scene: &Scene<'_>) -> String {
+    let Scene { ensemble, observed, .. } = *scene;
+    let mut members = Membership::wanted(&ensemble.spec);
+    if observed.migrates(ensemble) {
+        members.observers.clear();
+    }
+    let secure = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
+    observed.layout.connection(ensemble.name(), members.ids(), secure)
 }
 
 /// The concern that acts. If none does, the first one that waits.
