@@ -48,8 +48,7 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(15);
 /// Manages the ensembles of a cluster until a signal asks the operator to stop.
 ///
 /// # Errors
-/// No cluster is configured, the admin port cannot be used, or the lease was lost. After the loss of the lease this
-/// process must end, because another one may already be active.
+/// No cluster is configured, or the admin port cannot be used.
 pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     let metrics = Arc::<Metrics>::default();
     let client = metrics.watches.client().await;
@@ -73,17 +72,25 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     }
     let namespace = args.lease_namespace.clone().unwrap_or_else(|| client.default_namespace().to_owned());
     let mut elector = Elector::new(client.clone(), &namespace, &args.lease_name, identity());
-    tokio::select! {
-        () = elector.acquire() => report.metrics.leads(true),
-        _ = asked.wait_for(|stop| *stop) => return Ok(()),
+    while !*stop.borrow() {
+        let held = tokio::select! {
+            held = elector.acquire() => held,
+            _ = asked.wait_for(|stop| *stop) => break,
+        };
+        report.metrics.leads(true);
+        // The end of `keep` cancels all passes and watches. Another process may act before this one holds the lease again,
+        // so each term begins as a new process does.
+        let kept = tokio::select! {
+            biased;
+            () = elector.keep(held) => false,
+            () = look_after(&client, &args, &report, stop.clone()) => true,
+        };
+        report.metrics.leads(false);
+        report.metrics.watches.expect_none();
+        if kept {
+            elector.release().await;
+        }
     }
-    let kept = tokio::select! {
-        () = look_after(&client, &args, &report, stop) => true,
-        () = elector.keep() => false,
-    };
-    report.metrics.leads(false);
-    anyhow::ensure!(kept, "the lease was lost");
-    elector.release().await;
     Ok(())
 }
 
@@ -161,13 +168,15 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         "looking after ensembles"
     );
     let upgrade_slots = Arc::new(UpgradeSlots::new(args.max_concurrent_rollouts));
-    // An operator of some namespaces has no permission to read nodes.
-    let watching = args
-        .namespaces
-        .is_empty()
-        .then(|| tokio::spawn(watch_nodes(client.clone(), writer, report.metrics.watches.clone())));
+    let watching = async {
+        // An operator of some namespaces has no permission to read nodes.
+        if args.namespaces.is_empty() {
+            watch_nodes(client.clone(), writer, report.metrics.watches.clone()).await;
+        }
+        std::future::pending::<()>().await;
+    };
     let stores = chroots::Stores::default();
-    join_all(scopes.into_iter().map(|scope| {
+    let passes = join_all(scopes.into_iter().map(|scope| {
         let cache = Arc::new(Cache::default());
         let shared = Arc::new(Shared {
             cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
@@ -177,10 +186,10 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         });
         let chroots = chroots::run(api(client, scope), scope, (shared.clone(), stores.clone()), stop.clone());
         join(watch_scope(client, scope, args.concurrency, shared, cache, stop.clone()), chroots)
-    }))
-    .await;
-    if let Some(watching) = watching {
-        watching.abort();
+    }));
+    tokio::select! {
+        _ = passes => {}
+        () = watching => {}
     }
 }
 

@@ -195,6 +195,11 @@ impl Watches {
         self.add::<K>(None, true);
     }
 
+    /// Expects no watch any more, because the operator has stopped them.
+    pub fn expect_none(&self) {
+        self.0.lock().all.clear();
+    }
+
     fn add<K: Resource<DynamicType = ()>>(&self, namespace: Option<&str>, optional: bool) {
         let watch = Watch {
             resource: K::plural(&()).into_owned(),

@@ -97,3 +97,10 @@ impl Shared {
         self.metrics.forget(name);
     }
 }
+
+/// Without passes, the metrics of ensembles would get old, and `/live` would take the operator for stuck.
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.ensembles.get_mut().keys().for_each(|name| self.metrics.forget(name));
+    }
+}

@@ -5,6 +5,9 @@
 //! names the version that it replaces. A holder that could not renew the lease for `RENEW_LIMIT` stops before another
 //! process may take it. The existing crates do not have this last rule: while the API server cannot be reached, their
 //! holder continues, and could still stop members.
+//!
+//! Kubernetes' components exit when they lose the lease. This process only stops acting, and takes part in the election
+//! again. So a slow API server does not add the kubelet's back-off to the time without an operator.
 
 use std::time::{Duration, Instant};
 
@@ -12,6 +15,7 @@ use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Client;
 use kube::api::{Api, PostParams};
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zk_plan::Timestamp;
 
@@ -19,10 +23,10 @@ use zk_plan::Timestamp;
 const DURATION: Duration = Duration::from_secs(15);
 /// How long the holder continues without having renewed the lease.
 const RENEW_LIMIT: Duration = Duration::from_secs(10);
-/// Pause between two attempts to take or renew the lease.
+/// Time between two attempts to take or renew the lease.
 const PERIOD: Duration = Duration::from_secs(2);
-/// Longest wait for an answer.
-const REQUEST_LIMIT: Duration = Duration::from_secs(4);
+/// Longest wait for an answer. After one request that hangs, there is time for another.
+const REQUEST_LIMIT: Duration = Duration::from_secs(5);
 
 /// A process that takes part in the election.
 pub struct Elector {
@@ -30,7 +34,13 @@ pub struct Elector {
     name: String,
     identity: String,
     watch: Watch,
+    /// The lease as the last attempt wrote it. With it, a renewal needs only one request.
+    own: Option<Lease>,
 }
+
+/// When this process began a write of the lease that succeeded. The time before the request counts, because the server
+/// may have accepted it at once and answered late.
+pub struct Held(Instant);
 
 /// The last seen state of the lease, and since when it has not changed.
 #[derive(Default)]
@@ -74,39 +84,38 @@ impl Elector {
     #[must_use]
     pub fn new(client: Client, namespace: &str, name: &str, identity: String) -> Self {
         let api = Api::namespaced(client, namespace);
-        Self { api, name: name.to_owned(), identity, watch: Watch::default() }
+        Self { api, name: name.to_owned(), identity, watch: Watch::default(), own: None }
     }
 
     /// Waits until this process holds the lease.
-    pub async fn acquire(&mut self) {
+    pub async fn acquire(&mut self) -> Held {
         info!(lease = self.name, "waiting for lease");
         loop {
             match self.attempt().await {
-                Ok(true) => {
-                    break info!(lease = self.name, identity = self.identity, "this process holds lease");
+                Ok(Some(held)) => {
+                    info!(lease = self.name, identity = self.identity, "this process holds lease");
+                    return held;
                 }
-                Ok(false) => {}
+                Ok(None) => {}
                 Err(error) => warn!(lease = self.name, %error, "cannot acquire lease"),
             }
-            tokio::time::sleep(PERIOD).await;
+            sleep(PERIOD).await;
         }
     }
 
     /// Renews the lease while that is possible. When this function returns, the operator must not act any more.
-    pub async fn keep(&mut self) {
-        let mut renewed = Instant::now();
+    pub async fn keep(&mut self, Held(mut renewed): Held) {
+        let mut tried = renewed;
         loop {
-            let left = RENEW_LIMIT.saturating_sub(renewed.elapsed());
             let renewal = async {
-                tokio::time::sleep(PERIOD).await;
-                // The time before the request counts, because the server may have accepted the renewal at once and
-                // answered late.
-                (Instant::now(), self.attempt().await)
+                sleep(PERIOD.saturating_sub(tried.elapsed())).await;
+                tried = Instant::now();
+                self.attempt().await
             };
-            match tokio::time::timeout(left, renewal).await {
-                Ok((began, Ok(true))) => renewed = began,
-                Ok((_, Ok(false))) => return warn!(lease = self.name, "another process holds lease"),
-                Ok((_, Err(error))) => warn!(lease = self.name, %error, "cannot renew lease"),
+            match timeout(RENEW_LIMIT.saturating_sub(renewed.elapsed()), renewal).await {
+                Ok(Ok(Some(Held(began)))) => renewed = began,
+                Ok(Ok(None)) => return warn!(lease = self.name, "another process holds lease"),
+                Ok(Err(error)) => warn!(lease = self.name, %error, "cannot renew lease"),
                 Err(_) => {
                     return warn!(lease = self.name, limit = ?RENEW_LIMIT, "lease was not renewed in time");
                 }
@@ -125,42 +134,38 @@ impl Elector {
             }
             Ok::<_, kube::Error>(())
         };
-        match tokio::time::timeout(REQUEST_LIMIT, given_back).await {
+        match timeout(REQUEST_LIMIT, given_back).await {
             Ok(Ok(())) => info!(lease = self.name, "lease was released"),
             Ok(Err(error)) => warn!(lease = self.name, %error, "cannot release lease"),
             Err(_) => warn!(lease = self.name, error = "no answer", "cannot release lease"),
         }
     }
 
-    /// Takes or renews the lease if that is allowed. Returns whether this process holds it.
-    async fn attempt(&mut self) -> anyhow::Result<bool> {
-        tokio::time::timeout(REQUEST_LIMIT, self.request()).await?
-    }
-
-    async fn request(&mut self) -> anyhow::Result<bool> {
-        let now = Timestamp::now();
-        let done = match self.api.get_opt(&self.name).await? {
-            None => {
-                let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
-                let lease = Lease { metadata, spec: Some(written(None, &self.identity, now)) };
-                self.api.create(&PostParams::default(), &lease).await
-            }
-            Some(mut lease) => {
-                let spec = lease.spec.unwrap_or_default();
-                if !self.watch.open_to(&self.identity, &spec, Instant::now()) {
-                    return Ok(false);
-                }
-                lease.spec = Some(written(Some(&spec), &self.identity, now));
+    /// Takes or renews the lease if that is allowed. None if another process holds it.
+    async fn attempt(&mut self) -> anyhow::Result<Option<Held>> {
+        let known = match self.own.take() {
+            None => timeout(REQUEST_LIMIT, self.api.get_opt(&self.name)).await??,
+            own => own,
+        };
+        let before = known.as_ref().and_then(|lease| lease.spec.as_ref());
+        if before.is_some_and(|spec| !self.watch.open_to(&self.identity, spec, Instant::now())) {
+            return Ok(None);
+        }
+        let spec = Some(written(before, &self.identity, Timestamp::now()));
+        let (began, params) = (Instant::now(), PostParams::default());
+        let write = async {
+            match known {
                 // The write names the version that was read. So if two processes write at the same time, one is
-                // refused.
-                self.api.replace(&self.name, &PostParams::default(), &lease).await
+                // refused. Its next attempt reads who holds the lease: the other write may be a late one of its own.
+                Some(lease) => self.api.replace(&self.name, &params, &Lease { spec, ..lease }).await,
+                None => {
+                    let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
+                    self.api.create(&params, &Lease { metadata, spec }).await
+                }
             }
         };
-        match done {
-            Ok(_) => Ok(true),
-            Err(kube::Error::Api(status)) if status.is_conflict() || status.is_already_exists() => Ok(false),
-            Err(error) => Err(error.into()),
-        }
+        self.own = Some(timeout(REQUEST_LIMIT, write).await??);
+        Ok(Some(Held(began)))
     }
 }
 
