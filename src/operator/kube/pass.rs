@@ -313,6 +313,7 @@ impl<'a> PassContext<'a> {
     }
 }
 
+/// The kubelet's view decides, because the operator may be cut off from a member that votes.
 fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
     let is_unready = |id| {
         seen.observed
@@ -320,7 +321,7 @@ fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
             .get(&MemberId(id))
             .is_some_and(|member| member.server_ready && member.unready.is_some())
     };
-    plan.status.members.iter().any(|row| row.voter && row.joined && is_unready(row.id))
+    plan.status.members.iter().any(|row| row.voter && is_unready(row.id))
 }
 
 /// The input for the objects.
@@ -362,6 +363,20 @@ mod tests {
             let (_, plan) = api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
             let servers = ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
             assert_eq!(plan.status.connection_string, Some(servers.join(",")));
+        }
+    }
+
+    /// Fault: while the operator could not reach voters with failing sidecars, the budget allowed the eviction of all.
+    #[tokio::test]
+    async fn the_budget_protects_an_unready_voter_that_the_operator_cannot_reach() {
+        let (api, now) = (FakeApi::start(), Timestamp::now());
+        let zoo = api.ensemble("zoo", "");
+        let (mut seen, plan) = api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
+        assert!(plan.status.members.iter().all(|row| !row.joined));
+        for server_ready in [false, true] {
+            let member = zk_plan::ObservedMember { server_ready, ..super::super::pods::gone("u", now) };
+            seen.observed.members.insert(MemberId(1), member);
+            assert_eq!(blueprint(&zoo, &plan, &seen).has_unready_voter, server_ready);
         }
     }
 

@@ -37,7 +37,7 @@ pub struct Blueprint<'a> {
     pub assigned_ids: bool,
     /// The node that a member is moving away from.
     pub avoided_node: Option<String>,
-    /// Whether a voter has joined and its pod is not ready, as with a failing sidecar.
+    /// Whether the server of a voter is ready and its pod is not, as with a failing sidecar.
     pub has_unready_voter: bool,
 }
 
