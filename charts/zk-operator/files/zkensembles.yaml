@@ -1650,6 +1650,55 @@ spec:
                 x-kubernetes-validations:
                 - message: must not be empty or contain spaces
                   rule: self.matches('^[^ \t\n]+$')
+              inheritedMetadata:
+                description: |-
+                  Labels and annotations for all objects of the ensemble except pods, which have `podTemplate` and `backupAgent`. Claims and
+                  Secrets get them only at their creation. A change restarts nothing. Local mode ignores it.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Further annotations. The `annotations` of a single object take precedence.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "a key is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ and . after the prefix"
+                      messageExpression: "self.map(key, !(key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && key.matches('^([^/]{1,253}/)?[^/]*$')), '%s is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ and . after the prefix'.format([key]))[0]"
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') &&
+                        key.matches('^([^/]{1,253}/)?[^/]*$'))
+                    - message: "a key belongs to the operator: remove it"
+                      messageExpression: "self.map(key, !(!(key in ['app.kubernetes.io/component', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']) && !key.startsWith('zkensemble.dev/')), '%s belongs to the operator: remove it'.format([key]))[0]"
+                      rule: >-
+                        self.all(key, !(key in ['app.kubernetes.io/component',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']) &&
+                        !key.startsWith('zkensemble.dev/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: >-
+                      Further labels. The `labels` of a single object, such as those of
+                      `spec.service`, take precedence.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "a key is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ and . after the prefix"
+                      messageExpression: "self.map(key, !(key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && key.matches('^([^/]{1,253}/)?[^/]*$')), '%s is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ and . after the prefix'.format([key]))[0]"
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') &&
+                        key.matches('^([^/]{1,253}/)?[^/]*$'))
+                    - message: "a key belongs to the operator: remove it"
+                      messageExpression: "self.map(key, !(!(key in ['app.kubernetes.io/component', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']) && !key.startsWith('zkensemble.dev/')), '%s belongs to the operator: remove it'.format([key]))[0]"
+                      rule: >-
+                        self.all(key, !(key in ['app.kubernetes.io/component',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'app.kubernetes.io/name']) &&
+                        !key.startsWith('zkensemble.dev/'))
+                type: object
               metrics:
                 default:
                   podMonitor: false
@@ -4941,6 +4990,12 @@ spec:
                       type: integer
                     type: array
                 type: object
+              connectionString:
+                description: |-
+                  A connection string with each member that the spec asks for. With it, a client gets past a lost node to which the
+                  Service still leads. It has the port for TLS if `spec.tls.client.plaintext` is false.
+                nullable: true
+                type: string
               disk:
                 description: Used share of the fullest disk.
                 nullable: true

@@ -176,8 +176,10 @@ impl Cluster {
             |map: &ConfigMap| controller(&map.metadata).map(|owner| &owner.uid) == node.metadata.uid.as_ref();
         let data = chroot::connection(node, &ensemble);
         // A restore by Velero drops the owner.
-        let is_orphan =
-            |map: &ConfigMap| controller(&map.metadata).is_none() && map.data.as_ref().is_some_and(|old| chroot::is_same_connection(old, &data));
+        let is_orphan = |map: &ConfigMap| {
+            controller(&map.metadata).is_none()
+                && map.data.as_ref().is_some_and(|old| chroot::is_same_connection(old, &data))
+        };
         ensure!(
             present.as_ref().is_none_or(|map| is_ours(map) || is_orphan(map)),
             "metadata.name: another ConfigMap is called {name}: delete it, or rename the ZkNode"

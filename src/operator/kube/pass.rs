@@ -360,8 +360,10 @@ mod tests {
         for (tls, port) in [("", 2181), (closed, 2281)] {
             let api = FakeApi::start();
             let zoo = api.ensemble("zoo", &format!("replicas: 1, observers: 1, {tls}"));
-            let (_, plan) = api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
-            let servers = ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
+            let (_, plan) =
+                api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
+            let servers =
+                ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
             assert_eq!(plan.status.connection_string, Some(servers.join(",")));
         }
     }
@@ -371,7 +373,8 @@ mod tests {
     async fn the_budget_protects_an_unready_voter_that_the_operator_cannot_reach() {
         let (api, now) = (FakeApi::start(), Timestamp::now());
         let zoo = api.ensemble("zoo", "");
-        let (mut seen, plan) = api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
+        let (mut seen, plan) =
+            api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
         assert!(plan.status.members.iter().all(|row| !row.joined));
         for server_ready in [false, true] {
             let member = zk_plan::ObservedMember { server_ready, ..super::super::pods::gone("u", now) };

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use tracing::info;
 use zk_crd::in_words;
 use zk_plan::template::objects::{
-    CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, claim_metadata, storage_classes,
+    CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, claim_metadata,
+    storage_classes,
 };
 use zk_plan::{Disk, MemberId, Timestamp};
 
