@@ -74,6 +74,15 @@ def test_it_is_installed_upgraded_and_removed_and_the_ensembles_stay(restricted,
     release.remove()
 
 
+def test_an_upgrade_turns_the_lease_off(crd, namespace):
+    """Fault: Helm 4 left the defaults of `rollingUpdate` in the Deployment, and the API server refused them beside `Recreate`."""
+    release = Release(namespace, f"watchNamespaces={{{namespace.name}}}")
+    release.put(CHART)
+    release.put(CHART, "--set=leaderElection.enabled=false")
+    assert namespace.get("deployment", "zk-operator")["spec"]["strategy"] == {"type": "Recreate"}
+    release.remove()
+
+
 def may(verb, kind, account, namespace):
     try:
         return "yes" in kubectl("auth", "can-i", verb, kind, account, "--namespace", namespace)

@@ -10,10 +10,16 @@ metadata:
     {{- include "zk-operator.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  {{- if not .Values.leaderElection.enabled }}
   strategy:
+    {{- if .Values.leaderElection.enabled }}
+    {{- /* These are the defaults. A server-side apply removes only the fields that it has set, and Recreate forbids them. */}}
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 25%
+      maxUnavailable: 25%
+    {{- else }}
     type: Recreate
-  {{- end }}
+    {{- end }}
   selector:
     matchLabels:
       {{- include "zk-operator.selector" . | nindent 6 }}

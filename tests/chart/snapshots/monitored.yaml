@@ -489,6 +489,11 @@ metadata:
     helm.sh/chart: zk-operator-0.2.0
 spec:
   replicas: 2
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 25%
+      maxUnavailable: 25%
   selector:
     matchLabels:
       app.kubernetes.io/name: zk-operator
