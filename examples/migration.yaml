@@ -13,3 +13,21 @@ spec:
   config:
     # Use the value of the old zoo.cfg, because session timeouts depend on it.
     tickTime: "2000"
+---
+# The chart's own policy closes ports 2888 and 3888 to the new members. Delete this one after the migration.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: old-zookeeper-migration
+spec:
+  podSelector:
+    matchLabels: &old {app.kubernetes.io/name: zookeeper, app.kubernetes.io/instance: old}
+  ingress:
+    - ports: [{port: 2181}, {port: 2888}, {port: 3888}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: zkensemble, app.kubernetes.io/instance: zoo}
+        - podSelector:
+            matchLabels: *old
+    # Clients and metrics, for a release without a policy. Remove this rule if yours limits its clients.
+    - ports: [{port: 2181}, {port: 3181}, {port: 9141}]

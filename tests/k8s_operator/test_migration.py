@@ -29,6 +29,16 @@ def test_the_example_follows_the_old_ensemble(operator, namespace):
     namespace.wait_ready(3, "-l", "app.kubernetes.io/instance=zoo")
     with client(zoo.address()) as zk:
         assert zk.get("/old")[0] == b"data"
+    # Not every test cluster enforces policies.
+    policy = namespace.get("networkpolicy", f"{NAME}-migration")["spec"]
+
+    def selected(selector):
+        return set(namespace.list("pods", "-l", ",".join(f"{key}={value}" for key, value in selector["matchLabels"].items())))
+
+    peers = policy["ingress"][0]
+    assert selected(policy["podSelector"]) == set(namespace.list("pods", *SELECTOR))
+    assert {pod for peer in peers["from"] for pod in selected(peer["podSelector"])} == set(namespace.list("pods"))
+    assert {port["port"] for port in peers["ports"]} == {2181, 2888, 3888}
 
 
 @pytest.mark.timeout(900)

@@ -503,7 +503,9 @@ fn the_examples_are_valid_and_the_api_server_would_take_them() {
     assert!(!resources.is_empty());
     for path in resources {
         let text = std::fs::read_to_string(&path).expect("a readable example");
-        let ensemble = strict::read(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        // Objects of other kinds may follow the ensemble.
+        let text = text.split_once("\n---\n").map_or(text.as_str(), |(first, _)| first);
+        let ensemble = strict::read(text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         assert!(cel_accepts(&ensemble, None), "{}", path.display());
     }
 }
