@@ -146,13 +146,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
         Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,
         Command::Restore { name, file } => transfer::restore(&cluster, &scope, &name, &file).await?,
-        Command::Report { name, file } => {
-            let read =
-                async |pod: &str, port, path: &str| forward::read(&cluster, &scope, pod, port, path).await;
-            for warning in report::run(&cluster, read, &name, file, now).await? {
-                eprintln!("warning: {}", Plain(&warning));
-            }
-        }
+        Command::Report { name, file } => report::run(&cluster, &scope, &name, file, now).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -19,13 +19,16 @@ use kube::api::{Api, ListParams, LogParams};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use zk_plain::Plain;
 use zk_plan::template::objects::{AGENT, CONTAINER, INSTANCE, MANAGED_BY, MANAGER as OPERATOR};
 use zk_plan::{POD_ADMIN_PORT, Timestamp, agent};
 
 use self::archive::Archive;
 use self::filter::{Filter, lines_about};
+use super::cli::Scope;
 use super::cluster::Cluster;
 use super::edits::seconds;
+use super::forward;
 
 /// The maximum size of one log in bytes. The report has the newest lines.
 const LOG_BYTES: i64 = 8 << 20;
@@ -35,14 +38,29 @@ const LOG_LINES: i64 = 20_000;
 const ASKED: [(&str, &str); 2] = [(zk_probe::PATH, "member.json"), ("/metrics", "metrics.txt")];
 
 /// Reads from a pod: its name, the port and the path.
-pub(super) trait Read: AsyncFn(&str, u16, &str) -> anyhow::Result<String> {}
+trait Read: AsyncFn(&str, u16, &str) -> anyhow::Result<String> {}
 impl<F: AsyncFn(&str, u16, &str) -> anyhow::Result<String>> Read for F {}
 
-/// Writes the report about the ensemble `name`. Returns a warning for each pod whose answers it lacks.
+/// Writes the report about the ensemble `name`.
 ///
 /// # Errors
 /// There is no such ensemble, or the file cannot be written. The report notes all other faults.
 pub(super) async fn run(
+    cluster: &Cluster,
+    scope: &Scope,
+    name: &str,
+    file: Option<PathBuf>,
+    now: Timestamp,
+) -> anyhow::Result<()> {
+    let read = async |pod: &str, port, path: &str| forward::read(cluster, scope, pod, port, path).await;
+    for warning in write(cluster, read, name, file, now).await? {
+        eprintln!("warning: {}", Plain(&warning));
+    }
+    Ok(())
+}
+
+/// Returns a warning for each pod whose answers the report lacks.
+async fn write(
     cluster: &Cluster,
     read: impl Read,
     name: &str,

@@ -108,7 +108,7 @@ async fn report() -> BTreeMap<String, String> {
         anyhow::ensure!(path != "/metrics", "no answer");
         Ok(format!("{pod}:{port}{path}"))
     };
-    let warnings = run(&cluster, read, "zoo", Some(file.path().into()), Timestamp::UNIX_EPOCH).await;
+    let warnings = write(&cluster, read, "zoo", Some(file.path().into()), Timestamp::UNIX_EPOCH).await;
     assert_eq!(warnings.expect("a report"), ["the report lacks metrics.txt of zoo-0: no answer"]);
     assert_eq!(file.as_file().metadata().expect("a file").permissions().mode() & 0o777, 0o600);
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file.as_file()));
