@@ -329,6 +329,7 @@ impl<'a> PassContext<'a> {
     }
 }
 
+/// The kubelet's view decides, because the operator may be cut off from a member that votes.
 fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
     let is_unready = |id| {
         seen.observed
@@ -336,7 +337,7 @@ fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
             .get(&MemberId(id))
             .is_some_and(|member| member.server_ready && member.unready.is_some())
     };
-    plan.status.members.iter().any(|row| row.voter && row.joined && is_unready(row.id))
+    plan.status.members.iter().any(|row| row.voter && is_unready(row.id))
 }
 
 /// The input for the objects.
@@ -368,6 +369,35 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
 mod tests {
     use super::super::fake::FakeApi;
     use super::*;
+
+    #[tokio::test]
+    async fn the_status_names_each_member_at_a_port_that_clients_can_use() {
+        let closed = "tls: { client: { secretName: c, plaintext: false } }";
+        for (tls, port) in [("", 2181), (closed, 2281)] {
+            let api = FakeApi::start();
+            let zoo = api.ensemble("zoo", &format!("replicas: 1, observers: 1, {tls}"));
+            let (_, plan) =
+                api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
+            let servers =
+                ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
+            assert_eq!(plan.status.connection_string, Some(servers.join(",")));
+        }
+    }
+
+    /// Fault: while the operator could not reach voters with failing sidecars, the budget allowed the eviction of all.
+    #[tokio::test]
+    async fn the_budget_protects_an_unready_voter_that_the_operator_cannot_reach() {
+        let (api, now) = (FakeApi::start(), Timestamp::now());
+        let zoo = api.ensemble("zoo", "");
+        let (mut seen, plan) =
+            api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
+        assert!(plan.status.members.iter().all(|row| !row.joined));
+        for server_ready in [false, true] {
+            let member = zk_plan::ObservedMember { server_ready, ..super::super::pods::gone("u", now) };
+            seen.observed.members.insert(MemberId(1), member);
+            assert_eq!(blueprint(&zoo, &plan, &seen).has_unready_voter, server_ready);
+        }
+    }
 
     /// Fault: after slow requests, a pass carried out its steps on facts that were up to two minutes old.
     #[tokio::test]
