@@ -83,7 +83,9 @@ fn ensure_room(member: &MemberStatus, answers: &[(&str, Answer)]) -> anyhow::Res
     let Some(largest) = known.iter().map(|(_, memory)| *memory).max_by_key(|memory| memory.data_bytes) else {
         // Only a member that has joined has something to lose.
         if let Some((_, Err(error))) = answers.iter().find(|(name, _)| name == pod && member.joined) {
-            bail!("the check could get {pod} killed, and no member tells how much memory is free: {error:#}");
+            bail!(
+                "the check could get {pod} killed, and no member tells how much memory is free: {error:#}. Ask for the right to pods/portforward, or first run `kubectl zk fence` for it"
+            );
         }
         eprintln!(
             "warning: no member reports its memory, and the check needs as much again as {} uses",
@@ -180,7 +182,7 @@ mod tests {
     fn a_member_that_serves_is_not_checked_without_its_memory() {
         let answers = [("zoo-0", Err(anyhow::anyhow!("forbidden")))];
         let why = ensure_room(&first(true), &answers).expect_err("a refusal").to_string();
-        assert!(why.ends_with("no member tells how much memory is free: forbidden"), "{why}");
+        assert!(why.contains("no member tells how much memory is free: forbidden"), "{why}");
         assert!(ensure_room(&first(false), &answers).is_ok());
     }
 
