@@ -7,7 +7,7 @@ use zk_plan::{History, MemberId, Observed, Plan, Timestamp, plan};
 use crate::beginnings::all_facts;
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Mutant, Quality, State, ensemble, quorum_tls};
-use crate::progress::heal_by_status;
+use crate::progress::{heal_by_status, two_nodes_are_lost};
 use crate::random::Random;
 use crate::rollout_mutants::failure;
 
@@ -172,6 +172,7 @@ fn deletes_all_claims_and_hibernates(fake: &mut Fake, _: &mut Random) -> usize {
 #[test]
 fn deleted_claims_are_replaced_before_a_hibernation() {
     let mut fake = limited();
+    fake.lead(MemberId(1));
     deletes_all_claims_and_hibernates(&mut fake, &mut Random(0));
     let status = fake.pass().status;
     assert!(
@@ -244,13 +245,24 @@ fn takes_a_mount_for_lost(ensemble: &ZkEnsemble, observed: &Observed, now: Times
     plan(&ensemble, observed, now)
 }
 
+fn waits_for_no_dns(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    observed.members.values_mut().for_each(|member| member.created_at = Timestamp::UNIX_EPOCH);
+    plan(ensemble, &observed, now)
+}
+
 #[test]
 fn the_oracles_catch_a_planner_that_makes_a_mistake_worse() {
     let loses_a_disk: Mistake = |fake, _| {
         fake.lose_disk(MemberId(2));
         1
     };
-    let mutants: [(Mutant, Mistake, &str); 3] = [
+    let loses_two_nodes: Mistake = |fake, _| {
+        two_nodes_are_lost(fake);
+        usize::MAX
+    };
+    let mutants: [(Mutant, Mistake, &str); 4] = [
+        (waits_for_no_dns, loses_two_nodes, "DNS leads clients to a second quorum"),
         (sees_no_deletion, deletes_all_claims_and_hibernates, "ends the pod that keeps"),
         (sees_no_data, lowers_memory, "the mistake costs 1 members"),
         (takes_a_mount_for_lost, loses_a_disk, "without a request"),

@@ -82,7 +82,8 @@ fn a_voter_that_the_spread_keeps_from_a_quorum_has_a_command() {
         let (id, _) = observed.cut_off.pop_first().expect("a lost node");
         let detail =
             "0/1 nodes are available: 1 node(s) didn't match pod topology spread constraints".to_owned();
-        observed.members.get_mut(&id).expect("a member").process = Process::Failed { detail };
+        let member = observed.members.get_mut(&id).expect("a member");
+        (member.process, member.node) = (Process::Failed { detail }, None);
         let volume = observed.volumes.get_mut(&id).expect("a volume");
         (volume.capacity, volume.class) = (0, Some("fast".to_owned()));
     });

@@ -92,7 +92,7 @@ fn a_lost_majority_is_recovered_while_pods_of_lost_nodes_are_left() {
 /// Fault: the status and `recover` waited for the toleration of 300 s, the grace period, and a minute without a leader.
 #[test]
 fn a_node_that_does_not_answer_counts_at_once_for_the_status_and_for_requests() {
-    for (lost, verb) in [(&[2][..], "replace"), (&[1, 2], "recover")] {
+    for (lost, verb, ticks) in [(&[2][..], "replace", 10), (&[1, 2], "recover", 22)] {
         let mut fake = crate::disk::with_volumes(None);
         (fake.disks.are_local, fake.toleration) = (true, 150);
         lost.iter().for_each(|id| fake.lose_node(MemberId(*id)));
@@ -101,7 +101,7 @@ fn a_node_that_does_not_answer_counts_at_once_for_the_status_and_for_requests() 
         let command = fake.next_command().expect("a command");
         assert!(command.contains(verb), "{command}");
         fake.obey(&command);
-        fake.run(15);
+        fake.run(ticks);
         assert_eq!(fake.synced(), 3, "{}", fake.picture());
     }
 }

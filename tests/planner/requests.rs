@@ -175,7 +175,7 @@ fn a_voter_that_is_fenced_for_its_resync_counts_towards_a_lost_majority() {
 #[test]
 fn members_may_heal_alone_unless_the_policy_is_manual_or_the_ensemble_is_paused() {
     let holds: [fn(&mut Fake); 2] = [
-        |fake| fake.spec().resync.policy = zk_crd::ResyncPolicy::Manual,
+        |fake| fake.spec().resync.policy = ResyncPolicy::Manual,
         |fake| fake.annotate(zk_crd::PAUSE, "true"),
     ];
     for hold in holds {

@@ -241,8 +241,8 @@ fn the_command_that_ends_an_outage_does_not_wait_for_a_voter_on_a_silent_node() 
     fake.lose_node(MemberId(3));
     let status = fake.run(5).status;
     assert_eq!(fake.next_command().as_deref(), Some("kubectl zk resync zoo zoo-2"));
-    assert_eq!(status.members[2].state.to_string(), "node node-3 is not ready");
-    assert!(format!("{:?}", status.problems).contains("zoo-3 is on node node-3, which is not ready"));
+    assert_eq!(status.members[2].state.to_string(), "node node-3 is lost");
+    assert!(format!("{:?}", status.problems).contains("zoo-3 is on node node-3, which does not answer"));
 }
 
 #[test]

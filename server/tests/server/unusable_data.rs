@@ -89,7 +89,9 @@ fn the_permission_to_heal_alone_outlasts_a_restart_and_so_does_its_end() {
     ensemble.start();
     let leader = ensemble.leader();
     let mut client = ensemble.members[leader].client();
-    (0..20).for_each(|round| drop(client.create(&format!("/n{round}"), b"x").expect("create")));
+    for round in 0..20 {
+        client.create(&format!("/n{round}"), b"x").expect("create");
+    }
     let one = ensemble.others(leader)[0];
     let member = &mut ensemble.members[one];
     for alone in [true, false, false, true] {

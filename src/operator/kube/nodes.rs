@@ -18,6 +18,7 @@ use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::Component;
 use zk_plan::{Process, Room, Timestamp, placement};
 
+use super::pods::is_unreported;
 use super::seen::Seen;
 use super::{Cluster, api_message};
 use crate::watches::Watches;
@@ -107,10 +108,12 @@ fn is_ready(node: &Node) -> bool {
     says(node, "Ready", "True")
 }
 
-/// Whether the pod's node is known and not ready. The states of its containers are then the last ones that the kubelet sent.
+/// Whether the pod's node is not ready. The states of its containers are then the last ones that the kubelet sent. If the
+/// operator may not read nodes, only a pod that was ready shows that.
 pub(super) fn is_down(pod: &Pod, nodes: &Store<Node>) -> bool {
     let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
-    name.and_then(|name| nodes.get(&ObjectRef::new(name))).is_some_and(|node| !is_ready(&node))
+    name.and_then(|name| nodes.get(&ObjectRef::new(name)))
+        .map_or_else(|| is_unreported(pod), |node| !is_ready(&node))
 }
 
 impl Cluster {
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_known_node_that_is_not_ready_is_down() {
+    fn a_node_is_down_if_it_or_its_pod_shows_that() {
         let mut nodes = Writer::default();
         for status in ["True", "Unknown"] {
             let conditions = json!([{ "type": "Ready", "status": status }]);
@@ -206,6 +209,12 @@ mod tests {
             is_down(&serde_json::from_value(pod).expect("a pod"), &nodes.as_reader())
         });
         assert_eq!(down, [false, true, false]);
+        for (reason, is_lost) in [(None, true), (Some("ReadinessGatesNotReady"), false)] {
+            let ready = json!({ "type": "Ready", "status": "False", "reason": reason });
+            let status = json!({ "conditions": [ready, { "type": "ContainersReady", "status": "True" }] });
+            let pod = serde_json::from_value(json!({ "metadata": {}, "status": status })).expect("a pod");
+            assert_eq!(is_down(&pod, &nodes.as_reader()), is_lost, "{reason:?}");
+        }
     }
 
     #[test]

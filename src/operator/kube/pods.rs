@@ -1,6 +1,6 @@
 //! Derives the state of a member from its pod. These functions are pure.
 
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodStatus};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition, PodStatus};
 use zk_plan::template::objects::{CONTAINER, revision_of_pod};
 use zk_plan::{MemberFacts, ObservedMember, Process, Revision, Timestamp};
 
@@ -95,8 +95,7 @@ pub(super) fn unplaced(pod: &Pod) -> Option<&str> {
 
 /// Since when the pod has had a node that has started none of its containers. A kubelet mounts all volumes before it makes the sandbox.
 pub(super) fn without_sandbox_since(pod: &Pod) -> Option<Timestamp> {
-    let status = pod.status.as_ref()?;
-    let scheduled = status.conditions.as_ref()?.iter().find(|found| found.type_ == "PodScheduled")?;
+    let (status, scheduled) = (pod.status.as_ref()?, find(pod, "PodScheduled")?);
     let has_sandbox = condition(pod, "PodReadyToStartContainers").is_some_and(|(holds, _)| holds == "True");
     let waits = scheduled.status == "True" && status.phase.as_deref() == Some("Pending") && !has_sandbox;
     Some(scheduled.last_transition_time.as_ref().filter(|_| waits)?.0)
@@ -126,11 +125,18 @@ fn unready(pod: &Pod) -> Option<String> {
 /// Whether the server passes its readiness probe. If a node stops answering, Kubernetes marks only the pod as not ready,
 /// and the containers keep their last state. So that state counts only if the kubelet gave the reason.
 fn server_ready(pod: &Pod) -> bool {
-    const OF_THE_KUBELET: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let Some(ready) = conditions.find(|condition| condition.type_ == "Ready") else { return false };
-    let current = ready.reason.as_deref().is_some_and(|reason| OF_THE_KUBELET.contains(&reason));
-    ready.status == "True" || current && container(pod).is_some_and(|container| container.ready)
+    let Some(ready) = find(pod, "Ready") else { return false };
+    ready.status == "True" || is_of_kubelet(ready) && container(pod).is_some_and(|container| container.ready)
+}
+
+/// Whether Kubernetes has marked the pod as not ready in that way.
+pub(super) fn is_unreported(pod: &Pod) -> bool {
+    find(pod, "Ready").is_some_and(|ready| ready.status == "False" && !is_of_kubelet(ready))
+        && find(pod, "ContainersReady").is_some_and(|ready| ready.status == "True")
+}
+
+fn is_of_kubelet(unready: &PodCondition) -> bool {
+    matches!(unready.reason.as_deref(), Some("ContainersNotReady" | "ReadinessGatesNotReady"))
 }
 
 /// Why any pod does not run, if it does not.
@@ -200,9 +206,11 @@ fn container(pod: &Pod) -> Option<&ContainerStatus> {
 
 /// Status and message of a condition.
 fn condition<'a>(pod: &'a Pod, wanted: &str) -> Option<(&'a str, &'a str)> {
-    let conditions = pod.status.as_ref()?.conditions.as_ref()?;
-    let found = conditions.iter().find(|condition| condition.type_ == wanted)?;
-    Some((&found.status, found.message.as_deref().unwrap_or_default()))
+    find(pod, wanted).map(|found| (found.status.as_str(), found.message.as_deref().unwrap_or_default()))
+}
+
+fn find<'a>(pod: &'a Pod, wanted: &str) -> Option<&'a PodCondition> {
+    pod.status.as_ref()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == wanted)
 }
 
 #[cfg(test)]

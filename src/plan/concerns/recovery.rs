@@ -5,8 +5,8 @@
 //! leader with them has real data. The longest log wins the election, and the others copy it.
 //!
 //! Voters whose volumes no node can use get new ones: first those that a quorum needs, and the others when it serves.
-//! A pod on a node that does not answer may still run, so it goes before the first empty member votes. If its node returned later,
-//! the Service would send it clients, and it could form a second quorum with the deleted pod of another voter.
+//! Pods on nodes that do not answer may still run, and may be a quorum of their own when those nodes return. So they all go first, and
+//! no empty member votes while DNS may still lead clients to them.
 //! A voter whose data cannot be used keeps its files.
 //!
 //! Each refusal names what is missing. Data that only the lost members had is lost for good.
@@ -26,6 +26,9 @@ use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat};
 use crate::step::Step;
+
+/// Seconds for which DNS may keep the address of a deleted pod, as on GKE and AKS.
+const DNS_SECONDS: i64 = 30;
 
 /// Epoch and last transaction of a member with a history.
 fn history(facts: &MemberFacts) -> Option<(i64, Zxid)> {
@@ -86,15 +89,34 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
             "an election may still succeed: the operator waits until there has been no leader for {NO_LEADER_GRACE_SECONDS} s"
         ));
     }
-    // Until a leader serves, a lost volume may still be the better copy. So only as many go as a quorum needs.
+    let cut_off = voters.iter().filter(|seat| matches!(seat.loss, Some(Loss::CutOff(_))));
+    let mut steps: Vec<Step> = cut_off.filter_map(|seat| new_volume(scene, seat)).collect();
+    // Until a leader serves, any other lost volume may still be the better copy. So only as many go as a quorum needs.
     let is_short = voters.iter().filter(|seat| !seat.lacks_volume() && !awaits_resync(seat)).count() < quorum;
-    if let Some(step) = voters.iter().find_map(|seat| new_volume(scene, seat)).filter(|_| is_short) {
-        return Ok(step.into());
+    if steps.is_empty() && is_short {
+        steps.extend(voters.iter().find_map(|seat| new_volume(scene, seat)));
+    }
+    if !steps.is_empty() {
+        return Ok(Turn::Act(steps));
     }
     let turn = begin_empty(scene, &voters, survivor)?;
-    let mut cut_off = voters.iter().filter(|seat| matches!(seat.loss, Some(Loss::CutOff(_))));
-    let first = cut_off.find_map(|seat| new_volume(scene, seat)).filter(|_| matches!(turn, Turn::Act(_)));
-    Ok(first.map_or(turn, Turn::from))
+    let waits = format!("the operator waits {DNS_SECONDS} s, until DNS leads no client to the deleted pods");
+    Ok(if may_reach_old_quorum(scene, &voters) { Turn::Await(waits) } else { turn })
+}
+
+/// Whether the earlier pods of a quorum may still run, and DNS may have the address of one. A pod is younger than the
+/// deletion of the one before it.
+fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
+    // The volume of any other voter is here, so its earlier pod has ended.
+    let has_moved = |seat: &&&Seat<'_>| match seat.facts() {
+        Some(facts) => history(facts).is_none() && !seat.unusable(),
+        None => !matches!(seat.loss, Some(Loss::Unmounted(_))),
+    };
+    let is_new = |seat: &&Seat<'_>| {
+        seat.observed.is_none_or(|pod| scene.now.duration_since(pod.created_at).as_secs() <= DNS_SECONDS)
+    };
+    let moved = || voters.iter().filter(has_moved);
+    moved().count() >= scene.view.membership.quorum() && moved().any(is_new)
 }
 
 /// Whether the member was fenced to give up its data. It gets no vote before there is a leader.

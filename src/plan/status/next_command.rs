@@ -30,12 +30,12 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
             advisor.replace().or_else(|| advisor.resync()).or_else(|| advisor.resync_fenced())
         }
         Leadership::None if !scene.view.may_serve() => advisor.elect(),
-        Leadership::None => advisor.restore_vote(),
         _ => None,
     };
-    // A member that gets back its volume on another node may make the other commands needless.
+    // The first command loses nothing. A member that gets back its volume on another node may make the others needless.
     advisor
-        .delete_nodes()
+        .restore_vote()
+        .or_else(|| advisor.delete_nodes())
         .or(first)
         .or_else(|| advisor.raise_memory())
         .or_else(|| advisor.add_voters())
@@ -158,9 +158,9 @@ impl Advisor<'_> {
                 .filter(|_| restores);
         };
         let mut voters = scene.view.seats.iter().filter(|seat| seat.voter);
-        // A voter that is about to answer may have newer data. Until then, only a command that loses nothing is safe.
+        // A voter that is about to answer may have newer data. Until then, no command that loses data is safe.
         if voters.any(|seat| seat.standing == Standing::Missing || seat.is_awaited()) {
-            return self.restore_vote();
+            return None;
         }
         if recovery::lost_majority(scene).is_some() {
             let purpose = format!("If their data is gone for good, go on with that of {}", scene.pod(newest));
@@ -172,7 +172,7 @@ impl Advisor<'_> {
             let is_asked = in_doubt.iter().any(|id| self.is_asked(RequestKind::Lead, *id));
             return self.plugin(purpose, "lead", Some(newest)).filter(|_| !is_asked);
         }
-        self.restore_vote()
+        None
     }
 
     /// The resync with which the policy `Automatic` would end the outage.

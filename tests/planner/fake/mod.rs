@@ -245,6 +245,8 @@ pub(crate) struct Fake {
     pub(crate) finished: BTreeSet<String>,
     /// Ticks until the backup agent has made its last copy.
     pub(crate) last_copy: u32,
+    /// When each pod was deleted that may still run.
+    deleted_by_force: Vec<Timestamp>,
     election: u32,
     uids: u64,
     repeated: (String, u32),
@@ -334,6 +336,7 @@ impl Fake {
             met_resyncs: BTreeSet::new(),
             finished: BTreeSet::new(),
             last_copy: 0,
+            deleted_by_force: Vec::new(),
             election: 0,
             uids: 0,
             repeated: (String::new(), 0),

@@ -4,7 +4,7 @@
 use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC};
 use zk_plan::{Change, MemberId, Membership, ResyncPhase, Revision, Step, Zxid};
 
-use super::{Fake, FakeMember, State, Store};
+use super::{Fake, State, Store};
 
 impl Fake {
     pub(super) fn carry_out(&mut self, step: &Step) {
@@ -69,11 +69,9 @@ impl Fake {
                     })
             };
             let left = self.wanted().voters.iter().filter(can_run).count();
-            // A pod that may still run goes as soon as a member is ready to begin empty.
-            let is_ready =
-                |it: &FakeMember| it.state == State::Looking && (it.store.no_history || it.store.unusable);
             assert!(
-                left < self.wanted().quorum() || is_off && self.members.values().any(is_ready),
+                // Each pod that may still run has to go: see `initialize`.
+                left < self.wanted().quorum() || is_off,
                 "a recovery deletes a volume that no quorum needs:\n{}",
                 self.picture()
             );
@@ -88,6 +86,7 @@ impl Fake {
             self.check_no_member_copies(id);
             self.check_source(id, leader);
         }
+        self.deleted_by_force.extend(is_off.then_some(self.now));
         self.members.remove(&id);
         self.renew_volume(id);
         self.shelf.insert(id, Store { no_history: true, ..Store::default() });
@@ -331,6 +330,12 @@ impl Fake {
         assert_eq!(self.leader, None, "no member begins empty beside a leader");
         let may_return = self.cut_off().into_keys().any(|other| self.wanted().voters.contains(&other));
         assert!(!may_return, "a voter on a lost node could return to a second quorum:\n{}", self.picture());
+        let in_dns = self.deleted_by_force.iter().filter(|at| self.now.duration_since(**at).as_secs() < 30);
+        assert!(
+            in_dns.count() < self.wanted().quorum(),
+            "DNS leads clients to a second quorum:\n{}",
+            self.picture()
+        );
         let kept = &self.members[&beside].store;
         assert!(!kept.no_history && !kept.empty, "the survivor has data");
         let store = &mut self.member(id.0).store;
