@@ -179,6 +179,11 @@ fn deleted_claims_are_replaced_before_a_hibernation() {
         status.has_reason(ConditionType::Ready, zk_crd::Reason::ClaimDeleted) && status.problems[0].urgent
     );
     assert_eq!(fake.run(80).status.rollout.phase, Phase::Hibernating);
+    assert_eq!(
+        fake.stores().filter(|(_, store)| store.has_data()).count(),
+        3,
+        "the last member copies first"
+    );
     let moves: Vec<&str> = fake.acts().into_iter().filter(|act| act.starts_with("move")).collect();
     assert_eq!(moves, [2, 3, 1].map(|id| format!("move member {id} to a new volume")));
     fake.spec().hibernate = false;

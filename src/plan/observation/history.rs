@@ -51,6 +51,8 @@ pub struct History {
     volume_lost_since: BTreeMap<MemberId, Timestamp>,
     /// Whether there had been no leader for so long at the last pass that members may be restarted without one.
     stranded: bool,
+    /// Since when a voter with a new volume has had yet to join a leader, and whether that is recent.
+    filling: Option<(Timestamp, bool)>,
 }
 
 /// One of a member's volumes.
@@ -150,6 +152,11 @@ impl History {
     /// Whether `id` has been joined and ready for clients for `settle_seconds`, in at least two passes.
     pub(crate) fn served(&self, id: MemberId, settle_seconds: i64, now: Timestamp) -> bool {
         self.serving.get(&id).is_some_and(|serving| serving.has_lasted(settle_seconds, now))
+    }
+
+    /// Whether a voter is about to copy the leader's data to a new volume.
+    pub(crate) fn fills_volume(&self) -> bool {
+        self.filling.is_some_and(|(_, is_recent)| is_recent)
     }
 
     /// Whether there has been no leader for long.

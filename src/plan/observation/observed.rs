@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::ZkEnsemble;
+use zk_crd::{Phase, ZkEnsemble};
 use zk_member_api::Source;
 
 use super::certificates::Certificate;
@@ -142,11 +142,15 @@ impl Observed {
     }
 
     /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members. It also first
-    /// replaces deleted claims, whose data would end with the pods.
+    /// replaces deleted claims, whose data would end with the pods, and fills new volumes.
     #[must_use]
     pub fn hibernates(&self, ensemble: &ZkEnsemble) -> bool {
         let keeps_data = |members: &Membership| !members.ids().any(|id| self.has_deleted_claim(id));
-        ensemble.spec.hibernate && self.membership.as_ref().is_some_and(keeps_data)
+        let has_begun =
+            ensemble.status.as_ref().is_some_and(|status| status.rollout.phase == Phase::Hibernating);
+        ensemble.spec.hibernate
+            && self.membership.as_ref().is_some_and(keeps_data)
+            && (has_begun || !self.history.fills_volume())
     }
 
     /// Whether only the member's pod still keeps one of its volumes. A pod without a node keeps none.

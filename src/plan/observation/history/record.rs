@@ -12,13 +12,18 @@ use crate::observation::facts::has_faulty_files;
 use crate::observation::observed::{Observed, Process, Volume};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
+/// Seconds that a voter gets to fill a new volume before a hibernation goes on without that.
+const FILL_SECONDS: i64 = 300;
+
 type Volumes = BTreeMap<MemberId, Volume>;
 
 impl Observed {
     /// Updates [`Observed::history`] with this observation. Adapters call it once in each pass, before [`crate::plan()`].
     pub fn note(&mut self, ensemble: &ZkEnsemble, now: Timestamp) {
         let mut history = self.history.clone();
-        history.note(&View::new(ensemble, self), now);
+        let view = View::new(ensemble, self);
+        history.note(&view, now);
+        history.note_filling(&view, &self.volumes, now);
         history.note_volumes(&self.volumes, &self.log_volumes, now);
         self.history = history;
     }
@@ -98,6 +103,16 @@ impl History {
             (key, Growing { requested: volume.requested, since })
         });
         self.growing = growing.collect();
+    }
+
+    fn note_filling(&mut self, view: &View<'_>, volumes: &Volumes, now: Timestamp) {
+        let is_recent = |since: Timestamp| now.duration_since(since).as_secs() < FILL_SECONDS;
+        let is_new =
+            |id| volumes.get(&id).is_none_or(|volume| volume.is_deleted || is_recent(volume.created_at));
+        let fills = |seat: &Seat<'_>| seat.voter && seat.standing != Standing::Joined && is_new(seat.id);
+        let holds = view.leader().is_some() && !volumes.is_empty() && view.seats.iter().any(fills);
+        let since = self.filling.map_or(now, |(since, _)| since);
+        self.filling = holds.then(|| (since, is_recent(since)));
     }
 
     fn note_lost_volumes(&mut self, view: &View<'_>, now: Timestamp) {
