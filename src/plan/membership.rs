@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use zk_crd::{MAX_OBSERVERS, MAX_VOTERS, ZkEnsembleSpec};
+use zk_crd::{MAX_OBSERVERS, MAX_VOTERS, ZkEnsemble, ZkEnsembleSpec};
 use zk_member_api::Zxid;
 
 /// The id of a member: the content of its `myid` file and the `N` of `server.N`.
@@ -56,6 +56,15 @@ impl MemberId {
 }
 
 impl Membership {
+    /// The configuration in the last status. It takes the place of a record that a user has deleted.
+    #[must_use]
+    pub fn published(ensemble: &ZkEnsemble) -> Option<Self> {
+        let published = ensemble.status.as_ref()?.configuration.as_ref()?;
+        let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
+        let version = published.version.parse().unwrap_or_default();
+        Some(Self { voters: ids(&published.voters), observers: ids(&published.observers), version })
+    }
+
     /// The membership that `spec` asks for.
     #[must_use]
     pub fn wanted(spec: &ZkEnsembleSpec) -> Self {

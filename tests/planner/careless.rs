@@ -55,7 +55,7 @@ fn deletes_claims_and_goes_on(fake: &mut Fake, random: &mut Random) -> usize {
     match random.below(5) {
         0 => fake.annotate(RESTARTED_AT, &fake.now.to_string()),
         1 => drop(fake.edit(6001, Quality::Crashes)),
-        2 => fake.recorded = None,
+        2 => fake.delete_record(),
         3 => fake.spec().replicas = 1,
         _ => fake.spec().hibernate = true,
     }
@@ -64,7 +64,7 @@ fn deletes_claims_and_goes_on(fake: &mut Fake, random: &mut Random) -> usize {
 
 fn deletes_pods_and_the_record(fake: &mut Fake, random: &mut Random) -> usize {
     some_members(fake, random).into_iter().for_each(|id| fake.delete(id));
-    fake.recorded.take_if(|_| random.one_in(2));
+    fake.delete_record();
     usize::MAX
 }
 

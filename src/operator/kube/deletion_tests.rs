@@ -57,6 +57,25 @@ async fn objects_of_other_owners_stay_although_they_have_the_labels() {
     assert!(api.has(&path("configmaps", "copy")) && api.has(&path("services", "extra")));
 }
 
+/// Fault: without its ConfigMap, a migrated ensemble followed the old ensemble again.
+#[tokio::test]
+async fn the_status_renews_a_deleted_record_if_a_claim_is_left() {
+    for has_claim in [true, false] {
+        let api = FakeApi::start();
+        let mut zoo = api.ensemble("zoo", "");
+        let configuration = json!({ "version": "0x100000007", "voters": [1, 2, 3], "observers": [] });
+        let status =
+            json!({ "observedGeneration": 1, "configuration": configuration, "members": [{ "id": 1 }] });
+        zoo.status = serde_json::from_value(status).expect("a status");
+        if has_claim {
+            labelled(&api, CLAIMS, "data-zoo-0", json!({}));
+        }
+        pass(&api, &zoo).await;
+        let members = api.get(&path("configmaps", "zoo-members"))["data"]["zoo.cfg.dynamic"].to_string();
+        assert_eq!(members.contains("version=100000007"), has_claim, "{members}");
+    }
+}
+
 #[tokio::test]
 async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agent() {
     let (api, other) = (FakeApi::start(), "/apis/apps/v1/namespaces/n/deployments/other");

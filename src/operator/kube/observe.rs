@@ -18,7 +18,7 @@ use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
     AGENT, Component, Kind, Record, member_of_pod, recorded, selector_text, stateful_set_name,
 };
-use zk_plan::{History, Layout, MemberId, Observed, Process, Timestamp};
+use zk_plan::{History, Layout, MemberId, Membership, Observed, Process, Timestamp};
 
 use super::apply::{Applied, ObjectVersion, ObjectVersions, controller};
 use super::cache::Objects;
@@ -118,7 +118,9 @@ impl Cluster {
             .collect();
         let layout =
             Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
-        let record = record(&configs, owner)?;
+        // A status without claims may be a copy of another ensemble's.
+        let published = Membership::published(ensemble).filter(|_| !claims.is_empty());
+        let record = record(&configs, owner)?.or(published.map(|members| Record { members, begun: true }));
         let members = |begun| {
             record.as_ref().filter(|record| record.begun == begun).map(|record| record.members.clone())
         };

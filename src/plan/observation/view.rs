@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use zk_crd::{ConfigurationStatus, ZkEnsemble};
+use zk_crd::ZkEnsemble;
 use zk_member_api::{Role, Zxid};
 
 use super::facts::{MemberFacts, is_promoted};
@@ -391,8 +391,7 @@ impl<'a> Seat<'a> {
 /// highest version counts, whichever member reports it. While no member answers, the recorded configuration is used.
 fn committed(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
     let Some(recorded) = &observed.membership else { return first_members(ensemble, observed) };
-    let published = ensemble.status.as_ref().and_then(|status| status.configuration.as_ref());
-    let published = published.map(membership).filter(|published| published.version > recorded.version);
+    let published = Membership::published(ensemble).filter(|published| published.version > recorded.version);
     let recorded = published.unwrap_or_else(|| recorded.clone());
     let answers = observed.members.iter().filter_map(|(id, member)| Membership::told(answer(*id, member)?));
     let newer = answers.filter(|told| told.version > recorded.version && told.plausible(&ensemble.spec));
@@ -410,15 +409,6 @@ fn first_members(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
     let told = answers.filter(|facts| is_promoted(facts)).filter_map(Membership::told);
     let newest = told.filter(|told| told.plausible(&ensemble.spec)).max_by_key(|told| told.version);
     newest.unwrap_or(Membership { observers: BTreeSet::new(), ..wanted })
-}
-
-fn membership(published: &ConfigurationStatus) -> Membership {
-    let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
-    Membership {
-        voters: ids(&published.voters),
-        observers: ids(&published.observers),
-        version: published.version.parse().unwrap_or_default(),
-    }
 }
 
 /// The member's answer, if it counts. A member that is stopping counts as down, even if it still answers. A server with

@@ -378,6 +378,11 @@ impl Fake {
         self.log.iter().map(|line| line.split(": ").next().unwrap_or_default()).collect()
     }
 
+    /// Deletes the record of the members. The adapter takes that of the status.
+    pub(crate) fn delete_record(&mut self) {
+        self.recorded = Membership::published(&self.ensemble);
+    }
+
     /// Sets an annotation.
     pub(crate) fn annotate(&mut self, key: &str, value: &str) {
         self.ensemble.metadata.annotations.get_or_insert_default().insert(key.to_owned(), value.to_owned());
