@@ -23,6 +23,14 @@ SIDE_BY_SIDE = 10
 # Marks a cluster that its run of tests must end. If no run uses the cluster, that run could not end it.
 BORROWED = "borrowed"
 IMAGES = HERE.parent / "harness/image.py"
+ON_A_MACHINE = {
+    "exec": "run a command in a machine",
+    "power-off": "end all its processes at once",
+    "power-on": "start it again, its disk as it was",
+    "unplug": "cut its network, and leave its processes running",
+    "cut-off": "the same, but it still reaches other machines that are cut off",
+    "plug-in": "give it its network back",
+}
 
 
 def place_of(index):
@@ -110,7 +118,7 @@ def options():
     commands.add_parser("kubeconfig", help="print the path of the administrator's kubeconfig")
     commands.add_parser("kubectl", help="kubectl as administrator").add_argument("arguments", nargs=argparse.REMAINDER)
     commands.add_parser("load-image", help="put image archives on every node").add_argument("archives", nargs="+", type=Path)
-    for name, text in (("exec", "run a command in a machine"), ("power-off", "end all its processes at once"), ("power-on", "start it again, its disk as it was")):
+    for name, text in ON_A_MACHINE.items():
         commands.add_parser(name, help=text).add_argument("machine", help="cp, n1, n2, ...")
     commands.choices["exec"].add_argument("arguments", nargs=argparse.REMAINDER)
     return parser.parse_args()
@@ -141,6 +149,12 @@ def main():
             named(place, chosen.machine).power_off()
         case "power-on":
             power_on(place, named(place, chosen.machine))
+        case "unplug":
+            named(place, chosen.machine).move_cable(None)
+        case "cut-off":
+            named(place, chosen.machine).move_cable(place.far_side)
+        case "plug-in":
+            named(place, chosen.machine).move_cable(place.bridge)
 
 
 if __name__ == "__main__":

@@ -13,8 +13,12 @@ DOMAIN = "cluster.local"
 # A second domain of the same cluster, for tests of another cluster domain.
 OTHER_DOMAIN = "other.example"
 ADMIN = "admin"
-# Seconds until a node that says nothing is not ready, and until its pods are then given up: shorter than by default (50, 300).
-NODE_GRACE_S, EVICT_AFTER_S = 16, 20
+# Seconds until a node that says nothing is not ready: shorter than by default (50).
+NODE_GRACE_S = 16
+# How long DNS keeps an answer, also that a name is missing. GKE and AKS have this time.
+DNS_CACHE_S = 30
+# Each node has this taint, as in a dedicated pool. Only admission gives pods its toleration.
+POOL = {"key": "zkensemble.dev/test-pool", "value": "dedicated", "effect": "NoSchedule"}
 
 
 def api(place):
@@ -69,16 +73,29 @@ def serve_api(machine):
     """etcd and the API server."""
     place = machine.place
     keys = place.dir / "api"
+    # As the firewall of a private cluster does. Addresses of services are translated before this rule sees them.
+    machine.run("nft", "-f", "-", input=f"""table ip private {{
+    chain output {{
+        type filter hook output priority filter
+        ip daddr {place.pods} tcp flags & (syn | ack) == syn drop
+    }}
+}}
+""")
+    tolerations = {"apiVersion": "podtolerationrestriction.admission.k8s.io/v1alpha1", "kind": "Configuration", "default": [POOL]}
+    admission = write_json(machine.dir / "admission.json", {
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
+        "plugins": [{"name": "PodTolerationRestriction", "configuration": tolerations}],
+    })  # fmt: skip
     # What a test writes need not survive a power cut of the host.
     machine.serve("etcd", BIN / "etcd", "--unsafe-no-fsync", *flags(data_dir=machine.dir / "etcd", log_level="warn"))
     machine.serve("kube-apiserver", KUBE / "kube-apiserver", *flags(
         etcd_servers="http://127.0.0.1:2379", bind_address=machine.address, service_cluster_ip_range=place.services,
-        authorization_mode="Node,RBAC", enable_admission_plugins="NodeRestriction", allow_privileged="true",
+        authorization_mode="Node,RBAC", allow_privileged="true",
+        enable_admission_plugins="NodeRestriction,PodTolerationRestriction", admission_control_config_file=admission,
         token_auth_file=place.dir / "tokens.csv", tls_cert_file=f"{keys}.crt", tls_private_key_file=f"{keys}.key",
         kubelet_client_certificate=f"{keys}.crt", kubelet_client_key=f"{keys}.key", kubelet_preferred_address_types="InternalIP",
         service_account_issuer=f"https://kubernetes.default.svc.{DOMAIN}", service_account_key_file=f"{keys}.crt",
-        service_account_signing_key_file=f"{keys}.key", default_not_ready_toleration_seconds=EVICT_AFTER_S,
-        default_unreachable_toleration_seconds=EVICT_AFTER_S,
+        service_account_signing_key_file=f"{keys}.key",
     ))  # fmt: skip
 
 
@@ -103,8 +120,9 @@ def serve_controllers(machine, has_nodes):
     errors
     kubernetes {DOMAIN} {OTHER_DOMAIN} {{
         kubeconfig {kubeconfig(place)}
-        ttl 1
+        ttl {DNS_CACHE_S}
     }}
+    cache {DNS_CACHE_S}
 }}
 """)
     machine.serve("coredns", BIN / "coredns", "-conf", names)
@@ -153,7 +171,7 @@ def serve_node(machine):
         "address": machine.address, "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
         "authentication": {"anonymous": {"enabled": False}, "x509": {"clientCAFile": str(place.dir / "ca.crt")}},
         "cgroupDriver": "cgroupfs", "cgroupRoot": f"/{place.name}/{machine.name}", "failCgroupV1": False, "failSwapOn": False,
-        "clusterDNS": [place.control_plane], "clusterDomain": DOMAIN, "resolvConf": "",
+        "clusterDNS": [place.control_plane], "clusterDomain": DOMAIN, "resolvConf": "", "registerWithTaints": [POOL],
         "volumePluginDir": "/var/lib/kubelet/volumeplugins", "serializeImagePulls": False,
         # Quick to see a full disk, and that it has room again.
         "nodeStatusUpdateFrequency": "4s", "evictionPressureTransitionPeriod": "15s", "volumeStatsAggPeriod": "5s",

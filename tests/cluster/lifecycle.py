@@ -87,9 +87,9 @@ def up(place, count):
     place.dir.mkdir(parents=True)
     version.write_text(str(KUBE))
     daemons.make_credentials(place, nodes)
-    run("ip", "link", "add", place.bridge, "type", "bridge")
+    for bridge in (place.bridge, place.far_side):
+        run("ip", "link", "add", bridge, "up", "type", "bridge")
     run("ip", "addr", "add", f"{place.gateway}/24", "dev", place.bridge)
-    run("ip", "link", "set", place.bridge, "up")
     control = Machine(place, 0)
     control.boot()
     daemons.serve_api(control)
@@ -107,7 +107,7 @@ def up(place, count):
 def usable(place):
     """How many nodes pods are scheduled to: a taint stays for a while on one that has just become ready."""
     nodes = json.loads(answers(place, "get", "nodes", "-o", "json") or '{"items": []}')["items"]
-    return sum("taints" not in node["spec"] for node in nodes)
+    return sum(node["spec"].get("taints") == [daemons.POOL] for node in nodes)
 
 
 def check_host():
@@ -136,7 +136,7 @@ def contained(node):
 
 
 def connect(place, nodes):
-    """Pods and services are reached from the host, from the control plane and from each other."""
+    """Pods and services are reached from the host and from each other. The control plane forwards to them, and answers them."""
     control = Machine(place, 0)
     for node in nodes:
         route = ["ip", "route", "replace", node.pods, "via", node.address]
@@ -158,8 +158,9 @@ def listens(address, port):
 def down(place):
     for machine in machines(place):
         machine.power_off()
-    if Path("/sys/class/net", place.bridge).exists():
-        run("ip", "link", "del", place.bridge)  # and its routes
+    for bridge in (place.bridge, place.far_side):
+        if Path("/sys/class/net", bridge).exists():
+            run("ip", "link", "del", bridge)  # and its routes
     remove_groups(place.name)
     if place.dir.exists():
         shutil.rmtree(place.dir)

@@ -85,6 +85,11 @@ class Place:
         return f"{self.name}br"
 
     @property
+    def far_side(self):
+        """The bridge of machines that are cut off."""
+        return f"{self.name}far"
+
+    @property
     def dir(self):
         return CACHE / f"cluster-{self.index}"
 
@@ -112,6 +117,10 @@ class Machine:
     @property
     def pods(self):
         return f"{self.place.prefix}.{64 + self.number}.0/24"
+
+    @property
+    def cable(self):
+        return f"{self.place.name}{self.name}"
 
     @property
     def dir(self):
@@ -149,7 +158,7 @@ class Machine:
         return image
 
     def plug_in(self, pid):
-        cable = f"{self.place.name}{self.name}"
+        cable = self.cable
         # The same card at each start: others remember its number.
         card = f"02:00:0a:{200 + self.place.index:02x}:00:{self.number:02x}"
         # The kernel can keep the network of an earlier machine for minutes.
@@ -158,6 +167,10 @@ class Machine:
         run("ip", "link", "set", cable, "master", self.place.bridge, "up")
         self.run("ip", "addr", "add", f"{self.address}/24", "dev", "eth0")
         self.run("ip", "link", "set", "eth0", "up")
+
+    def move_cable(self, bridge):
+        """The link stays up, so the machine notices only that no answers come. Without a bridge, it reaches nothing."""
+        run("ip", "link", "set", self.cable, *(["master", bridge] if bridge else ["nomaster"]))
 
     def command(self, *command):
         """The command line that runs `command` in this machine."""

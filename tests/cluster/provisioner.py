@@ -3,7 +3,8 @@
     provisioner.py KUBECONFIG NODE
 
 So a volume is full when its claim is, grows while it is in use, and is there again after the node was off. The volume is a folder within
-the mount: while nothing is mounted the path does not exist, and no pod can begin on an empty one.
+the mount: while nothing is mounted the path does not exist, and no pod can begin on an empty one. A file NAME.broken beside a volume
+keeps it from being mounted again.
 """
 
 import http.client
@@ -75,6 +76,8 @@ def paths(name):
 def mount(name):
     """Mounts the volume's file, if it is not."""
     image, place = paths(name)
+    if image.with_suffix(".broken").exists():
+        return
     if not place.is_mount():
         place.mkdir(parents=True, exist_ok=True)
         run("mount", "-o", "loop", image, place)
@@ -107,6 +110,7 @@ def remove(api, name):
     if place.exists():
         place.rmdir()
     image.unlink(missing_ok=True)
+    image.with_suffix(".broken").unlink(missing_ok=True)
     api.call("DELETE", f"{PERSISTENT}/{name}")
 
 

@@ -1,10 +1,13 @@
 """Each worker of pytest has a cluster of its own, because tests drain nodes and change the definitions."""
 
 import os
+import socket
 from collections.abc import Iterator
 
 import pytest
 from cluster import for_tests
+from zkharness import names
+from zkharness.kubernetes import dns_address
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -17,4 +20,5 @@ def cluster() -> Iterator[None]:
     with for_tests() as environment, pytest.MonkeyPatch.context() as patch:
         for name, value in environment.items():
             patch.setenv(name, value)
+        patch.setattr(socket, "getaddrinfo", names.of_the_cluster(dns_address()))
         yield

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from zkharness.clients import client
-from zkharness.kubernetes import Namespace
+from zkharness.kubernetes import Namespace, user_environment
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble, member_id
 from zkharness.servers import server_binary, wait_until
@@ -108,7 +108,7 @@ def test_the_status_tells_of_members_that_failed_with_the_operator(operator: Ope
     one, two = Volume(namespace, "zoo-0"), Volume(namespace, "zoo-1")
     watched = tmp_path / "watched"
     command = [str(Path(server_binary()).with_name("kubectl-zk")), "status", "--watch", "-A", "--kubeconfig", os.environ["E2E_KUBECONFIG"]]
-    with watched.open("w") as output, subprocess.Popen(command, stdout=output) as watch:
+    with watched.open("w") as output, subprocess.Popen(command, stdout=output, env=os.environ | user_environment()) as watch:
         try:
             wait_until(lambda: f"{namespace.name}/zoo: ready" in watched.read_text(), 30, "the watch begins")
             operator.stop()

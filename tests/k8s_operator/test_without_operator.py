@@ -47,14 +47,16 @@ def test_a_member_whose_node_loses_power_comes_back_with_its_volume(namespace, m
     node = members[name]["spec"]["nodeName"]
     # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
     with writing(namespace.service_address("zk-client"), 2, timeout=40) as writers:
-        # A client that lists the members needs no long session.
-        with writing(",".join(f"{pod['status']['podIP']}:2181" for pod in members.values()), 1, name="direct") as direct:
+        # A client that lists the members gets past the lost node sooner. One attempt of kazoo at that node can use up its session.
+        listed = {name: f"{pod['status']['podIP']}:2181" for name, pod in members.items()}
+        others = ",".join(address for pod, address in listed.items() if pod != name)
+        with writing(",".join(listed.values()), 1, name="listed", outage=True) as direct, writing(others, 1, name="others") as spared:
             machine("power-off", node)
             wait_until(lambda: any(mode_of(pod) == "leader" for pod in members.values()), 60, "another leader")
-            wait_writes(direct, 3)
+            wait_writes(direct + spared, 3)
         machine("power-on", node)
         # Until then the API has what the node said last.
         wait_until(lambda: namespace.get("pod", name)["status"]["containerStatuses"][0]["restartCount"], 60, "the container starts again")
         pods = namespace.wait_ready(3)
     assert pods[name]["metadata"]["uid"] == members[name]["metadata"]["uid"]
-    assert_each_has_all(pods, writers + direct)
+    assert_each_has_all(pods, writers + direct + spared)

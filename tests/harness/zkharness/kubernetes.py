@@ -35,6 +35,12 @@ def behind_proxy(kubeconfig):
     return {"HTTPS_PROXY": f"http://127.0.0.1:{free_port()}", "NO_PROXY": urlsplit(server).hostname}
 
 
+def user_environment():
+    """The variables of a user's shell, in which kubectl finds the plugin."""
+    config = os.environ["E2E_KUBECONFIG"]
+    return {"PATH": f"{Path(server_binary()).parent}:{os.environ['PATH']}", "KUBECONFIG": config, **behind_proxy(config)}
+
+
 def kubectl(*arguments, stdin=None, timeout_s=CALL_TIMEOUT_S):
     """Runs kubectl and returns what it printed; an error tells what it said."""
     config = os.environ.get("E2E_KUBECONFIG")
@@ -53,6 +59,11 @@ def host_address():
     return f"10.{200 + int(os.environ.get('E2E_INDEX', '0'))}.0.1"
 
 
+def dns_address():
+    """The control plane answers names."""
+    return f"{host_address().rpartition('.')[0]}.10"
+
+
 def secret(name, values):
     return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": values}
 
@@ -63,6 +74,24 @@ def machine(command, node, *arguments):
     done = subprocess.run([CLUSTER, command, node.rpartition("-")[2], *arguments], capture_output=True, text=True, timeout=CALL_TIMEOUT_S)
     assert done.returncode == 0, f"{command} {node}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return done.stdout
+
+
+@contextlib.contextmanager
+def nodes_lost(*nodes, by="power-off"):
+    """After the block, the nodes are back and ready. `by` is a command of `cluster.py`."""
+    for node in nodes:
+        machine(by, node)
+    try:
+        yield
+    finally:
+        for node in nodes:
+            machine("power-on" if by == "power-off" else "plug-in", node)
+        for node in nodes:
+            wait_until(lambda node=node: node_is_ready(node), 120, f"{node} is back", pause_s=POLL_S)
+
+
+def node_is_ready(name):
+    return kubectl("get", "node", name, "--ignore-not-found", "-o", 'jsonpath={.status.conditions[?(@.type=="Ready")].status}') == "True"
 
 
 class Namespace:
@@ -78,11 +107,8 @@ class Namespace:
 
     def zk(self, *arguments, code=0, stdin=None, timeout_s=CALL_TIMEOUT_S):
         """`kubectl zk` as people run it; returns what it printed."""
-        # kubectl finds its plugins on the path.
-        path = f"{Path(server_binary()).parent}:{os.environ['PATH']}"
-        environment = dict(os.environ, PATH=path, KUBECONFIG=os.environ["E2E_KUBECONFIG"], **behind_proxy(os.environ["E2E_KUBECONFIG"]))
         command = ["kubectl", "zk", *map(str, arguments), "--namespace", self.name]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s, env=environment)
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s, env=os.environ | user_environment())
         assert done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
 
@@ -96,6 +122,9 @@ class Namespace:
     def list(self, kind, *arguments):
         """Objects of a kind by name; `arguments` may select some."""
         return {item["metadata"]["name"]: item for item in json.loads(self.kubectl("get", kind, "-o", "json", *arguments))["items"]}
+
+    def uids(self, kind):
+        return {name: item["metadata"]["uid"] for name, item in self.list(kind).items()}
 
     def wait_ready(self, count, *selector, timeout_s=120):
         """Waits until there are `count` pods, all ready and none about to end; returns them by name."""

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import yaml
 
+from .kubernetes import user_environment
 from .resources import SPEC, merged
 from .s3 import KEYS
-from .servers import REPO, server_binary
+from .servers import REPO
 
 TIME = "2027-01-31T12:00:00Z"
 
@@ -24,8 +25,7 @@ class Reader:
         self.values |= {"KEY_ID=...": f"KEY_ID={KEYS['accessKeyId']}", "ACCESS_KEY=...": f"ACCESS_KEY={KEYS['secretAccessKey']}"}
         config = folder / "kubeconfig"
         config.write_text(Path(os.environ["E2E_KUBECONFIG"]).read_text())
-        path = f"{Path(server_binary()).parent}:{os.environ['PATH']}"
-        self.environment = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(config), "AWS_ENDPOINT_URL": s3.url}
+        self.environment = user_environment() | {"HOME": str(folder), "KUBECONFIG": str(config), "AWS_ENDPOINT_URL": s3.url}
         self.environment |= {"AWS_ACCESS_KEY_ID": KEYS["accessKeyId"], "AWS_SECRET_ACCESS_KEY": KEYS["secretAccessKey"]}
         self.run(f"kubectl config set-context --current --namespace {namespace.name}")
 

@@ -119,6 +119,13 @@ class ZkEnsemble:
     def address(self):
         return self.namespace.service_address(self.name)
 
+    def member_addresses(self):
+        """The names of all voters, as a client lists them. On this machine, only `names.of_the_cluster` resolves them."""
+        return ",".join(f"{self.host(f'{self.name}-{ordinal}')}:2181" for ordinal in range(self.spec["replicas"]))
+
+    def host(self, pod):
+        return f"{pod}.{self.name}-headless.{self.namespace.name}.svc.cluster.local"
+
     def restarted(self):
         """The members the operator restarted, in order."""
         events = self.namespace.list("events", "--field-selector", f"involvedObject.name={self.name}").values()

@@ -1,12 +1,10 @@
 """The commands of docs/runbook.md, run in a shell as a reader pastes them."""
 
-import os
 import re
 import subprocess
-from pathlib import Path
 
+from .kubernetes import user_environment
 from .places import REPO
-from .servers import server_binary
 
 PAGE = (REPO / "docs/runbook.md").read_text()
 # The commands by the heading of their section. Each line of a code block is one command.
@@ -22,14 +20,7 @@ class Runbook:
 
     def __init__(self, zoo, folder, operator="zk-operator"):
         self.folder, self.operator, self.ran = folder, operator, set()
-        self.environment = {
-            # kubectl finds its plugins on the path.
-            "PATH": f"{Path(server_binary()).parent}:{os.environ['PATH']}",
-            "HOME": str(folder),
-            "KUBECONFIG": os.environ["E2E_KUBECONFIG"],
-            "NAMESPACE": zoo.namespace.name,
-            "ENSEMBLE": zoo.name,
-        }
+        self.environment = user_environment() | {"HOME": str(folder), "NAMESPACE": zoo.namespace.name, "ENSEMBLE": zoo.name}
 
     def run(self, section, part, code=0, stdin="", **variables):
         """Runs the one command of the section that contains `part`, and returns what it printed."""

@@ -133,6 +133,13 @@ class Volume:
     def empty(self):
         self.shell(f"rm -f {self.root}/data/filler")
 
+    def break_mount(self):
+        """No new pod can mount the volume, as if its disk could not be attached. A pod that runs keeps it."""
+        machine("exec", self.node, "sh", "-ec", f"touch {self.root}.broken; umount {self.root}")
+
+    def mend_mount(self):
+        machine("exec", self.node, "rm", "-f", f"{self.root}.broken")
+
     @contextlib.contextmanager
     def offline(self):
         """The member does not run while the caller works on its data: its node takes no pod."""

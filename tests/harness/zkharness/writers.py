@@ -6,7 +6,7 @@ import time
 
 from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError
-from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
+from kazoo.handlers.threading import KazooTimeoutError
 
 from .clients import SESSION_TIMEOUT_S, batches, client
 from .history import OK, UNKNOWN, WriterHistory, check
@@ -23,15 +23,6 @@ ENOUGH = 100
 
 def paths(name):
     return f"{ROOT}/{name}/creates", f"{ROOT}/{name}/sequenced", f"{ROOT}/{name}/counter"
-
-
-class ShortConnects(SequentialThreadingHandler):
-    """kazoo gives one attempt to connect the whole session timeout, so an attempt that goes to a lost node would end the session.
-
-    The Java client gives each of three servers a third."""
-
-    def create_connection(self, *args, timeout, **options):
-        return super().create_connection(*args, timeout=timeout / 3, **options)
 
 
 class Writer(threading.Thread):
@@ -52,7 +43,7 @@ class Writer(threading.Thread):
 
     def run(self):
         retry = {"max_tries": -1, "delay": 0.02, "max_delay": 0.2}
-        zk = KazooClient(hosts=self.hosts, timeout=self.timeout_s, connection_retry=retry, randomize_hosts=True, handler=ShortConnects(), **self.options)
+        zk = KazooClient(hosts=self.hosts, timeout=self.timeout_s, connection_retry=retry, randomize_hosts=True, **self.options)
         try:
             zk.start(timeout=60)
             zk.add_listener(self._on_state)
@@ -155,6 +146,17 @@ def wait_writes(writers, count=30, timeout_s=60):
     for writer in writers:
         if writer.failure:
             raise writer.failure
+
+
+def wait_no_writes(writers, quiet_s=3, timeout_s=60):
+    """Waits until no writer has got an acknowledgement for `quiet_s`."""
+
+    def is_quiet():
+        before = [writer.history.acknowledged() for writer in writers]
+        time.sleep(quiet_s)
+        return before == [writer.history.acknowledged() for writer in writers]
+
+    wait_until(is_quiet, timeout_s, "writes stop")
 
 
 @contextlib.contextmanager

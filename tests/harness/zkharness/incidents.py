@@ -1,0 +1,61 @@
+"""What a user does in an incident, and how long it takes to end."""
+
+import contextlib
+import os
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+
+from .kubernetes import POLL_S, user_environment
+from .resources import ZkEnsemble
+from .servers import wait_until
+
+
+@contextlib.contextmanager
+def timed(what: str, bound_s: float) -> Iterator[None]:
+    """Prints how long the block takes. The bound is for a busy machine."""
+    start = time.monotonic()
+    yield
+    took_s = time.monotonic() - start
+    print(f"measured: {what}: {took_s:.1f} s")
+    assert took_s < bound_s, f"{what}: {took_s:.1f} s"
+
+
+def wait_shown(zoo: ZkEnsemble, *parts: str, timeout_s: float = 60) -> str:
+    """Waits until `kubectl zk status` prints all parts; returns what it printed."""
+
+    def with_all() -> str | None:
+        shown = zoo.namespace.zk("status", zoo.name)
+        return shown if all(part in shown for part in parts) else None
+
+    try:
+        shown = wait_until(with_all, timeout_s, f"the status has {parts}", pause_s=POLL_S)
+    except AssertionError as error:
+        raise AssertionError(f"{error}; the status is\n{zoo.namespace.zk('status', zoo.name)}") from None
+    print(shown)
+    return shown
+
+
+def obey(zoo: ZkEnsemble, expected: str) -> str:
+    """Waits until the status names a command with `expected`, runs it, and types the name if it asks. Returns what it printed."""
+
+    def named() -> tuple[str, str] | None:
+        shown = zoo.namespace.zk("status", zoo.name)
+        found = re.search(r"^    (kubectl .*)$", shown, re.M)
+        return (shown, found[1]) if found and expected in found[1] else None
+
+    shown, command = wait_until(named, 240, f"the status names {expected}", pause_s=POLL_S)
+    done = subprocess.run(["bash", "-c", command], input=f"{zoo.name}\n", env=os.environ | user_environment(), capture_output=True, text=True, timeout=120)
+    print(shown, f"$ {command}", done.stdout, done.stderr, sep="\n")
+    assert done.returncode == 0
+    return done.stdout + done.stderr
+
+
+def wait_healed(zoo: ZkEnsemble, timeout_s: float = 360) -> None:
+    def healed() -> bool:
+        status = zoo.status()
+        return status["synced"] == 3 and "problems" not in status and zoo.condition("Ready")["status"] == "True"
+
+    wait_until(healed, timeout_s, "the ensemble is healthy", pause_s=POLL_S)
+    assert "nextCommand" not in zoo.status()
