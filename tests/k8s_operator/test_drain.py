@@ -3,12 +3,13 @@
 import contextlib
 
 import pytest
+from zkharness import names
 from zkharness.clients import client
-from zkharness.kubernetes import kubectl, machine
+from zkharness.kubernetes import dns_address, kubectl, machine
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 # Stops the server of one pod where it stands, as a hung disk would. Other pods of the node have servers too.
 FREEZE = 'for pid in $(pgrep -x zk-server); do grep -q "$0" "/proc/$pid/cgroup" && kill -STOP "$pid" && echo "$pid"; done; true'
@@ -56,6 +57,27 @@ def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_i
                 drain_node(nodes[other], zoo, limit_s=8)
             assert zk.exists("/"), "two members serve"
     zoo.wait_rolled_out()
+
+
+def test_two_drains_in_turn_do_not_wait_for_dns(operator, namespace):
+    """Fault: the leader handed over to the member that had just moved, and the third one dialled its old address for 30 s."""
+    zoo = ZkEnsemble(namespace, config={"tickTime": "2000"}).apply().wait_rolled_out()
+    # Of two followers with the same data, the one with the higher id takes over.
+    moved, leader = "zoo-2", "zoo-1"
+    namespace.zk("lead", "zoo", leader, "--wait")
+    pods, dns = zoo.wait_rolled_out().pods(), dns_address()
+    first, second = (pods[name]["spec"]["nodeName"] for name in (moved, leader))
+    with writing(zoo.address(), 2) as writers:
+        wait_until(lambda: names.lookup(dns, zoo.host(moved)).ttl_s >= 29, 60, "DNS keeps the address anew", pause_s=0.3)
+        with back_in_use(first):
+            drain_node(first, zoo)
+        wait_until(lambda: namespace.get("pdb", "zoo")["status"]["disruptionsAllowed"], 60, "the budget allows the next", pause_s=0.3)
+        with back_in_use(second):
+            drain_node(second, zoo)
+            print(f"DNS has {names.lookup(dns, zoo.host(moved))} for {moved}, which is at {zoo.pods()[moved]['status']['podIP']}")
+            wait_writes(writers)
+        zoo.wait_rolled_out()
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
 def test_five_voters_allow_one_eviction_at_a_time(operator, namespace):

@@ -1,12 +1,18 @@
 """Nodes that are lost with the members on them."""
 
-from contextlib import ExitStack, contextmanager
+import threading
+import time
+from contextlib import ExitStack, contextmanager, suppress
 
+import pytest
+from kazoo.client import KazooClient
 from zkharness.charts import CHART, Release
-from zkharness.kubernetes import kubectl, machine
+from zkharness.clients import client
+from zkharness.incidents import obey, timed, wait_healed, wait_shown
+from zkharness.kubernetes import kubectl, node_is_ready, nodes_lost
 from zkharness.resources import ZkEnsemble
-from zkharness.servers import wait_until
-from zkharness.writers import assert_nothing_lost, writing
+from zkharness.servers import mode, wait_until
+from zkharness.writers import LOST, assert_nothing_lost, wait_writes, writing
 
 # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
 SESSION_S = 40
@@ -19,12 +25,9 @@ def lost_during_a_restart(zoo):
     pod = zoo.follower()
     node = zoo.pods()[pod]["spec"]["nodeName"]
     with writing(zoo.address(), 1, timeout=SESSION_S) as writers:
-        machine("power-off", node)
-        try:
+        with nodes_lost(node):
             zoo.annotate("restartedAt", "once")
             yield pod, node, zoo.wait_reason("Ready", "NodeLost", timeout_s=300)
-        finally:
-            machine("power-on", node)
         zoo.wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
@@ -48,6 +51,80 @@ def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator,
     replaced = [event["message"] for event in namespace.list("events").values() if event["reason"] == "MemberReplaced"]
     assert replaced and all(message.endswith("no node can use its volume") for message in replaced), replaced
     assert zoo.pods()[pod]["spec"]["nodeName"] != node
+
+
+def test_a_lost_node_is_named_at_once_and_one_command_replaces_its_member(operator, namespace):
+    """Fault: both waited for the five minutes for which Kubernetes keeps the pods of a lost node."""
+    zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
+    pod = zoo.follower()
+    node = zoo.pods()[pod]["spec"]["nodeName"]
+    with writing(zoo.address(), 1, timeout=SESSION_S) as writers, nodes_lost(node):
+        wait_until(lambda: not node_is_ready(node), 60, f"{node} is not ready", pause_s=0.3)
+        with timed("from the node that is not ready to its name in the status", 30):
+            wait_until(lambda: any(node in problem["message"] + problem.get("detail", "") for problem in zoo.status().get("problems", [])), 30, "the node is named", pause_s=0.3)
+        wait_shown(zoo, node)
+        with timed("from the command to health", 120):
+            obey(zoo, f"replace zoo {pod}")
+            wait_healed(zoo, 120)
+        assert zoo.pods()[pod]["spec"]["nodeName"] != node
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+@contextmanager
+def new_clients(addresses):
+    """One short session after the other at each address. Gives the nodes that they created.
+
+    A new session knows no zxid, so any quorum takes it."""
+    created, stopping = [], threading.Event()
+
+    def visit(number, address):
+        attempt = 0
+        while not stopping.wait(0.2):
+            attempt += 1
+            zk = KazooClient(address, timeout=2)
+            with suppress(*LOST):
+                zk.start(timeout=2)
+                created.append(zk.create_async(f"/new-{number}-{attempt}", address.encode()).get(timeout=2))
+            zk.stop()
+            zk.close()
+
+    threads = [threading.Thread(target=visit, args=one, daemon=True) for one in enumerate(addresses)]
+    for thread in threads:
+        thread.start()
+    try:
+        yield created
+    finally:
+        stopping.set()
+        for thread in threads:
+            thread.join()
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("cut", ["unplug", "cut-off"], ids=["apart", "together"])
+def test_members_that_return_after_a_recovery_take_no_write(operator, namespace, cut):
+    """Risk: the two old members are a quorum, and DNS still has their addresses. If they reach each other, they have led all the time."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    survivor, pods = zoo.leader(), zoo.pods()
+    old = [pod for name, pod in pods.items() if name != survivor]
+    with ExitStack() as stack:
+        # A client on the far side of the cut would lose writes, as the command warns.
+        writers = stack.enter_context(writing(f"{pods[survivor]['status']['podIP']}:2181", 1, outage=True))
+        with nodes_lost(*(pod["spec"]["nodeName"] for pod in old), by=cut):
+            obey(zoo, f"recover zoo {survivor}")
+            with timed("from the command to service", 90):
+                wait_writes(writers, 3, timeout_s=90)
+            created = stack.enter_context(new_clients([zoo.address(), *zoo.member_addresses().split(",")]))
+            returned = time.monotonic()
+        wait_until(lambda: not any(mode(2181, host=pod["status"]["podIP"]) for pod in old), 120, "no old member serves", pause_s=0.3)
+        print(f"measured: from the return until no old member serves: at most {time.monotonic() - returned:.1f} s")
+        wait_healed(zoo)
+        # Longer than DNS keeps an old address.
+        time.sleep(max(0, returned + 35 - time.monotonic()))
+    for pod in zoo.pods().values():
+        address = f"{pod['status']['podIP']}:2181"
+        assert_nothing_lost(address, [writer.history for writer in writers])
+        with client(address) as zk:
+            assert created and {path[1:] for path in created} - set(zk.get_children("/")) == set()
 
 
 def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):

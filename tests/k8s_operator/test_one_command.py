@@ -2,48 +2,17 @@
 
 import contextlib
 import json
-import os
-import re
-import subprocess
-from pathlib import Path
+import time
 
 import pytest
 from zkharness.clients import client
-from zkharness.kubernetes import kubectl, machine
+from zkharness.incidents import obey, timed, wait_healed, wait_shown
+from zkharness.kubernetes import nodes_lost
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
-from zkharness.servers import server_binary, wait_until
+from zkharness.servers import wait_until
 from zkharness.velero import OWNED, as_restored, restore_objects, saved_objects
 from zkharness.volumes import Volume
-from zkharness.writers import assert_nothing_lost, wait_writes, writing
-
-
-def obey(zoo, expected):
-    """Waits until the status names a command with `expected`, runs it, and types the name if it asks. Returns what it printed."""
-
-    def named():
-        shown = zoo.namespace.zk("status", zoo.name)
-        found = re.search(r"^    (kubectl .*)$", shown, re.M)
-        return found and expected in found[1] and (shown, found[1])
-
-    shown, command = wait_until(named, 240, f"the status names {expected}", pause_s=1)
-    environment = os.environ | {"PATH": f"{Path(server_binary()).parent}:{os.environ['PATH']}", "KUBECONFIG": os.environ["E2E_KUBECONFIG"]}
-    done = subprocess.run(["bash", "-c", command], input=f"{zoo.name}\n", env=environment, capture_output=True, text=True, timeout=120)
-    print(shown, f"$ {command}", done.stdout, done.stderr, sep="\n")
-    assert done.returncode == 0
-    return done.stdout + done.stderr
-
-
-def wait_healed(zoo):
-    def healed():
-        status = zoo.status()
-        return status["synced"] == 3 and "problems" not in status and zoo.condition("Ready")["status"] == "True"
-
-    wait_until(healed, 360, "the ensemble is healthy", pause_s=1)
-    assert "nextCommand" not in zoo.status()
-
-
-def uids(namespace, kinds):
-    return {name: item["metadata"]["uid"] for name, item in namespace.list(kinds).items()}
+from zkharness.writers import assert_nothing_lost, wait_no_writes, wait_writes, writing
 
 
 def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_them(operator, namespace):
@@ -53,7 +22,7 @@ def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_the
     namespace.kubectl("wait", "--for=condition=Ready", "zknode/app", "--timeout=50s")
     namespace.zk("resync", "zoo", zoo.follower(), "--wait", timeout_s=120)
     zoo.wait_rolled_out()
-    pods, services = uids(namespace, "pods"), uids(namespace, "services")
+    pods, services = namespace.uids("pods"), namespace.uids("services")
     saved = [as_restored(item) for item in (zoo.get(), namespace.get("zknode", "app"))]
     with writing(zoo.address(), 1) as writers:
         namespace.kubectl("delete", "zke/zoo", "zknode/app", "--cascade=orphan")
@@ -62,10 +31,10 @@ def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_the
         namespace.apply(*saved)
         wait_healed(zoo.wait_rolled_out())
         namespace.kubectl("wait", "--for=condition=Ready", "zknode/app", "--timeout=50s")
-        assert (uids(namespace, "pods"), uids(namespace, "services")) == (pods, services)
+        assert (namespace.uids("pods"), namespace.uids("services")) == (pods, services)
         assert "older than this resource" in zoo.status()["requests"][0]["message"]
         assert "3/3 restarted" in namespace.zk("restart", "zoo", "--wait", timeout_s=180)
-        assert not set(uids(namespace, "pods").values()) & set(pods.values())
+        assert not set(namespace.uids("pods").values()) & set(pods.values())
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     namespace.kubectl("delete", "zknode/app", "zke/zoo")
     wait_until(lambda: not namespace.list("statefulset,service,pdb,pod"), 90, "the adopted objects go with the resource", pause_s=1)
@@ -84,12 +53,12 @@ def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, n
     wait_until(lambda: not namespace.list("statefulset,service,pdb,pod"), 90, "only the claims are left", pause_s=1)
     restore_objects(namespace, saved)
     namespace.wait_ready(3)
-    pods = uids(namespace, "pods")
+    pods = namespace.uids("pods")
     assert_nothing_lost(zoo.address(), [writer.history for writer in before])
     with client(zoo.address()) as zk:
         namespace.apply(resource)
         wait_healed(zoo.wait_rolled_out())
-        assert (uids(namespace, "pods"), zoo.status()["rollout"]["revision"]) == (pods, revision)
+        assert (namespace.uids("pods"), zoo.status()["rollout"]["revision"]) == (pods, revision)
         zk.create("/restored")
     assert "3/3 restarted" in namespace.zk("restart", "zoo", "--wait", timeout_s=180)
     assert_nothing_lost(zoo.address(), [writer.history for writer in before])
@@ -108,6 +77,22 @@ def test_full_disks_that_grow_only_in_a_new_pod(operator, namespace, auto):
             obey(zoo, '"size":"256Mi"')
         wait_healed(zoo)
     assert sorted(zoo.restarted()) == [1, 2, 3]
+    assert {claim["status"]["capacity"]["storage"] for claim in namespace.list("pvc").values()} == {"256Mi"}
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+@pytest.mark.timeout(600)
+def test_disks_that_refuse_writes_get_their_new_pods_at_once(operator, namespace):
+    """Fault: the operator waited two minutes for the file systems to grow in use."""
+    zoo = ZkEnsemble(namespace, storage={"storageClassName": "offline"}).apply().wait_rolled_out()
+    with writing(zoo.address(), 1, outage=True) as writers:
+        for pod in zoo.pods():
+            Volume(namespace, pod).fill(free_kib=512)
+        wait_no_writes(writers)
+        obey(zoo, '"size":"256Mi"')
+        with timed("from the new size to service", 90):
+            wait_writes(writers, 3, timeout_s=90)
+        wait_healed(zoo)
     assert {claim["status"]["capacity"]["storage"] for claim in namespace.list("pvc").values()} == {"256Mi"}
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
@@ -143,23 +128,43 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
     nodes = {pod["spec"]["nodeName"] for name, pod in pods.items() if name != leader}
     assert len(nodes - {pods[leader]["spec"]["nodeName"]}) == 2
     lost = [namespace.get("pvc", f"data-{name}")["spec"]["volumeName"] for name in pods if name != leader]
-    try:
-        with writing(f"{pods[leader]['status']['podIP']}:2181", 1, outage=True) as writers:
-            wait_writes(writers)
-            for node in nodes:
-                machine("power-off", node)
-            printed = obey(zoo, f"recover zoo {leader}")
-            assert all(part in printed for part in ["its claims are deleted", *lost]), printed
-            if are_zones:
-                obey(zoo, "topologySpreadConstraints")
-            wait_healed(zoo)
+    with writing(zoo.member_addresses(), 1, outage=True) as writers, nodes_lost(*nodes):
+        printed = obey(zoo, f"recover zoo {leader}")
+        assert all(part in printed for part in ["its claims are deleted", *lost]), printed
+        if are_zones:
+            obey(zoo, "topologySpreadConstraints")
+        with timed("from the last command to service", 90):
+            wait_writes(writers, 3, timeout_s=90)
+        wait_healed(zoo)
         kept = [namespace.get("pv", name) for name in lost]
         assert {(volume["spec"]["persistentVolumeReclaimPolicy"], volume["status"]["phase"]) for volume in kept} == {("Retain", "Released")}
-        assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
-    finally:
-        for node in nodes:
-            machine("power-on", node)
-        kubectl("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=120s", timeout_s=130)
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("count", [1, 2], ids=["one", "two"])
+def test_volumes_that_cannot_be_mounted_take_one_command(operator, namespace, count):
+    """Fault: the status named no cause, and both requests waited for ever for pods that had never started."""
+    zoo = ZkEnsemble(namespace, replaceLostMembersAfter="10s").apply().wait_rolled_out()
+    leader, claims = zoo.leader(), namespace.uids("pvc")
+    broken = sorted(zoo.pods().keys() - {leader})[:count]
+    with writing(zoo.address(), 1, outage=count > 1) as writers:
+        for pod in broken:
+            Volume(namespace, pod).break_mount()
+        namespace.kubectl("delete", "pod", *broken)
+        wait_until(lambda: all("FailedMount" in namespace.reasons(pod) for pod in broken), 60, "the mounts fail", pause_s=1)
+        command = f"replace zoo {broken[0]}" if count == 1 else f"recover zoo {leader}"
+        with timed("from the failed mount to the advice", 180):
+            wait_shown(zoo, command, timeout_s=180)
+        assert set(broken) <= {problem.get("member") for problem in zoo.status()["problems"]}
+        # An attachment can be slow. This is longer than the operator waits before it replaces a lost volume.
+        time.sleep(20)
+        assert namespace.uids("pvc") == claims and not any("deletionTimestamp" in claim["metadata"] for claim in namespace.list("pvc").values())
+        with timed("from the command to health", 120):
+            obey(zoo, command)
+            wait_healed(zoo, 120)
+    assert [name for name, uid in namespace.uids("pvc").items() if uid != claims[name]] == [f"data-{pod}" for pod in broken]
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
 def test_members_that_all_differ_take_one_command_which_shows_the_evidence(operator, namespace):

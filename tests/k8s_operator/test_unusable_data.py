@@ -1,11 +1,13 @@
 """Members that cannot use their volumes, and ensembles in which no majority has the same data."""
 
+import contextlib
 import time
 
 import pytest
 from zkharness.clients import client
+from zkharness.incidents import timed
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
-from zkharness.servers import wait_until
+from zkharness.servers import mode, wait_until
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -53,6 +55,39 @@ def test_whatever_keeps_a_member_from_using_its_volume_ends_with_the_leaders_dat
             zoo.wait_resynced(volume.pod)
     assert volume.shell("cat ../myid").strip() == str(member_id(volume.pod))
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+@pytest.mark.timeout(600)
+def test_without_the_operator_a_damaged_member_heals_unless_it_is_held(operator, namespace):
+    """Fault: it stayed out until a person acted."""
+    free, paused = (ZkEnsemble(namespace, name, config=LONG_MEMORY).apply() for name in ("free", "paused"))
+    manual = ZkEnsemble(namespace, "manual", config=LONG_MEMORY, resync={"policy": "Manual"}).apply()
+    volumes = {zoo: Volume(namespace, zoo.wait_rolled_out().follower()) for zoo in (manual, paused, free)}
+    namespace.zk("pause", paused.name)
+    wait_until(lambda: paused.status()["rollout"]["phase"] == "Paused", 60, "the pause", pause_s=0.5)
+
+    def serves(zoo):
+        address = namespace.get("pod", volumes[zoo].pod)["status"].get("podIP")
+        return address and mode(2181, host=address)
+
+    with contextlib.ExitStack() as stack:
+        writers = {zoo: stack.enter_context(writing(zoo.address(), 1)) for zoo in volumes}
+        operator.kill()
+        for volume in volumes.values():
+            with volume.offline():
+                volume.shell(DAMAGE["an epoch that is none, and no record of it"][0])
+        with timed("from the start with damaged files to service", 120):
+            wait_until(lambda: serves(free), 120, "the member heals", pause_s=1)
+        # The others were damaged earlier, so they would heal first.
+        time.sleep(15)
+        assert not serves(manual) and not serves(paused)
+        assert ["quarantine" in volume.shell("ls ..") for volume in volumes.values()] == [False, False, True]
+        operator.start()
+        namespace.zk("resume", paused.name)
+        manual.apply(resync={"policy": "Automatic"})
+        wait_until(lambda: serves(manual) and serves(paused), 120, "the others heal", pause_s=1)
+    for zoo, volume in volumes.items():
+        assert_nothing_lost(f"{zoo.pods()[volume.pod]['status']['podIP']}:2181", [writer.history for writer in writers[zoo]])
 
 
 def test_a_snapshot_with_another_byte_and_a_checksum_that_fits_is_not_believed(operator, namespace):

@@ -1,0 +1,73 @@
+"""Mistakes of a user, which the operator must not make worse."""
+
+import time
+
+import pytest
+from zkharness.clients import client
+from zkharness.incidents import timed, wait_healed, wait_shown
+from zkharness.kubernetes import Namespace
+from zkharness.operators import Operator
+from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
+from zkharness.writers import assert_nothing_lost, wait_writes, writing
+
+pytestmark = pytest.mark.timeout(600)
+# Several times as long as a rollout takes to stop its first member.
+QUIET_S = 10
+
+
+def problems(zoo: ZkEnsemble) -> str:
+    return "\n".join(f"{problem['message']}: {problem.get('detail', '')}" for problem in zoo.status().get("problems", []))
+
+
+@pytest.mark.parametrize("hibernates", [False, True], ids=["running", "hibernation-follows"])
+def test_members_whose_claims_are_deleted_get_new_ones_in_turn(operator: Operator, namespace: Namespace, hibernates: bool) -> None:
+    """Fault: the status said `ready`, and a hibernation then destroyed all three volumes."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    deleted = set(namespace.uids("pvc").values())
+
+    def are_new() -> bool:
+        claims = namespace.list("pvc").values()
+        bound = [claim["metadata"]["uid"] for claim in claims if claim["status"]["phase"] == "Bound"]
+        assert len(bound) >= 2, "more than one member is without a volume"
+        return len(bound) == 3 and not deleted & set(bound)
+
+    with writing(zoo.address(), 1, outage=hibernates) as writers:
+        namespace.kubectl("delete", "pvc", "--all", "--wait=false")
+        if hibernates:
+            zoo.apply(hibernate=True)
+        with timed("from the deletion to three new claims", 240):
+            wait_until(lambda: "claim" in problems(zoo), 30, "the status tells of the claims", pause_s=0.3)
+            print(namespace.zk("status", "zoo"))
+            wait_until(are_new, 240, "each member has a new claim", pause_s=0.5)
+        if hibernates:
+            zoo.wait_reason("Ready", "Hibernated")
+            zoo.apply(hibernate=None).wait_rolled_out()
+        wait_healed(zoo)
+        wait_writes(writers)
+    for pod in zoo.pods().values():
+        assert_nothing_lost(f"{pod['status']['podIP']}:2181", [writer.history for writer in writers])
+
+    namespace.kubectl("delete", "pvc", "--all", "--wait=false")
+    zoo.delete()
+    wait_until(lambda: not any("deletionTimestamp" in claim["metadata"] for claim in namespace.list("pvc").values()), 60, "the deletion ends", pause_s=1)
+
+
+def test_a_memory_limit_that_the_data_does_not_fit_stops_no_member(operator: Operator, namespace: Namespace) -> None:
+    """Faults: after the first restart the leader refused new data, and the rollout went on. `512m` is half a byte."""
+    zoo = ZkEnsemble(namespace, storage={"size": "512Mi"}, resources={"limits": {"memory": "256Mi"}, "requests": {"memory": "256Mi"}}).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        for _ in range(40):
+            zk.create("/large", bytes(1_000_000), sequence=True)
+    pods = namespace.uids("pods")
+    with writing(zoo.address(), 1) as writers:
+        for memory in ("64Mi", "512m"):
+            zoo.apply(resources={"limits": {"memory": memory}, "requests": {"memory": memory}})
+            wait_shown(zoo, memory, "memory", timeout_s=30)
+            time.sleep(QUIET_S)
+            assert (namespace.uids("pods"), zoo.restarted()) == (pods, [])
+            wait_writes(writers)
+        zoo.apply(resources={"limits": {"memory": "256Mi"}, "requests": {"memory": "256Mi"}})
+        wait_healed(zoo.wait_rolled_out())
+    assert namespace.uids("pods") == pods
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
