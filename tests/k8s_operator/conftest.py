@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import pytest
 from cluster import for_tests
 from zkharness import names
-from zkharness.kubernetes import dns_address
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -20,5 +19,9 @@ def cluster() -> Iterator[None]:
     with for_tests() as environment, pytest.MonkeyPatch.context() as patch:
         for name, value in environment.items():
             patch.setenv(name, value)
-        patch.setattr(socket, "getaddrinfo", names.of_the_cluster(dns_address()))
         yield
+
+
+@pytest.fixture(autouse=True)
+def names_of_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", names.getaddrinfo)

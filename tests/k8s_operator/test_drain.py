@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from zkharness import names
 from zkharness.clients import client
-from zkharness.kubernetes import dns_address, kubectl, machine
+from zkharness.kubernetes import kubectl, machine
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -65,16 +65,16 @@ def test_two_drains_in_turn_do_not_wait_for_dns(operator, namespace):
     # Of two followers with the same data, the one with the higher id takes over.
     moved, leader = "zoo-2", "zoo-1"
     namespace.zk("lead", "zoo", leader, "--wait")
-    pods, dns = zoo.wait_rolled_out().pods(), dns_address()
+    pods = zoo.wait_rolled_out().pods()
     first, second = (pods[name]["spec"]["nodeName"] for name in (moved, leader))
     with writing(zoo.address(), 2) as writers:
-        wait_until(lambda: names.lookup(dns, zoo.host(moved)).ttl_s >= 29, 60, "DNS keeps the address anew", pause_s=0.3)
+        wait_until(lambda: names.lookup(zoo.host(moved)).ttl_s >= 29, 60, "DNS keeps the address anew", pause_s=0.3)
         with back_in_use(first):
             drain_node(first, zoo)
         wait_until(lambda: namespace.get("pdb", "zoo")["status"]["disruptionsAllowed"], 60, "the budget allows the next", pause_s=0.3)
         with back_in_use(second):
             drain_node(second, zoo)
-            print(f"DNS has {names.lookup(dns, zoo.host(moved))} for {moved}, which is at {zoo.pods()[moved]['status']['podIP']}")
+            print(f"DNS has {names.lookup(zoo.host(moved))} for {moved}, which is at {zoo.pods()[moved]['status']['podIP']}")
             wait_writes(writers)
         zoo.wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])

@@ -59,6 +59,7 @@ def host_address():
     return f"10.{200 + int(os.environ.get('E2E_INDEX', '0'))}.0.1"
 
 
+@functools.cache
 def dns_address():
     """The control plane answers names."""
     return f"{host_address().rpartition('.')[0]}.10"

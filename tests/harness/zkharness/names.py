@@ -4,6 +4,9 @@ import socket
 import struct
 from typing import NamedTuple
 
+from .kubernetes import dns_address
+
+OF_THE_MACHINE = socket.getaddrinfo
 DOMAIN = ".cluster.local"
 TIMEOUT_S = 5
 HEADER = struct.Struct(">6H")
@@ -18,13 +21,13 @@ class Answer(NamedTuple):
     ttl_s: int
 
 
-def lookup(server: str, name: str) -> Answer:
+def lookup(name: str) -> Answer:
     """An address of a Service or a pod. It is as old as the one that a pod would get."""
     labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(TIMEOUT_S)
         try:
-            udp.sendto(HEADER.pack(0, RECURSE, 1, 0, 0, 0) + labels + b"\0" + ADDRESS, (server, 53))
+            udp.sendto(HEADER.pack(0, RECURSE, 1, 0, 0, 0) + labels + b"\0" + ADDRESS, (dns_address(), 53))
             reply = udp.recv(512)
         except OSError as error:
             raise socket.gaierror(socket.EAI_AGAIN, f"{name}: {error}") from error
@@ -36,11 +39,6 @@ def lookup(server: str, name: str) -> Answer:
     return Answer(socket.inet_ntoa(address), ttl_s)
 
 
-def of_the_cluster(server: str):
-    """A `socket.getaddrinfo` that asks `server` for the names of the cluster."""
-    of_the_machine = socket.getaddrinfo
-
-    def getaddrinfo(host, *arguments, **options):
-        return of_the_machine(lookup(server, host).address if str(host).endswith(DOMAIN) else host, *arguments, **options)
-
-    return getaddrinfo
+def getaddrinfo(host, *arguments, **options):
+    """Stands in for `socket.getaddrinfo`."""
+    return OF_THE_MACHINE(lookup(host).address if str(host).endswith(DOMAIN) else host, *arguments, **options)

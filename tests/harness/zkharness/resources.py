@@ -4,7 +4,7 @@ import json
 import re
 
 from .clients import client
-from .kubernetes import POLL_S, machine
+from .kubernetes import POLL_S, dns_address, machine
 from .servers import member_facts, wait_until
 
 # Small sizes and short times, so that tests end quickly.
@@ -120,7 +120,8 @@ class ZkEnsemble:
         return self.namespace.service_address(self.name)
 
     def member_addresses(self):
-        """The names of all voters, as a client lists them. On this machine, only `names.of_the_cluster` resolves them."""
+        """The names of all voters, as a client lists them. Skips the test where this machine cannot resolve them."""
+        dns_address()
         return ",".join(f"{self.host(f'{self.name}-{ordinal}')}:2181" for ordinal in range(self.spec["replicas"]))
 
     def host(self, pod):
