@@ -319,6 +319,11 @@ setup_released() (
 
 setup_cert_manager() { setup_go && "$REPO_DIR/tests/cluster/cert-manager/build.sh" >/dev/null; }
 
+setup_kube_router() {
+  have iptables && have ipset || apt_install iptables ipset
+  setup_go && "$REPO_DIR/tests/cluster/kube-router/build.sh" >/dev/null
+}
+
 setup_consistency() {
   setup_go
   go -C "$REPO_DIR/tests/consistency/clients" mod download || die "the modules of tests/consistency could not be fetched"
@@ -358,6 +363,7 @@ setup_full() {
   setup_newest
   setup_oldest
   setup_cert_manager
+  setup_kube_router
   setup_released
   setup_s3
   setup_azure
@@ -378,7 +384,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || setup_newest; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;

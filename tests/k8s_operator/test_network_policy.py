@@ -1,9 +1,11 @@
 """The policies of an ensemble and of the chart, in a namespace that denies everything else.
 
-The test cluster enforces no policy. So this test applies the rules of Kubernetes to the real policies and pods.
+kube-router enforces them. Other enforcers differ from it, so the test also applies the rules of Kubernetes to the real policies and pods.
 """
 
+import pytest
 from zkharness.charts import CHART, Release
+from zkharness.policies import connects, enforced
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -32,7 +34,15 @@ def passes(policies, source, target, port, protocol="TCP"):
     return (not source or side(source, "egress", "to", target)) and (not target or side(target, "ingress", "from", source))
 
 
-def test_the_policies_allow_each_needed_connection(crd, namespace):
+@pytest.fixture
+def all_denied(namespace):
+    spec = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+    namespace.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny-all"}, "spec": spec})
+    with enforced(namespace):
+        yield
+
+
+def test_the_policies_allow_each_needed_connection(crd, namespace, all_denied):
     Release(namespace, f"watchNamespaces={{{namespace.name}}}", "networkPolicy.enabled=true", "networkPolicy.egress=true").put(CHART)
     keys = {key: {"name": "s3", "key": key} for key in ("accessKeyId", "secretAccessKey")}
     backup = {"destinationPath": "s3://backups", "endpointURL": "http://127.0.0.1:9", "s3Credentials": keys}
@@ -46,6 +56,8 @@ def test_the_policies_allow_each_needed_connection(crd, namespace):
     assert [number for number, connection in enumerate(needed) if not passes(policies, *connection)] == []
     closed = [(agent, one, 2888), (OUTSIDE, one, 3888), (one, OUTSIDE, 443), (operator, one, 2181)]
     assert [number for number, connection in enumerate(closed) if passes(policies, *connection)] == []
+    tried = [(other, 3888), (operator, 8080), (operator, 3888), (operator, 2181)]
+    assert [connects(pod, one["status"]["podIP"], port) for pod, port in tried] == [True, True, False, False]
 
     zoo.apply(networkPolicy={"egress": None}, backup=None)
     wait_until(lambda: "zoo.agents" not in namespace.list("networkpolicies"), 30, "the policy of agents is gone", pause_s=0.5)

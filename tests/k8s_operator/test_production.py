@@ -1,4 +1,4 @@
-"""The life of examples/production.yaml, with ClickHouse and Curator behind the proxy."""
+"""The life of examples/production.yaml, with ClickHouse and Curator behind the proxy, and with enforced network policies."""
 
 import contextlib
 import json
@@ -20,6 +20,7 @@ from zkharness.chroots import READY, credentials, expect, node
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, secret
 from zkharness.places import REPO
+from zkharness.policies import connects, enforced, this_machine
 from zkharness.production import EXAMPLES, production_secrets, zones_and_fast_disks
 from zkharness.proxy import Proxy
 from zkharness.resources import ZkEnsemble, merged
@@ -136,8 +137,9 @@ def restore(site: Site) -> None:
 @pytest.mark.timeout(1500)
 def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: object, namespace: Namespace, tmp_path: Path) -> None:
     site = Site(namespace, tmp_path, Authority(tmp_path))
-    with zones_and_fast_disks(namespace), S3(tmp_path, host_address()) as s3:
+    with zones_and_fast_disks(namespace), enforced(namespace), S3(tmp_path, host_address()) as s3:
         site.zoo.spec = merged(yaml.safe_load((EXAMPLES / "production.yaml").read_text())["spec"], SMALL | {"backup": {"endpointURL": s3.url}, "config": NO_CHECK_OF_MEMORY})
+        site.zoo.spec["networkPolicy"]["clients"].append(this_machine())
         namespace.apply(*production_secrets(namespace, site.authority), secret("curator-zookeeper", {"username": "curator", "password": "first"}))
         site.zoo.apply().wait_rolled_out()
         for name in ("clickhouse", "curator"):
@@ -145,6 +147,9 @@ def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: o
             expect(namespace, READY, name)
         namespace.kubectl("apply", "-f", EXAMPLES / "applications/with-proxy-tls.yaml")
         namespace.kubectl("rollout", "status", "deployment/application", "--timeout=120s", timeout_s=130)
+        (application,) = namespace.list("pods", "-l", "zookeeper-client=production").values()
+        member = site.zoo.pods()["production-0"]["status"]["podIP"]
+        assert [connects(application, member, port) for port in (2281, 2888, 3888)] == [True, False, False]
         with site.proxy() as first, site.proxy() as second, site.clickhouse(first) as database, site.curator(second) as reports:
             database.sql(KEEPER_MAP[0])
             with site.inserting(database):

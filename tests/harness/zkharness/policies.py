@@ -1,0 +1,42 @@
+"""kube-router's enforcer of network policies on the nodes of the test cluster."""
+
+import contextlib
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from .kubernetes import Namespace, host_address, machine
+from .places import REPO
+from .servers import wait_until
+
+PID = "/run/enforcer.pid"
+START = f'"$@" >/var/log/enforcer.log 2>&1 & echo $! >{PID}'
+# The rules outlive the process. Its last sync must end before they go.
+STOP = f"kill $(cat {PID}); sleep 1; iptables --flush; iptables --delete-chain; ipset destroy || true"
+
+
+def this_machine() -> dict[str, object]:
+    """A peer of a policy, for clients in tests. Through a Service, their connections come from the control plane."""
+    return {"ipBlock": {"cidr": f"{host_address().rpartition('.')[0]}.0/28"}}
+
+
+@contextlib.contextmanager
+def enforced(namespace: Namespace) -> Iterator[None]:
+    """Skips the test on a cluster that is not the project's own."""
+    services = f"{host_address().rsplit('.', 2)[0]}.128.0/17"
+    enforcer = Path(subprocess.check_output([REPO / "tests/cluster/kube-router/build.sh"], text=True).strip()) / "enforcer"
+    with contextlib.ExitStack() as stack:
+        for node in namespace.list("nodes"):
+            machine("exec", node, "setsid", "sh", "-c", START, "sh", str(enforcer), os.environ["E2E_KUBECONFIG"], node, services)
+            stack.callback(machine, "exec", node, "sh", "-ec", STOP)
+            wait_until(lambda node=node: "KUBE-ROUTER-FORWARD" in machine("exec", node, "iptables", "--list-rules"), 60, f"{node} enforces policies", pause_s=0.5)
+        yield
+
+
+def connects(pod: dict, address: str, port: int) -> bool:
+    """Whether a connection from the network of this pod is accepted. The images need no tool for it."""
+    container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
+    connect = f"import socket; s = socket.socket(); s.settimeout(3); print(s.connect_ex(({address!r}, {port})))"
+    script = f'nsenter -n -t "$(cat /run/containerd/*.task/k8s.io/{container}/init.pid)" python3 -c "$0"'
+    return machine("exec", pod["spec"]["nodeName"], "sh", "-ec", script, connect).strip() == "0"
