@@ -4,6 +4,7 @@ import time
 
 import pytest
 from zkharness.agents import VOLUME
+from zkharness.incidents import assert_serves_before_dns_knows
 from zkharness.kubernetes import host_address, secret
 from zkharness.prometheus import Prometheus
 from zkharness.resources import ZkEnsemble
@@ -40,7 +41,8 @@ def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operato
         time.sleep(8)
         assert prometheus.query('zk_ensemble_rollout_phase{phase="Hibernating"} == 1')
         assert prometheus.query('ALERTS{ensemble="zoo"}') == []
-        zoo.apply(hibernate=None).wait_rolled_out().wait("BackupHealthy")
+        assert_serves_before_dns_knows(zoo.apply(hibernate=None))
+        zoo.wait_rolled_out().wait("BackupHealthy")
         wait_writes(writers)
     assert (zoo.address(), zoo.restarted(), zoo.condition("Degraded")["status"]) == (address, [], "False")
     assert_nothing_lost(address, [writer.history for writer in writers])

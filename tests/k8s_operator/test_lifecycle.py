@@ -5,6 +5,7 @@ import time
 
 import pytest
 from zkharness.clients import client
+from zkharness.incidents import assert_serves_before_dns_knows
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -14,7 +15,9 @@ IDLE_S = 60
 
 @pytest.mark.oldest
 def test_an_ensemble_is_applied_served_deleted_and_comes_back_with_its_data(operator, namespace):
-    zoo = ZkEnsemble(namespace).apply().wait()
+    zoo = ZkEnsemble(namespace).apply()
+    assert_serves_before_dns_knows(zoo)
+    zoo.wait()
     head, row = namespace.kubectl("get", "zke").splitlines()
     assert head.split() == ["NAME", "READY", "REPLICAS", "SYNCED", "LEADER", "VERSION", "AGE"]
     assert row.split()[:4] == ["zoo", "True", "3", "3"] and row.split()[4].startswith("zoo-")

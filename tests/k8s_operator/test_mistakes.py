@@ -1,5 +1,6 @@
 """Mistakes of a user, which the operator must not make worse."""
 
+import json
 import time
 
 import pytest
@@ -14,10 +15,39 @@ from zkharness.writers import assert_nothing_lost, wait_writes, writing
 pytestmark = pytest.mark.timeout(600)
 # Several times as long as a rollout takes to stop its first member.
 QUIET_S = 10
+OURS = "app.kubernetes.io/name=zkensemble"
+KINDS = ("poddisruptionbudget", "networkpolicy", "serviceaccount", "configmap", "secret", "service", "pod", "statefulset")
 
 
-def problems(zoo: ZkEnsemble) -> str:
-    return "\n".join(f"{problem['message']}: {problem.get('detail', '')}" for problem in zoo.status().get("problems", []))
+@pytest.mark.timeout(1200)
+def test_deleted_objects_come_back_each_kind_alone_and_all_together(operator: Operator, namespace: Namespace) -> None:
+    """A new Service has another address, so the writer lists the members."""
+    zoo = ZkEnsemble(namespace, observers=1, networkPolicy={"enabled": True}).apply().wait_rolled_out()
+    claims = namespace.uids("pvc")
+
+    def objects(kinds: str) -> dict[str, str]:
+        items = json.loads(namespace.kubectl("get", kinds, "-l", OURS, "-o", "json"))["items"]
+        return {f"{item['kind']}/{item['metadata']['name']}": item["metadata"]["uid"] for item in items}
+
+    with writing(zoo.member_addresses(), 1, outage=True) as writers:
+        for kinds in (*KINDS, ",".join(KINDS)):
+            before = objects(kinds)
+            assert before, kinds
+            with timed(f"from the deletion of {kinds} to health", 240):
+                namespace.kubectl("delete", *before, "--wait=false", "--ignore-not-found")
+
+                def are_back(kinds: str = kinds, before: dict[str, str] = before) -> bool:
+                    now = objects(kinds)
+                    return all(now.get(name, uid) != uid for name, uid in before.items())
+
+                wait_until(are_back, 120, f"each {kinds} is back", pause_s=1)
+                namespace.wait_ready(4, "-l", OURS, timeout_s=240)
+                wait_healed(zoo.wait_rolled_out(), 240)
+                wait_writes(writers)
+        # The operator can still act on the members.
+        assert "done" in namespace.zk("lead", "zoo", next(pod for pod in ("zoo-0", "zoo-1") if pod != zoo.leader()), "--wait")
+    assert namespace.uids("pvc") == claims
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
 @pytest.mark.parametrize("hibernates", [False, True], ids=["running", "hibernation-follows"])
@@ -37,7 +67,7 @@ def test_members_whose_claims_are_deleted_get_new_ones_in_turn(operator: Operato
         if hibernates:
             zoo.apply(hibernate=True)
         with timed("from the deletion to three new claims", 240):
-            wait_until(lambda: "claim" in problems(zoo), 30, "the status tells of the claims", pause_s=0.3)
+            wait_until(lambda: any(problem["reason"] == "ClaimDeleted" for problem in zoo.status().get("problems", [])), 30, "the status tells of the claims", pause_s=0.3)
             print(namespace.zk("status", "zoo"))
             wait_until(are_new, 240, "each member has a new claim", pause_s=0.5)
         if hibernates:

@@ -85,7 +85,7 @@ def test_full_disks_that_grow_only_in_a_new_pod(operator, namespace, auto):
 def test_disks_that_refuse_writes_get_their_new_pods_at_once(operator, namespace):
     """Fault: the operator waited two minutes for the file systems to grow in use."""
     zoo = ZkEnsemble(namespace, storage={"storageClassName": "offline"}).apply().wait_rolled_out()
-    with writing(zoo.address(), 1, outage=True) as writers:
+    with writing(zoo.address(), 1, outage=True, refusals=True) as writers:
         for pod in zoo.pods():
             Volume(namespace, pod).fill(free_kib=512)
         wait_no_writes(writers)

@@ -7,7 +7,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.incidents import timed
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
-from zkharness.servers import mode, wait_until
+from zkharness.servers import member_facts, mode, wait_until
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -65,6 +65,11 @@ def test_without_the_operator_a_damaged_member_heals_unless_it_is_held(operator,
     volumes = {zoo: Volume(namespace, zoo.wait_rolled_out().follower()) for zoo in (manual, paused, free)}
     namespace.zk("pause", paused.name)
     wait_until(lambda: paused.status()["rollout"]["phase"] == "Paused", 60, "the pause", pause_s=0.5)
+
+    def heals_alone(zoo):
+        return bool(member_facts(zoo.pods()[volumes[zoo].pod]["status"]["podIP"], 8080).get("heals_alone"))
+
+    wait_until(lambda: [heals_alone(zoo) for zoo in volumes] == [False, False, True], 60, "the operator has told the members", pause_s=0.5)
 
     def serves(zoo):
         address = namespace.get("pod", volumes[zoo].pod)["status"].get("podIP")

@@ -52,6 +52,18 @@ def obey(zoo: ZkEnsemble, expected: str) -> str:
     return done.stdout + done.stderr
 
 
+def assert_serves_before_dns_knows(zoo: ZkEnsemble) -> None:
+    """For members that start together. Each asks for the others too early, and DNS says for 30 s that they do not exist."""
+
+    def voters_run() -> bool:
+        pods = zoo.pods()
+        return all(pods.get(f"{zoo.name}-{ordinal}", {}).get("status", {}).get("phase") == "Running" for ordinal in range(zoo.spec["replicas"]))
+
+    wait_until(voters_run, 120, "the voters run", pause_s=0.5)
+    with timed("from running pods to service", 25):
+        zoo.wait("Available")
+
+
 def wait_healed(zoo: ZkEnsemble, timeout_s: float = 360) -> None:
     def healed() -> bool:
         status = zoo.status()

@@ -5,7 +5,7 @@ import threading
 import time
 
 from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError
+from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError, SystemZookeeperError
 from kazoo.handlers.threading import KazooTimeoutError
 
 from .clients import SESSION_TIMEOUT_S, batches, client
@@ -26,9 +26,9 @@ def paths(name):
 
 
 class Writer(threading.Thread):
-    """Creates numbered nodes, sequence nodes and counts, until told to stop."""
+    """Creates numbered nodes, sequence nodes and counts, until told to stop. With `refusals`, a leader may refuse its new data."""
 
-    def __init__(self, name, hosts, timeout=SESSION_TIMEOUT_S, **options):
+    def __init__(self, name, hosts, timeout=SESSION_TIMEOUT_S, refusals=False, **options):
         super().__init__(name=name, daemon=True)
         self.history = WriterHistory(name)
         self.hosts = hosts
@@ -36,6 +36,8 @@ class Writer(threading.Thread):
         # kazoo sends a ping, and so finds a dead member, only while it has no requests to send.
         self.answer_timeout_s = timeout + 2
         self.options = options
+        # Such a write is recorded as never sent, so the check fails if it is there.
+        self.refusals = (SystemZookeeperError,) if refusals else ()
         self.stopping = threading.Event()
         self.failure = None
         self.longest_gap_s = 0.0
@@ -65,9 +67,10 @@ class Writer(threading.Thread):
         number, last = 0, time.monotonic()
         while not self.stopping.is_set():
             number += 1
-            if (self._create(zk, number), self._sequence(zk, number), self._count(zk)) == (OK, OK, OK):
-                now = time.monotonic()
-                self.longest_gap_s, last = max(self.longest_gap_s, now - last), now
+            with contextlib.suppress(*self.refusals):
+                if (self._create(zk, number), self._sequence(zk, number), self._count(zk)) == (OK, OK, OK):
+                    now = time.monotonic()
+                    self.longest_gap_s, last = max(self.longest_gap_s, now - last), now
             time.sleep(PAUSE_S)
         self.longest_gap_s = max(self.longest_gap_s, time.monotonic() - last)
 
