@@ -52,6 +52,20 @@ fn agree_on_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
 }
 
 #[test]
+fn inherited_metadata_needs_valid_keys_that_are_not_the_operators() {
+    let (name, prefix) = ("n".repeat(63), "p".repeat(253));
+    let long = [format!("{prefix}/{name}"), format!("{name}n"), format!("p{prefix}/n")];
+    let valid = ["team", "example.com/Cost_centre.1", "app.kubernetes.io/part-of", &long[0]];
+    let invalid = ["", "a team", "-a", "a/b/c", "/a", "a/", "Example.com/a", "a..b/c", &long[1], &long[2]];
+    let own = ["app.kubernetes.io/component", "app.kubernetes.io/instance", "zkensemble.dev/uid"];
+    for field in ["labels", "annotations"] {
+        for key in valid.iter().chain(&invalid).chain(&own) {
+            agree(&[(with(json!({ "inheritedMetadata": { field: { *key: "a" } } })), valid.contains(key))]);
+        }
+    }
+}
+
+#[test]
 fn further_logins_are_refused_where_another_setting_defeats_them() {
     let case = |also: &str, required: bool, mut spec: Value, valid: bool| {
         spec["auth"] = json!({ "secretName": "a", "required": required, "alsoAccept": [also] });
@@ -489,7 +503,9 @@ fn the_examples_are_valid_and_the_api_server_would_take_them() {
     assert!(!resources.is_empty());
     for path in resources {
         let text = std::fs::read_to_string(&path).expect("a readable example");
-        let ensemble = strict::read(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        // Objects of other kinds may follow the ensemble.
+        let text = text.split_once("\n---\n").map_or(text.as_str(), |(first, _)| first);
+        let ensemble = strict::read(text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         assert!(cel_accepts(&ensemble, None), "{}", path.display());
     }
 }

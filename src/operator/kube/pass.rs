@@ -16,6 +16,7 @@ use super::apply::Applied;
 use super::claims::RefusedExpansions;
 use super::context::{Outcome, PassContext};
 use super::events::Event;
+use super::introductions::Introductions;
 use super::publish::Published;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
@@ -52,6 +53,7 @@ pub struct Memory {
     admission: Admission,
     room: Option<(Room, Instant)>,
     announced: Announced,
+    introductions: Introductions,
     unwatched: Option<UnwatchedObjects>,
     /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
     /// from the API server.
@@ -93,13 +95,16 @@ impl Cluster {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
         let mut steps = Vec::new();
-        let Memory { applied, refused_expansions, retries, unsure, .. } = &mut *memory;
+        let Memory { applied, refused_expansions, retries, unsure, introductions, .. } = &mut *memory;
         let mut context =
             PassContext { cluster: self, ensemble: &ensemble, applied, refused_expansions, retries, unsure };
         let owned = context.own_claims(&seen).await;
         let acted = match ensemble.reconciliation_paused() {
-            true => Ok(None),
-            false => context.carry_out(&plan, &seen, &mut steps).await,
+            true => context.take_steps(&plan, &seen, &mut steps).await,
+            false => {
+                context.introduce(&seen, introductions).await;
+                context.carry_out(&plan, &seen, &mut steps).await
+            }
         };
         let acted = owned.and(acted);
         let why = match &acted {
@@ -283,11 +288,22 @@ impl<'a> PassContext<'a> {
             Err(error) if error.spares_members() => failed = failed.or(Some(error)),
             Err(error) => return Err(error),
         }
+        let waits = self.take_steps(plan, seen, steps).await;
+        failed.map_or(waits, Err)
+    }
+
+    /// Carries out the steps, and adds the kind of each that is done to `steps`.
+    async fn take_steps(
+        &mut self,
+        plan: &Plan,
+        seen: &Seen,
+        steps: &mut Vec<&'static str>,
+    ) -> Result<Option<String>, Error> {
         self.retries.retain(|step| plan.steps.iter().map(Step::key).any(|asked| asked == step));
         if let Some(why) = seen.expired().filter(|_| !plan.steps.is_empty()) {
-            return failed.map_or(Ok(Some(why)), Err);
+            return Ok(Some(why));
         }
-        let mut waits = None;
+        let (mut waits, mut failed) = (None, None);
         for step in &plan.steps {
             match self.step(step, plan, seen).await {
                 Ok(Outcome::Done) => {
@@ -313,6 +329,7 @@ impl<'a> PassContext<'a> {
     }
 }
 
+/// The kubelet's view decides, because the operator may be cut off from a member that votes.
 fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
     let is_unready = |id| {
         seen.observed
@@ -320,7 +337,7 @@ fn has_unready_voter(plan: &Plan, seen: &Seen) -> bool {
             .get(&MemberId(id))
             .is_some_and(|member| member.server_ready && member.unready.is_some())
     };
-    plan.status.members.iter().any(|row| row.voter && row.joined && is_unready(row.id))
+    plan.status.members.iter().any(|row| row.voter && is_unready(row.id))
 }
 
 /// The input for the objects.
@@ -352,6 +369,35 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
 mod tests {
     use super::super::fake::FakeApi;
     use super::*;
+
+    #[tokio::test]
+    async fn the_status_names_each_member_at_a_port_that_clients_can_use() {
+        let closed = "tls: { client: { secretName: c, plaintext: false } }";
+        for (tls, port) in [("", 2181), (closed, 2281)] {
+            let api = FakeApi::start();
+            let zoo = api.ensemble("zoo", &format!("replicas: 1, observers: 1, {tls}"));
+            let (_, plan) =
+                api.cluster.look(&zoo, &mut Memory::default(), true, Timestamp::now()).await.expect("a plan");
+            let servers =
+                ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
+            assert_eq!(plan.status.connection_string, Some(servers.join(",")));
+        }
+    }
+
+    /// Fault: while the operator could not reach voters with failing sidecars, the budget allowed the eviction of all.
+    #[tokio::test]
+    async fn the_budget_protects_an_unready_voter_that_the_operator_cannot_reach() {
+        let (api, now) = (FakeApi::start(), Timestamp::now());
+        let zoo = api.ensemble("zoo", "");
+        let (mut seen, plan) =
+            api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
+        assert!(plan.status.members.iter().all(|row| !row.joined));
+        for server_ready in [false, true] {
+            let member = zk_plan::ObservedMember { server_ready, ..super::super::pods::gone("u", now) };
+            seen.observed.members.insert(MemberId(1), member);
+            assert_eq!(blueprint(&zoo, &plan, &seen).has_unready_voter, server_ready);
+        }
+    }
 
     /// Fault: after slow requests, a pass carried out its steps on facts that were up to two minutes old.
     #[tokio::test]

@@ -32,12 +32,14 @@ use crate::concerns::turn::Concern;
 use crate::concerns::{handover, recovery, reload, storage, storage_class};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
+use crate::observation::loss::Loss;
 use crate::observation::observed::{Process, UpgradeDelay};
 use crate::observation::view::{Leadership, Seat, Standing, View};
 use crate::observation::{stage_progress, upgrade};
 use crate::step::Step;
 use crate::template::objects::{Component, selector_text};
 use crate::template::release::Release;
+use crate::template::secrets::client_tls;
 
 /// The status after `decision`. `steps` are those of the decision and of the upkeep.
 pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> ZkEnsembleStatus {
@@ -62,6 +64,7 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         ready_replicas: count(&|seat| seat.serves()),
         synced: count(&|seat| seat.voter && seat.standing == Standing::Joined),
         selector: selector_text(ensemble.name(), Some(Component::Voter)),
+        connection_string: Some(connection_string(scene)),
         leader: leader.map(|facts| scene.pod(facts.my_id)),
         version: versions(view),
         epoch: leader.map(|facts| facts.current_epoch),
@@ -101,6 +104,17 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
     }
     status.set_stalled(ensemble.status.as_ref(), Time(now));
     status
+}
+
+/// It follows the spec, so that it does not change while a member is repaired. A migration has no observers yet.
+fn connection_string(scene: &Scene<'_>) -> String {
+    let Scene { ensemble, observed, .. } = *scene;
+    let mut members = Membership::wanted(&ensemble.spec);
+    if observed.migrates(ensemble) {
+        members.observers.clear();
+    }
+    let secure = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
+    observed.layout.connection(ensemble.name(), members.ids(), secure)
 }
 
 /// The concern that acts. If none does, the first one that waits.
@@ -193,17 +207,17 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
     if let Some(state) = seat.facts().and_then(|facts| exception(scene, seat, facts)) {
         return state;
     }
+    match seat.loss {
+        Some(Loss::Node(node) | Loss::CutOff(node)) => return format!("node {node} is lost"),
+        Some(Loss::Stranded(needs)) => return format!("its volume is lost: no node has {needs}"),
+        Some(Loss::Unmounted(_)) | None => {}
+    }
     let guest = scene.view.seat(seat.id).is_none();
     match (seat.standing, seat.observed.map(|member| &member.process)) {
         (_, Some(Process::Failed { detail })) => detail.clone(),
-        (_, Some(Process::Lost { node })) => format!("node {node} is lost"),
-        (_, Some(Process::Stranded { needs })) => format!("its volume is lost: no node has {needs}"),
         (Standing::Missing, _) if scene.observed.hibernates(scene.ensemble) => "stopped".to_owned(),
         (Standing::Missing | Standing::Lost | Standing::Dead, _) => "missing".to_owned(),
-        (Standing::Terminating, _) => match seat.node().filter(|node| node.is_down) {
-            Some(node) => format!("node {} is not ready", node.name),
-            None => "draining".to_owned(),
-        },
+        (Standing::Terminating, _) => "draining".to_owned(),
         (Standing::Silent, _) if seat.impostor().is_some() => "another server answers".to_owned(),
         (Standing::Silent, _) => "not answering".to_owned(),
         (Standing::Apart | Standing::Joined, _) if guest => "no member".to_owned(),
