@@ -338,7 +338,7 @@ def test_each_command_of_the_runbook_does_what_the_page_says(crd, namespace, tmp
     host_address()
     assert not re.findall(r"`kubectl \w+ [^`]+`", PAGE), "a command belongs in a code block, where this test finds it"
     site = Site(namespace, tmp_path)
-    # On a busy machine, an operator can lose its lease and restart.
+    # On a busy machine, an operator can lose its lease, and then does not act.
     release = release_on(site.nodes[0], namespace, "leaderElection.enabled=false", "resources.requests.cpu=400m")
     release.put(CHART)
     try:

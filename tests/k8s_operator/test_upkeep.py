@@ -1,9 +1,6 @@
 """What the operator does for an ensemble that serves: it passes metadata on, names the members, and acts only with its lease."""
 
-import contextlib
 import json
-import socket
-import threading
 import time
 from urllib.parse import urlsplit
 
@@ -62,18 +59,6 @@ def test_a_client_connects_with_the_string_of_the_status(operator, namespace):
     assert "zookeeper" in namespace.kubectl("exec", "zoo-0", "--", "zk-cli", "-server", servers, "ls", "/")
 
 
-class LinkToHost(NarrowLink):
-    """Its target is a host and a port."""
-
-    def _serve(self, near):
-        with near, contextlib.suppress(OSError), socket.create_connection(self.target) as far:
-            self.connections.add((near, far))
-            back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
-            back.start()
-            self._copy(near, far)
-            back.join()
-
-
 @pytest.fixture
 def distant(crd, namespace, tmp_path):
     """An operator, and its link to the API server."""
@@ -81,7 +66,7 @@ def distant(crd, namespace, tmp_path):
     config = json.loads(kubectl("config", "view", "--minify", "--flatten", "-o", "json"))
     cluster = config["clusters"][0]["cluster"]
     server = urlsplit(cluster["server"])
-    link = LinkToHost((server.hostname, server.port))
+    link = NarrowLink(server.port, host=server.hostname)
     cluster |= {"server": f"https://127.0.0.1:{link.port}", "tls-server-name": server.hostname}
     (tmp_path / "kubeconfig").write_text(json.dumps(config))
     with pytest.MonkeyPatch.context() as patch:

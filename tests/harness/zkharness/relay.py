@@ -22,8 +22,8 @@ def hang_up(*ends):
 class Relay:
     """Passes connections on to a port. `read` turns a socket into the bytes to pass on, in either direction."""
 
-    def __init__(self, target, delay_s=0.0, read=chunks):
-        self.target, self.delay_s, self.read = target, delay_s, read
+    def __init__(self, target, delay_s=0.0, read=chunks, host="127.0.0.1"):
+        self.host, self.target, self.delay_s, self.read = host, target, delay_s, read
         self.port = free_port()
         # While it is clear, nothing passes, not even the end of a connection.
         self.passing = threading.Event()
@@ -39,7 +39,7 @@ class Relay:
 
     def _serve(self, near):
         self.passing.wait()
-        with near, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.target)) as far:
+        with near, contextlib.suppress(OSError), socket.create_connection((self.host, self.target)) as far:
             self.connections.add((near, far))
             back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
             back.start()
@@ -73,12 +73,12 @@ class Relay:
 class NarrowLink(Relay):
     """A relay with a bandwidth in each direction, which its connections share, and a delay."""
 
-    def __init__(self, target):
+    def __init__(self, target, **options):
         self.mbit, self.round_trip_s = None, 0.0
         # For each direction: when the bytes so far have left.
         self.sent_until, self.lock = {}, threading.Lock()
         self.sources, self.swallowed = [], []
-        super().__init__(target)
+        super().__init__(target, **options)
 
     def swallow_newest(self):
         """The newest connection stays open, and carries no more bytes in either direction."""

@@ -120,9 +120,9 @@ class ZkEnsemble:
         return self.namespace.service_address(self.name)
 
     def member_addresses(self):
-        """The names of all voters, as a client lists them. Skips the test where this machine cannot resolve them."""
+        """The names of all members, as a client lists them. Skips the test where this machine cannot resolve them."""
         dns_address()
-        return ",".join(f"{self.host(f'{self.name}-{ordinal}')}:2181" for ordinal in range(self.spec["replicas"]))
+        return self.status()["connectionString"]
 
     def host(self, pod):
         return f"{pod}.{self.name}-headless.{self.namespace.name}.svc.cluster.local"
