@@ -67,9 +67,9 @@ def crd():
 
 
 @pytest.fixture
-def operator(crd, namespace, tmp_path):
+def operator(crd, namespace, tmp_path, request):
     """Looks after the ensembles of the test's namespace."""
-    running = Operator(namespace, tmp_path / "operator.log").start()
+    running = Operator(namespace, tmp_path / "operator.log", **getattr(request, "param", {})).start()
     yield running
     running.stop()
 

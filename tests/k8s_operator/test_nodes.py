@@ -10,6 +10,7 @@ from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed, wait_shown
 from zkharness.kubernetes import kubectl, node_is_ready, nodes_lost
+from zkharness.operators import WATCHES_NODES
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import mode, wait_until
 from zkharness.writers import LOST, assert_nothing_lost, wait_writes, writing
@@ -53,6 +54,7 @@ def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator,
     assert zoo.pods()[pod]["spec"]["nodeName"] != node
 
 
+@WATCHES_NODES
 def test_a_lost_node_is_named_at_once_and_one_command_replaces_its_member(operator, namespace):
     """Fault: both waited for the five minutes for which Kubernetes keeps the pods of a lost node."""
     zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
@@ -101,6 +103,7 @@ def new_clients(addresses):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("cut", ["unplug", "cut-off"], ids=["apart", "together"])
+@WATCHES_NODES
 def test_members_that_return_after_a_recovery_take_no_write(operator, namespace, cut):
     """Risk: the two old members are a quorum, and DNS still has their addresses. If they reach each other, they have led all the time."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()

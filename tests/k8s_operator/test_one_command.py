@@ -8,6 +8,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed, wait_shown
 from zkharness.kubernetes import nodes_lost
+from zkharness.operators import WATCHES_NODES
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.velero import OWNED, as_restored, restore_objects, saved_objects
@@ -120,6 +121,7 @@ def test_two_damaged_volumes(operator, namespace, has_record):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("are_zones", [False, True], ids=["nodes", "zones"])
+@WATCHES_NODES
 def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
     """Faults: the user deleted the nodes, two claims and two pods before the recovery. If each node was a zone, the recovery never ended."""
     spread = {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}

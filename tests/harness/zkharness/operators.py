@@ -1,4 +1,4 @@
-"""`zk-operator run` as a process beside the cluster, for the ensembles of one namespace."""
+"""`zk-operator run` as a process beside the cluster, for the ensembles of one namespace or of all."""
 
 import os
 import signal
@@ -6,24 +6,28 @@ import subprocess
 from pathlib import Path
 from urllib.request import Request, urlopen
 
+import pytest
+
 from .ports import free_port
 from .servers import REPO, STOP_TIMEOUT_S, server_binary, wait_until
 
 CRD = REPO / "crds"
+# A mark for tests whose `operator` must watch nodes. Only one for the whole cluster does.
+WATCHES_NODES = pytest.mark.parametrize("operator", [{"everywhere": True}], indirect=True, ids=["all-namespaces"])
 
 
 class Operator:
-    def __init__(self, namespace, log, *arguments):
+    def __init__(self, namespace, log, *arguments, everywhere=False):
         self.namespace = namespace
         self.log = log
-        self.arguments = arguments
+        self.arguments = arguments if everywhere else ("--namespace", namespace.name, *arguments)
         self.port = free_port()
         self.process = None
 
     def start(self):
         """Starts the process and waits until it is ready."""
         binary = Path(server_binary()).with_name("zk-operator")
-        command = [binary, "run", "--namespace", self.namespace.name, "--lease-namespace", self.namespace.name, *self.arguments]
+        command = [binary, "run", "--lease-namespace", self.namespace.name, *self.arguments]
         environment = dict(os.environ, KUBECONFIG=os.environ["E2E_KUBECONFIG"])
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen([*command, "--admin-address", f"127.0.0.1:{self.port}"], stdout=log, stderr=log, env=environment)
