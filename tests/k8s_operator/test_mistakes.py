@@ -57,9 +57,10 @@ def test_members_whose_claims_are_deleted_get_new_ones_in_turn(operator: Operato
     deleted = set(namespace.uids("pvc").values())
 
     def are_new() -> bool:
+        has_stopped = zoo.condition("Ready")["reason"] == "Hibernated"
         claims = namespace.list("pvc").values()
         bound = [claim["metadata"]["uid"] for claim in claims if claim["status"]["phase"] == "Bound"]
-        assert len(bound) >= 2, "more than one member is without a volume"
+        assert len(bound) >= (3 if has_stopped else 2), f"too few volumes: {bound}"
         return len(bound) == 3 and not deleted & set(bound)
 
     with writing(zoo.address(), 1, outage=hibernates) as writers:
