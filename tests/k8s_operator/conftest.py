@@ -1,10 +1,12 @@
 """Each worker of pytest has a cluster of its own, because tests drain nodes and change the definitions."""
 
 import os
+import socket
 from collections.abc import Iterator
 
 import pytest
 from cluster import for_tests
+from zkharness import names
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -18,3 +20,8 @@ def cluster() -> Iterator[None]:
         for name, value in environment.items():
             patch.setenv(name, value)
         yield
+
+
+@pytest.fixture(autouse=True)
+def names_of_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", names.getaddrinfo)

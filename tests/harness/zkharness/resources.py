@@ -4,7 +4,7 @@ import json
 import re
 
 from .clients import client
-from .kubernetes import POLL_S, machine
+from .kubernetes import POLL_S, dns_address, machine
 from .servers import member_facts, wait_until
 
 # Small sizes and short times, so that tests end quickly.
@@ -118,6 +118,14 @@ class ZkEnsemble:
 
     def address(self):
         return self.namespace.service_address(self.name)
+
+    def member_addresses(self):
+        """The names of all members, as a client lists them. Skips the test where this machine cannot resolve them."""
+        dns_address()
+        return self.status()["connectionString"]
+
+    def host(self, pod):
+        return f"{pod}.{self.name}-headless.{self.namespace.name}.svc.cluster.local"
 
     def restarted(self):
         """The members the operator restarted, in order."""

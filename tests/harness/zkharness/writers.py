@@ -5,8 +5,8 @@ import threading
 import time
 
 from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError
-from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
+from kazoo.exceptions import ConnectionClosedError, ConnectionLoss, NodeExistsError, OperationTimeoutError, SessionExpiredError, SystemZookeeperError
+from kazoo.handlers.threading import KazooTimeoutError
 
 from .clients import SESSION_TIMEOUT_S, batches, client
 from .history import OK, UNKNOWN, WriterHistory, check
@@ -25,19 +25,10 @@ def paths(name):
     return f"{ROOT}/{name}/creates", f"{ROOT}/{name}/sequenced", f"{ROOT}/{name}/counter"
 
 
-class ShortConnects(SequentialThreadingHandler):
-    """kazoo gives one attempt to connect the whole session timeout, so an attempt that goes to a lost node would end the session.
-
-    The Java client gives each of three servers a third."""
-
-    def create_connection(self, *args, timeout, **options):
-        return super().create_connection(*args, timeout=timeout / 3, **options)
-
-
 class Writer(threading.Thread):
-    """Creates numbered nodes, sequence nodes and counts, until told to stop."""
+    """Creates numbered nodes, sequence nodes and counts, until told to stop. With `refusals`, a leader may refuse its new data."""
 
-    def __init__(self, name, hosts, timeout=SESSION_TIMEOUT_S, **options):
+    def __init__(self, name, hosts, timeout=SESSION_TIMEOUT_S, refusals=False, **options):
         super().__init__(name=name, daemon=True)
         self.history = WriterHistory(name)
         self.hosts = hosts
@@ -45,6 +36,8 @@ class Writer(threading.Thread):
         # kazoo sends a ping, and so finds a dead member, only while it has no requests to send.
         self.answer_timeout_s = timeout + 2
         self.options = options
+        # Such a write is recorded as never sent, so the check fails if it is there.
+        self.refusals = (SystemZookeeperError,) if refusals else ()
         self.stopping = threading.Event()
         self.failure = None
         self.longest_gap_s = 0.0
@@ -52,7 +45,7 @@ class Writer(threading.Thread):
 
     def run(self):
         retry = {"max_tries": -1, "delay": 0.02, "max_delay": 0.2}
-        zk = KazooClient(hosts=self.hosts, timeout=self.timeout_s, connection_retry=retry, randomize_hosts=True, handler=ShortConnects(), **self.options)
+        zk = KazooClient(hosts=self.hosts, timeout=self.timeout_s, connection_retry=retry, randomize_hosts=True, **self.options)
         try:
             zk.start(timeout=60)
             zk.add_listener(self._on_state)
@@ -74,9 +67,10 @@ class Writer(threading.Thread):
         number, last = 0, time.monotonic()
         while not self.stopping.is_set():
             number += 1
-            if (self._create(zk, number), self._sequence(zk, number), self._count(zk)) == (OK, OK, OK):
-                now = time.monotonic()
-                self.longest_gap_s, last = max(self.longest_gap_s, now - last), now
+            with contextlib.suppress(*self.refusals):
+                if (self._create(zk, number), self._sequence(zk, number), self._count(zk)) == (OK, OK, OK):
+                    now = time.monotonic()
+                    self.longest_gap_s, last = max(self.longest_gap_s, now - last), now
             time.sleep(PAUSE_S)
         self.longest_gap_s = max(self.longest_gap_s, time.monotonic() - last)
 
@@ -155,6 +149,17 @@ def wait_writes(writers, count=30, timeout_s=60):
     for writer in writers:
         if writer.failure:
             raise writer.failure
+
+
+def wait_no_writes(writers, quiet_s=3, timeout_s=60):
+    """Waits until no writer has got an acknowledgement for `quiet_s`."""
+
+    def is_quiet():
+        before = [writer.history.acknowledged() for writer in writers]
+        time.sleep(quiet_s)
+        return before == [writer.history.acknowledged() for writer in writers]
+
+    wait_until(is_quiet, timeout_s, "writes stop")
 
 
 @contextlib.contextmanager
