@@ -11,6 +11,7 @@ pub mod socket;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -34,7 +35,6 @@ use crate::disk::status::StorageStatus;
 use crate::disk::store_config::store_config;
 use crate::handle::{Handle, Message};
 use crate::lifecycle::{ExitGuard, Lifecycle};
-use crate::ports::election_port::ElectionPort;
 
 /// Longest request in bytes: much longer than any list of members.
 pub(crate) const REQUEST_MAX: usize = 16 << 10;
@@ -116,12 +116,18 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
     }
 }
 
+/// The election port, as [`Act::Connect`] needs it.
+pub trait Caller: std::fmt::Debug + Send + Sync {
+    /// Opens a connection to member `to` if there is none, and tries `address` beside those of its name.
+    fn connect(self: Arc<Self>, to: ServerId, address: IpAddr);
+}
+
 /// Carries out acts, whichever way they arrive.
 #[derive(Debug)]
 pub struct Acts {
     driver: Handle,
     /// `None` for a standalone server.
-    election: Option<Arc<ElectionPort>>,
+    election: Option<Arc<dyn Caller>>,
     storage: StorageHandle,
     disk: Arc<StorageStatus>,
     shared: Arc<Shared>,
@@ -133,7 +139,7 @@ pub struct Acts {
 
 impl Acts {
     pub fn new(
-        (driver, election): (Handle, Option<Arc<ElectionPort>>),
+        (driver, election): (Handle, Option<Arc<dyn Caller>>),
         (storage, disk): (StorageHandle, Arc<StorageStatus>),
         shared: Arc<Shared>,
         config: &Config,
@@ -194,7 +200,7 @@ impl Acts {
                 let port = self.election.as_ref().ok_or_else(no_port)?;
                 BTreeMap::from_iter(addresses)
                     .into_iter()
-                    .for_each(|(id, at)| port.connect(ServerId(id), at));
+                    .for_each(|(id, at)| port.clone().connect(ServerId(id), at));
                 return Ok(json!({ "connecting": true }));
             }
             Act::Heal { alone } => return self.let_heal(alone).await,

@@ -28,6 +28,7 @@ use zk_jute::election::{
 use zk_jute::{ServerId, Writer};
 
 use super::sasl;
+use crate::acts::Caller;
 use crate::config::{HostPort, NetConfig, server_line};
 use crate::handle::Handle;
 use crate::members::Members;
@@ -96,6 +97,16 @@ impl PeerState {
     }
 }
 
+impl Caller for ElectionPort {
+    fn connect(self: Arc<Self>, to: ServerId, address: IpAddr) {
+        let addresses = self.addresses(to);
+        let peer = if to == self.my_id || addresses.is_empty() { None } else { self.peer(to) };
+        if let Some(peer) = peer.filter(|peer| peer.state.lock().connected.is_none()) {
+            self.spawn_dial(to, peer, addresses, Some(address));
+        }
+    }
+}
+
 impl ElectionPort {
     /// Prepares the port; [`Self::serve`] listens.
     pub fn new(
@@ -146,15 +157,6 @@ impl ElectionPort {
         peer.wake.notify_one();
         if dial {
             self.spawn_dial(to, peer, self.addresses(to), None);
-        }
-    }
-
-    /// Opens a connection to member `to` if there is none, and tries `address` beside those of its name.
-    pub fn connect(self: &Arc<Self>, to: ServerId, address: IpAddr) {
-        let addresses = self.addresses(to);
-        let peer = if to == self.my_id || addresses.is_empty() { None } else { self.peer(to) };
-        if let Some(peer) = peer.filter(|peer| peer.state.lock().connected.is_none()) {
-            self.spawn_dial(to, peer, addresses, Some(address));
         }
     }
 

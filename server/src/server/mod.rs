@@ -42,7 +42,7 @@ use self::listeners::Servers;
 use self::port_security::PortSecurity;
 use self::ports::Ports;
 use self::stop::{Cause, Parent, Stop};
-use crate::acts::{Acts, socket};
+use crate::acts::{Acts, Caller, socket};
 use crate::admin::context::{Admin, Transfers};
 use crate::admin::disk_view::DiskView;
 use crate::admin::http as admin_http;
@@ -337,8 +337,8 @@ impl Server {
             ElectionPort::new(members.clone(), &config.net, transport(), driver, record, runtime.clone())
         });
         let disk = (storage_handle.clone(), storage_status.clone());
-        let acts =
-            Acts::new((driver.clone(), election.clone()), disk, shared.clone(), &config, lifecycle.clone());
+        let caller = election.clone().map(|port| port as Arc<dyn Caller>);
+        let acts = Acts::new((driver.clone(), caller), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);

@@ -2,12 +2,27 @@
 //! cause that it names is true in the fake world.
 
 use zk_crd::{
-    ConditionExt as _, ConditionType, MemberState, MemberStatus, Reason, RequestState, ZkEnsembleStatus,
+    ConditionExt as _, ConditionType, MemberState, MemberStatus, Phase, Reason, RequestState,
+    ZkEnsembleStatus,
 };
 use zk_plan::status::summary;
-use zk_plan::{MemberId, Membership, Revision};
+use zk_plan::{MemberId, Membership, Observed, Plan, Revision, Timestamp};
 
 use super::{Fake, FakeMember, State};
+
+/// The status reports each refusal of the one leader and each recent kill, and nothing else.
+pub(super) fn check_memory(observed: &Observed, planned: &Plan, now: Timestamp) {
+    let leader = planned.status.members.iter().find(|row| Some(&row.name) == planned.status.leader.as_ref());
+    let memory = leader.and_then(|row| observed.members.get(&MemberId(row.id))?.facts.as_ref()?.memory);
+    let mut kills = observed.members.values().filter_map(|member| member.oom_killed_at);
+    let due =
+        memory.is_some_and(|memory| memory.full) || kills.any(|at| now.duration_since(at).as_secs() < 3600);
+    if planned.status.rollout.phase == Phase::Hibernating {
+        return;
+    }
+    let told = planned.status.condition(ConditionType::MemoryHealthy).expect("it is computed");
+    assert_eq!(told.status == "False", due, "{told:?}");
+}
 
 impl Fake {
     pub(crate) fn check_causes(&self, status: &ZkEnsembleStatus) {

@@ -20,7 +20,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use zk_crd::{ConditionType, Phase, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
+use zk_crd::{ConditionType, QuorumTlsSpec, TlsSpec, ZkEnsemble, ZkEnsembleSpec, strict};
 use zk_member_api::Promised;
 use zk_plan::status::events::{Announced, Notice};
 use zk_plan::status::summary;
@@ -273,20 +273,6 @@ pub(crate) fn quorum_tls(secret: &str) -> TlsSpec {
     TlsSpec { client: None, quorum: Some(QuorumTlsSpec { secret_name: secret.to_owned(), issuer_ref: None }) }
 }
 
-/// The status reports each refusal of the one leader and each recent kill, and nothing else.
-fn check_memory(observed: &Observed, planned: &Plan, now: Timestamp) {
-    let leader = planned.status.members.iter().find(|row| Some(&row.name) == planned.status.leader.as_ref());
-    let memory = leader.and_then(|row| observed.members.get(&MemberId(row.id))?.facts.as_ref()?.memory);
-    let mut kills = observed.members.values().filter_map(|member| member.oom_killed_at);
-    let due =
-        memory.is_some_and(|memory| memory.full) || kills.any(|at| now.duration_since(at).as_secs() < 3600);
-    if planned.status.rollout.phase == Phase::Hibernating {
-        return;
-    }
-    let told = planned.status.condition(ConditionType::MemoryHealthy).expect("it is computed");
-    assert_eq!(told.status == "False", due, "{told:?}");
-}
-
 impl Fake {
     pub(crate) fn new(ensemble: ZkEnsemble) -> Self {
         Self {
@@ -505,7 +491,7 @@ impl Fake {
         }
         self.check_progress(&planned);
         self.check_requests(&planned.status);
-        check_memory(&observed, &planned, self.now);
+        causes::check_memory(&observed, &planned, self.now);
         if self.audits {
             self.check_causes(&planned.status);
         }

@@ -152,7 +152,6 @@ impl Fake {
             _ => store.until.unwrap_or(self.zxid - member.lag),
         };
         let epoch = if store.empty { 0 } else { self.epoch };
-        let elapsed = |since| u64::try_from(self.now.duration_since(since).as_millis()).expect("the past");
         let mut facts = MemberFacts {
             version: "0.1.0".to_owned(),
             boot_id: member.boot.to_string(),
@@ -195,7 +194,7 @@ impl Fake {
         };
         facts.resync = store.resync.map(|(phase, since)| ResyncFacts {
             phase,
-            decided_ms_ago: elapsed(since),
+            decided_ms_ago: u64::try_from(self.now.duration_since(since).as_millis()).expect("the past"),
             ..ResyncFacts::default()
         });
         self.tell_disk(id, &mut facts);

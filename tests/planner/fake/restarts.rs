@@ -51,13 +51,11 @@ impl Fake {
             self.create(id, target);
             return;
         }
-        if !membership.contains(id) {
-            self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
-            return;
-        }
         let gets_room = grows && member.store.disk_low;
-        if gets_room && member.state == State::Looking && member.revision == target {
-            // It takes no part already, and it keeps its template.
+        if !membership.contains(id)
+            || gets_room && member.state == State::Looking && member.revision == target
+        {
+            // It is no member, or it takes no part already and keeps its template.
             self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
             return;
         }

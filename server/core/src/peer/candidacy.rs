@@ -22,7 +22,7 @@ impl Peer {
             return Candidacy::Candidate;
         }
         // If the last role ended without serving, the old members may not be able to lead.
-        let defers = self.failed_attempts() == 0;
+        let defers = self.failed_attempts.among(&self.base.members().committed) == 0;
         Candidacy::NewVoter(CandidacyTurns::new(defers, self.base.ticks_ms(self.base.config.sync_limit), now))
     }
 }

@@ -23,13 +23,6 @@ const PAUSE_MS_MAX: u64 = 1_000;
 /// Longest rest, ticks: a minute with the usual tick.
 const REST_TICKS_MAX: u64 = 30;
 
-/// Roles that ended without service, since the last one that served. They say nothing about another configuration.
-#[derive(Debug, Default)]
-pub(super) struct FailedAttempts {
-    members_version: i64,
-    count: u32,
-}
-
 impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.
     pub(super) fn leave(&mut self, parts: &mut CtxParts<'_>, why: &str) {
@@ -127,14 +120,7 @@ impl Peer {
         if served {
             self.census = Default::default();
         }
-        let count = if served { 0 } else { self.failed_attempts().saturating_add(1) };
-        self.failed_attempts =
-            FailedAttempts { members_version: self.base.members().committed.version, count };
-    }
-
-    pub(super) fn failed_attempts(&self) -> u32 {
-        let FailedAttempts { members_version, count } = self.failed_attempts;
-        if members_version == self.base.members().committed.version { count } else { 0 }
+        self.failed_attempts.note(&self.base.members().committed, served);
     }
 
     /// Once the disk has nothing left to do: read it again if memory may differ, or look for a leader, or stop.
@@ -159,7 +145,7 @@ impl Peer {
     }
 
     pub(super) fn pause_ms(&self) -> u64 {
-        match self.failed_attempts() {
+        match self.failed_attempts.among(&self.base.members().committed) {
             0 | 1 => 0,
             count => (PAUSE_MS << count.min(8)).min(PAUSE_MS_MAX),
         }

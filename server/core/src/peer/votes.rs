@@ -19,10 +19,7 @@ impl Peer {
         if self.drain.is_some() || from == self.base.my_id() {
             return;
         }
-        let round = match &self.role {
-            RoleState::Looking(election) => election.round(),
-            _ => self.round,
-        };
+        let round = if let RoleState::Looking(election) = &self.role { election.round() } else { self.round };
         if let Err(why) = plausible::notification(notification, self.base.epochs().accepted, round) {
             parts.out.emit(Effect::Observe(Observation::LinkFault { peer: from, why }));
             return;
@@ -30,7 +27,8 @@ impl Peer {
         if self.members_announced(parts, from, notification) {
             return;
         }
-        if self.base.quorum().is_voter(from) {
+        let is_voter = self.base.quorum().is_voter(from);
+        if is_voter {
             self.hear_report(parts, from, notification);
             self.act_heard(parts, from, notification);
         }
@@ -54,7 +52,7 @@ impl Peer {
         if let RoleState::Leading(leader) = &mut self.role
             && (notification.state, notification.leader) == (PeerState::Looking, from)
             && !is_question(notification)
-            && self.base.quorum().is_voter(from)
+            && is_voter
         {
             // A member that set its history aside keeps its epochs, so without a zxid its epoch claims nothing. A
             // member that only asks a question still has its history, and does not name it.

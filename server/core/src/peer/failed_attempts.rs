@@ -1,0 +1,20 @@
+//! Counts the roles that ended without service, since the last one that served. They say nothing about another configuration.
+
+use crate::config::Membership;
+
+#[derive(Debug, Default)]
+pub(super) struct FailedAttempts {
+    members_version: i64,
+    count: u32,
+}
+
+impl FailedAttempts {
+    pub(super) fn note(&mut self, members: &Membership, has_served: bool) {
+        let count = if has_served { 0 } else { self.among(members).saturating_add(1) };
+        *self = Self { members_version: members.version, count };
+    }
+
+    pub(super) const fn among(&self, members: &Membership) -> u32 {
+        if self.members_version == members.version { self.count } else { 0 }
+    }
+}
