@@ -252,7 +252,7 @@ fn takes_a_mount_for_lost(ensemble: &ZkEnsemble, observed: &Observed, now: Times
 
 fn waits_for_no_dns(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
-    observed.members.values_mut().for_each(|member| member.created_at = Timestamp::UNIX_EPOCH);
+    observed.volumes.values_mut().for_each(|volume| volume.created_at = Timestamp::UNIX_EPOCH);
     plan(ensemble, &observed, now)
 }
 

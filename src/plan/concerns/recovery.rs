@@ -82,8 +82,12 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     }
     let leaderless = scene.observed.history.leaderless_seconds(scene.now);
     // Any other voter may still start, or get its logs back from the others.
-    let is_empty = |facts: &MemberFacts| facts.no_history && !in_resync(facts);
-    let lost = voters.iter().filter(|seat| seat.lacks_volume() || seat.facts().is_some_and(is_empty)).count();
+    let is_lost = |seat: &&&Seat<'_>| {
+        seat.lacks_volume()
+            || seat.facts().is_some_and(|facts| facts.no_history && !in_resync(facts))
+            || scene.observed.volumes.get(&seat.id).is_some_and(|volume| volume.capacity == 0)
+    };
+    let lost = voters.iter().filter(is_lost).count();
     if leaderless.is_none_or(|seconds| seconds < NO_LEADER_GRACE_SECONDS && holders + lost < voters.len()) {
         return Err(format!(
             "an election may still succeed: the operator waits until there has been no leader for {NO_LEADER_GRACE_SECONDS} s"
@@ -104,8 +108,8 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     Ok(if may_reach_old_quorum(scene, &voters) { Turn::Await(waits) } else { turn })
 }
 
-/// Whether the earlier pods of a quorum may still run, and DNS may have the address of one. A pod is younger than the
-/// deletion of the one before it.
+/// Whether the earlier pods of a quorum may still run, and DNS may have the address of one. A new claim or pod is younger
+/// than the deletion of the earlier pod.
 fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
     // The volume of any other voter is here, so its earlier pod has ended.
     let has_moved = |seat: &&&Seat<'_>| match seat.facts() {
@@ -113,7 +117,9 @@ fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
         None => !matches!(seat.loss, Some(Loss::Unmounted(_))),
     };
     let is_new = |seat: &&Seat<'_>| {
-        seat.observed.is_none_or(|pod| scene.now.duration_since(pod.created_at).as_secs() <= DNS_SECONDS)
+        let claim = scene.observed.volumes.get(&seat.id).filter(|_| !seat.lacks_volume());
+        let since = claim.map(|claim| claim.created_at).or(seat.observed.map(|pod| pod.created_at));
+        since.is_none_or(|since| scene.now.duration_since(since).as_secs() <= DNS_SECONDS)
     };
     let moved = || voters.iter().filter(has_moved);
     moved().count() >= scene.view.membership.quorum() && moved().any(is_new)
