@@ -2,7 +2,7 @@
 //! the others.
 
 use zk_crd::{ConditionType, Phase};
-use zk_plan::{MemberId, Revision};
+use zk_plan::{MemberId, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, ensemble};
 
@@ -229,4 +229,19 @@ fn a_dead_observer_tries_a_template_although_a_member_without_a_volume_has_an_un
     fake.edit(2002, Quality::Good);
     fake.run(40);
     assert_eq!(fake.restarted(), [102, 1], "{}", fake.picture());
+}
+
+/// Fault: two members had begun to heal alone with a template that finds no leader. Each waited for the other to get the next one.
+#[test]
+fn two_stuck_resyncs_get_the_new_template_in_turn() {
+    let mut fake = Fake::settled(ensemble(3, 2));
+    fake.spec().rollout.progress_deadline_seconds = 30;
+    let (broken, begun) = (fake.edit(2001, Quality::Loner), fake.now);
+    fake.edit(2002, Quality::Good);
+    for id in [101, 102] {
+        let member = fake.member(id);
+        (member.revision, member.state) = (broken.clone(), State::Looking);
+        (member.store.no_history, member.store.resync) = (true, Some((ResyncPhase::Syncing, begun)));
+    }
+    fake.run_until(Fake::done);
 }

@@ -26,6 +26,9 @@ use super::seen::{Seen, address};
 use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, nodes, pods};
 
+/// Seconds in which a kubelet usually mounts the Secrets of a pod.
+const START_SECONDS: i64 = 5;
+
 /// Lists the objects of one ensemble.
 struct Lister<'a> {
     cluster: &'a Cluster,
@@ -96,8 +99,11 @@ impl Cluster {
         let agents = known.as_ref().map(agents).unwrap_or_default();
         let objects = self.objects_of(ensemble, known, fresh).await?;
         let Objects { pods, sets, configs, claims, services, accounts, budgets, policies } = objects;
+        // A deleted Secret shows only as a pod that does not start.
+        let waits = |since: Timestamp| now.duration_since(since).as_secs() >= START_SECONDS;
+        let may_lack_secret = pods.iter().filter_map(pods::without_sandbox_since).any(waits);
         let current = match unwatched.take() {
-            Some(before) if !fresh && before.is_current(ensemble, applied) => before,
+            Some(before) if !fresh && !may_lack_secret && before.is_current(ensemble, applied) => before,
             before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
         };
         let unwatched = unwatched.insert(current);

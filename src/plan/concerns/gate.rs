@@ -241,16 +241,17 @@ fn everyone_back(
 ) -> Result<(), Closed> {
     let settle = i64::from(ensemble.spec.rollout.settle_seconds);
     let held = view.seat(id).is_some_and(Seat::is_fenced_or_resyncing);
-    let is_stray = view.seat(id).is_some_and(|seat| view.stray(seat));
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
+    let needs_template =
+        view.seat(id).is_some_and(|seat| if held { seat.stuck(deadline) } else { view.stray(seat) });
     for seat in &view.seats {
         let what = match seat.standing {
             Standing::Terminating => return Err(Closed::Terminating(seat.id)),
             // The member counts as down. A rollout that waited for it would not continue until the node is back or
             // deleted.
             Standing::Lost => continue,
-            // A stuck resync does not hold up a member that an earlier template broke. Neither takes part.
-            _ if is_stray && !held && seat.outdated && seat.stuck(deadline) => continue,
+            // A stuck resync does not hold up another member that an earlier template broke. Neither takes part.
+            _ if needs_template && seat.outdated && seat.stuck(deadline) => continue,
             _ if seat.is_fenced_or_resyncing() && seat.id != id => return Err(Closed::Held(seat.id)),
             _ if seat.outdated => continue,
             // This member copies data after `id` has had its turn.
