@@ -191,6 +191,16 @@ fn deleted_claims_are_replaced_before_a_hibernation() {
 }
 
 #[test]
+fn a_hibernation_says_that_it_waits_for_a_new_volume_and_does_not_wait_for_ever() {
+    let mut fake = limited();
+    fake.hang(MemberId(2), 1000);
+    fake.volumes.values_mut().for_each(|volume| volume.created_at = fake.now);
+    fake.spec().hibernate = true;
+    assert!(fake.run(10).status.problems[0].detail.contains("The hibernation waits"));
+    assert_eq!(fake.wait(150).status.rollout.phase, Phase::Hibernating);
+}
+
+#[test]
 fn the_only_voter_keeps_its_deleted_claim_until_there_are_more() {
     let mut fake = Fake::settled(ensemble(1, 0));
     fake.volumes = with_volumes(None).volumes;
@@ -202,18 +212,21 @@ fn the_only_voter_keeps_its_deleted_claim_until_there_are_more() {
         "{}",
         fake.picture()
     );
-    assert_eq!(
-        heal_by_status(&mut fake),
-        [r#"kubectl patch zke zoo --type merge -p '{"spec":{"replicas":3}}'"#]
-    );
+    let command = r#"kubectl patch zke zoo --type merge -p '{"spec":{"replicas":3}}'"#;
+    assert_eq!(fake.next_command().as_deref(), Some(command));
+    fake.obey(command);
+    // Fault: the rollout waited for the new voters, and they for the rollout.
+    fake.run_until(|fake| fake.done() && !fake.volumes[&MemberId(1)].is_deleted);
 }
 
 /// Fault: the first member with the lower limit stopped all creates, and the rollout went on.
 #[test]
 fn a_limit_below_the_data_is_refused_with_its_cause() {
-    let cases: [(Mistake, &str); 2] =
-        [(lowers_memory, "has room for only 16 MiB of data"), (types_thousandths, "so write Mi")];
-    for (mistake, cause) in cases {
+    let cases: [(Mistake, &str, &str); 2] = [
+        (lowers_memory, "has room for only 16 MiB of data", "256Mi"),
+        (types_thousandths, "so write Mi", "512Mi"),
+    ];
+    for (mistake, cause, advice) in cases {
         let mut fake = limited();
         fake.data_bytes = 40 * MI;
         mistake(&mut fake, &mut Random(0));
@@ -223,6 +236,7 @@ fn a_limit_below_the_data_is_refused_with_its_cause() {
             "{}",
             planned.summary
         );
+        assert!(fake.next_command().is_some_and(|command| command.contains(advice)));
         assert_eq!(planned.template, fake.member(1).revision, "a lost member keeps its limit");
     }
     let mut fake = limited();

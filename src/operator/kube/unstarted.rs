@@ -16,9 +16,7 @@ use super::{Cluster, api_message};
 const USUAL: i64 = 60;
 /// Seconds after which a start has failed without a warning too. A mount that hangs causes none.
 const LONGEST: i64 = 300;
-/// Reasons of the events with which Kubernetes reports such a pod.
-const REASONS: [&str; 3] = ["FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox"];
-/// Characters of such an event.
+/// Characters of a warning.
 const CAUSE_MAX: usize = 300;
 
 impl Cluster {
@@ -34,12 +32,15 @@ impl Cluster {
             let claims = claims_of(&pod.name_any(), &seen.claims);
             let volumes: Vec<&str> =
                 claims.filter_map(|claim| claim.spec.as_ref()?.volume_name.as_deref()).collect();
-            let (detail, is_unmounted) = match self.last_warning(pod).await {
-                Ok(Some(note)) => (shortened(&note, CAUSE_MAX, ".."), blames(&note, &volumes)),
+            let (detail, is_unmounted) = match self.events_of(pod).await.as_deref().map(Start::of) {
+                Ok(Start::Fails(note)) => (shortened(note, CAUSE_MAX, ".."), blames(note, &volumes)),
+                Ok(Start::Pulls) => continue,
                 _ if waited < LONGEST => continue,
-                Ok(None) => ("its node waits for its volumes, and reports no cause".to_owned(), true),
+                Ok(Start::Unknown) => {
+                    ("its node does not start its pod, and reports no cause".to_owned(), false)
+                }
                 Err(error) => (
-                    format!("its pod does not start, and its events cannot be read: {}", api_message(&error)),
+                    format!("its pod does not start, and its events cannot be read: {}", api_message(error)),
                     false,
                 ),
             };
@@ -48,13 +49,39 @@ impl Cluster {
         }
     }
 
-    async fn last_warning(&self, pod: &Pod) -> Result<Option<String>, kube::Error> {
+    async fn events_of(&self, pod: &Pod) -> Result<Vec<Event>, kube::Error> {
         let events: Api<Event> = Api::namespaced(self.client.clone(), &pod.namespace().unwrap_or_default());
-        let own = format!("regarding.uid={},type=Warning", pod.uid().unwrap_or_default());
-        let all = events.list(&ListParams::default().fields(&own)).await?;
-        let is_cause =
-            |event: &Event| event.reason.as_deref().is_some_and(|reason| REASONS.contains(&reason));
-        Ok(all.into_iter().filter(is_cause).max_by_key(last_time).and_then(|event| event.note))
+        let own = format!("regarding.uid={}", pod.uid().unwrap_or_default());
+        Ok(events.list(&ListParams::default().fields(&own)).await?.items)
+    }
+}
+
+/// What the last event of a pod says about its start.
+#[derive(Debug, PartialEq, Eq)]
+enum Start<'a> {
+    /// It has this warning.
+    Fails(&'a str),
+    /// Its volumes are mounted. A kubelet reports the sandbox only after the pull.
+    Pulls,
+    Unknown,
+}
+
+impl<'a> Start<'a> {
+    fn of(events: &'a [Event]) -> Self {
+        let read = |event: &'a Event| {
+            let start = match event.reason.as_deref()? {
+                "FailedAttachVolume" | "FailedMount" | "FailedCreatePodSandBox" => {
+                    Self::Fails(event.note.as_deref()?)
+                }
+                "Pulling" | "Pulled" => Self::Pulls,
+                "SuccessfulAttachVolume" => Self::Unknown,
+                _ => return None,
+            };
+            Some((last_time(event), start))
+        };
+        // The times have only seconds.
+        let last = events.iter().filter_map(read).max_by_key(|(time, start)| (*time, *start == Self::Pulls));
+        last.map_or(Self::Unknown, |(_, start)| start)
     }
 }
 
@@ -74,6 +101,25 @@ fn blames(note: &str, volumes: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Fault: a slow pull counted as a volume that cannot be mounted, and the status advised its replacement.
+    #[test]
+    fn only_the_last_event_counts() {
+        for (reasons, expected) in [
+            (&["FailedAttachVolume", "Pulling"][..], Start::Pulls),
+            (&["FailedAttachVolume", "SuccessfulAttachVolume"], Start::Unknown),
+            (&["SuccessfulAttachVolume", "FailedMount", "TaintManagerEviction"], Start::Fails("why")),
+            (&["FailedScheduling", "Scheduled"], Start::Unknown),
+        ] {
+            let event = |(second, reason)| {
+                let time = format!("2027-01-01T00:00:0{second}Z");
+                let event = serde_json::json!({ "metadata": {}, "reason": reason, "note": "why", "deprecatedLastTimestamp": time });
+                serde_json::from_value(event).expect("an event")
+            };
+            let events: Vec<Event> = reasons.iter().enumerate().rev().map(event).collect();
+            assert_eq!(Start::of(&events), expected, "{reasons:?}");
+        }
+    }
 
     #[test]
     fn only_a_fault_of_its_own_volume_counts_as_a_lost_volume() {

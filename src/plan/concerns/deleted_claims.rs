@@ -18,10 +18,13 @@ pub(crate) fn members<'a>(scene: &Scene<'a>) -> Vec<&'a Seat<'a>> {
 }
 
 /// Whether the only voter is among them. It needs other voters before it can get a new claim.
+pub(crate) fn has_only_voter(scene: &Scene<'_>) -> bool {
+    scene.view.membership.voters.len() == 1 && members(scene).iter().any(|seat| seat.voter)
+}
+
+/// Whether a user has yet to ask for those.
 pub(crate) fn needs_voters(scene: &Scene<'_>) -> bool {
-    scene.ensemble.spec.replicas == 1
-        && scene.view.membership.voters.len() == 1
-        && members(scene).iter().any(|seat| seat.voter)
+    scene.ensemble.spec.replicas == 1 && has_only_voter(scene)
 }
 
 /// A message about them, if there are any.

@@ -70,7 +70,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
         && scene.view.seats.iter().any(|seat| seat.outdated);
     // The rollout may be waiting for a member that takes no part and is to be removed.
     let idler = |seat: &Seat<'_>| seat.standing != Standing::Joined && !wanted.contains(seat.id);
-    if rolling && odd(&scene.view.membership) && !scene.view.seats.iter().any(idler) {
+    // Or for other voters, if the only one has a deleted claim.
+    let is_awaited = scene.view.seats.iter().any(idler) || deleted_claims::has_only_voter(scene);
+    if rolling && odd(&scene.view.membership) && !is_awaited {
         return Turn::Wait(format!("every member is first brought to revision {}", scene.view.target));
     }
     if odd(&scene.view.membership) && removes_voter(scene) && !deleted_claims::members(scene).is_empty() {

@@ -36,10 +36,11 @@ impl TooSmall {
         let mut pods = observed.members.iter().filter(|(_, member)| member.node.is_some());
         let (member, memory) =
             pods.find_map(|(id, member)| Some((*id, member.facts.as_ref()?.memory.filter(suffers)?)))?;
-        let remedy = match text.ends_with('m') {
-            true => "the suffix m means thousandths of a byte, so write Mi",
-            false => "raise it, or delete znodes",
-        };
+        let meant = text.strip_suffix('m').and_then(|number| bytes(&format!("{number}Mi")));
+        let remedy = meant.map_or(
+            "raise it, or delete znodes",
+            |_| "the suffix m means thousandths of a byte, so write Mi",
+        );
         let message = format!(
             "no member is restarted, because limits.memory in spec.resources ({text}) has room for only {} MiB of data, and the \
              members have more: {remedy}",
@@ -48,7 +49,7 @@ impl TooSmall {
         let request = resources.requests.as_ref().and_then(|all| bytes(&all.get("memory")?.0));
         let doubled =
             memory.data_bytes.saturating_mul(2).saturating_add(128 << 20).checked_next_power_of_two();
-        Some(Self { member, message, enough: doubled.max(request)? })
+        Some(Self { member, message, enough: doubled.max(request).max(meant)? })
     }
 }
 

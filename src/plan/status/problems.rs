@@ -181,7 +181,10 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
         }
         _ => String::new(),
     };
-    Some((reason, format!("{} {state}", scene.pod(seat.id)), detail))
+    let holds = scene.ensemble.spec.hibernate && seat.voter && scene.observed.history.fills_volume();
+    let hibernation =
+        if holds { " The hibernation waits up to five minutes until new volumes have the data." } else { "" };
+    Some((reason, format!("{} {state}", scene.pod(seat.id)), (detail + hibernation).trim_start().to_owned()))
 }
 
 /// What is wrong with the member, as the rest of a sentence that begins with its name.
