@@ -80,7 +80,7 @@ def test_without_the_operator_a_damaged_member_heals_unless_it_is_held(operator,
         operator.kill()
         for volume in volumes.values():
             with volume.offline():
-                volume.shell(DAMAGE["an epoch that is none, and no record of it"][0])
+                volume.shell(DAMAGE["another byte in the log"][0])
         with timed("from the start with damaged files to service", 120):
             wait_until(lambda: serves(free), 120, "the member heals", pause_s=1)
         # The others were damaged earlier, so they would heal first.
