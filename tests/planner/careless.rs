@@ -55,7 +55,7 @@ fn deletes_claims_and_goes_on(fake: &mut Fake, random: &mut Random) -> usize {
     match random.below(5) {
         0 => fake.annotate(RESTARTED_AT, &fake.now.to_string()),
         1 => drop(fake.edit(6001, Quality::Crashes)),
-        2 => fake.recorded = None,
+        2 => fake.delete_record(),
         3 => fake.spec().replicas = 1,
         _ => fake.spec().hibernate = true,
     }
@@ -64,7 +64,7 @@ fn deletes_claims_and_goes_on(fake: &mut Fake, random: &mut Random) -> usize {
 
 fn deletes_pods_and_the_record(fake: &mut Fake, random: &mut Random) -> usize {
     some_members(fake, random).into_iter().for_each(|id| fake.delete(id));
-    fake.recorded.take_if(|_| random.one_in(2));
+    fake.delete_record();
     usize::MAX
 }
 
@@ -179,6 +179,11 @@ fn deleted_claims_are_replaced_before_a_hibernation() {
         status.has_reason(ConditionType::Ready, zk_crd::Reason::ClaimDeleted) && status.problems[0].urgent
     );
     assert_eq!(fake.run(80).status.rollout.phase, Phase::Hibernating);
+    assert_eq!(
+        fake.stores().filter(|(_, store)| store.has_data()).count(),
+        3,
+        "the last member copies first"
+    );
     let moves: Vec<&str> = fake.acts().into_iter().filter(|act| act.starts_with("move")).collect();
     assert_eq!(moves, [2, 3, 1].map(|id| format!("move member {id} to a new volume")));
     fake.spec().hibernate = false;
