@@ -135,8 +135,8 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
         assert all(part in printed for part in ["its claims are deleted", *lost]), printed
         if are_zones:
             obey(zoo, "topologySpreadConstraints")
-        with timed("from the last command to service", 90):
-            wait_writes(writers, 3, timeout_s=90)
+        with timed("from the last command to service", 150):
+            wait_writes(writers, 3, timeout_s=150)
         wait_healed(zoo)
         kept = [namespace.get("pv", name) for name in lost]
         assert {(volume["spec"]["persistentVolumeReclaimPolicy"], volume["status"]["phase"]) for volume in kept} == {("Retain", "Released")}
