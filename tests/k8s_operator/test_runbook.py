@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.exceptions import SystemZookeeperError
+from zkharness import names
 from zkharness.agents import VOLUME
 from zkharness.certificates import Authority
 from zkharness.charts import CHART, Release
@@ -366,6 +367,8 @@ def test_a_user_repairs_the_quorum_without_an_operator(operator, namespace, tmp_
         except OSError:
             return None
 
+    # In the first 30 s of an ensemble, only the operator can tell a restarted member where the others are.
+    until(lambda: all(names.is_known(zoo.host(pod)) for pod in zoo.pods()), "DNS knows the members")
     operator.kill()
     try:
         with Volume(namespace, down).offline():

@@ -39,6 +39,14 @@ def lookup(name: str) -> Answer:
     return Answer(socket.inet_ntoa(address), ttl_s)
 
 
+def is_known(name: str) -> bool:
+    try:
+        lookup(name)
+    except socket.gaierror:
+        return False
+    return True
+
+
 def getaddrinfo(host, *arguments, **options):
     """Stands in for `socket.getaddrinfo`."""
     return OF_THE_MACHINE(lookup(host).address if str(host).endswith(DOMAIN) else host, *arguments, **options)
