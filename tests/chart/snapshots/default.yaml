@@ -213,6 +213,7 @@ rules:
     resources:
     - events
     verbs:
+    - list
     - create
     - patch
 ---

@@ -287,6 +287,7 @@ rules:
     resources:
     - events
     verbs:
+    - list
     - create
     - patch
 ---

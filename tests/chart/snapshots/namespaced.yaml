@@ -186,6 +186,7 @@ rules:
     resources:
     - events
     verbs:
+    - list
     - create
     - patch
 ---
@@ -376,6 +377,7 @@ rules:
     resources:
     - events
     verbs:
+    - list
     - create
     - patch
 ---
