@@ -245,3 +245,23 @@ fn two_stuck_resyncs_get_the_new_template_in_turn() {
     }
     fake.run_until(Fake::done);
 }
+
+/// Fault: the member with a broken template waited for a damaged one, that one for a stuck resync, and the resync for the first.
+#[test]
+fn a_proven_template_goes_to_a_stuck_resync_first() {
+    let mut fake = Fake::settled(ensemble(3, 3));
+    fake.spec().rollout.progress_deadline_seconds = 30;
+    let (old, begun) = (Revision::of(&fake.ensemble), fake.now);
+    let broken = fake.edit(2001, Quality::Loner);
+    let target = fake.edit(2002, Quality::Good);
+    fake.quality.insert(old.clone(), Quality::Loner);
+    fake.member(2).revision = target.clone();
+    fake.joined.insert(target.clone());
+    for (id, revision) in [(101, broken), (102, target), (103, old)] {
+        (fake.member(id).revision, fake.member(id).state) = (revision, State::Looking);
+    }
+    fake.member(102).store.unusable = true;
+    let copies = &mut fake.member(103).store;
+    (copies.no_history, copies.resync) = (true, Some((ResyncPhase::Syncing, begun)));
+    fake.run_until(|fake| fake.members[&MemberId(103)].state == State::Synced);
+}

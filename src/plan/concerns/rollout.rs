@@ -303,9 +303,13 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     let free = |seat: &Seat<'_>| !seat.is_fenced_or_resyncing() || seat.stuck(deadline);
     let mut candidates: Vec<&Seat<'_>> =
         view.seats.iter().filter(|s| s.outdated && s.standing >= Standing::Silent && free(s)).collect();
-    // A member whose resync makes no progress blocks all others, so only members that an earlier template broke come before it.
-    candidates
-        .sort_by_key(|seat| (!view.stray(seat), !seat.is_fenced_or_resyncing(), turn(view, observed, seat)));
+    // A member whose resync makes no progress blocks all others. Only an unproven template goes to another member before it:
+    // to one that an earlier template broke.
+    let is_proven = view.proven();
+    candidates.sort_by_key(|seat| {
+        let is_stuck = seat.is_fenced_or_resyncing();
+        (!(is_stuck && is_proven), !view.stray(seat), !is_stuck, turn(view, observed, seat))
+    });
     let Some(next) = candidates.first() else {
         if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.is_fenced_or_resyncing()) {
             let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
