@@ -88,10 +88,6 @@ fn the_permission_to_heal_alone_outlasts_a_restart_and_so_does_its_end() {
     let mut ensemble = Ensemble::new(3, |id| dir.path().join(id.to_string()), &settings);
     ensemble.start();
     let leader = ensemble.leader();
-    let mut client = ensemble.members[leader].client();
-    for round in 0..20 {
-        client.create(&format!("/n{round}"), b"x").expect("create");
-    }
     let one = ensemble.others(leader)[0];
     let member = &mut ensemble.members[one];
     for alone in [true, false, false, true] {
@@ -102,6 +98,11 @@ fn the_permission_to_heal_alone_outlasts_a_restart_and_so_does_its_end() {
         member.spawn(&[]);
         eventually("it takes part", || is_synced(member));
         assert_eq!(member.facts().expect("facts")["heals_alone"], alone);
+    }
+    // A start writes a snapshot, which would make an earlier log needless.
+    let mut client = member.client();
+    for round in 0..20 {
+        client.create(&format!("/n{round}"), b"x").expect("create");
     }
     member.kill();
     damage_log(&member.data().join("version-2"));
