@@ -99,11 +99,9 @@ impl Cluster {
         let agents = known.as_ref().map(agents).unwrap_or_default();
         let objects = self.objects_of(ensemble, known, fresh).await?;
         let Objects { pods, sets, configs, claims, services, accounts, budgets, policies } = objects;
-        // A deleted Secret shows only as a pod that does not start.
-        let waits = |since: Timestamp| now.duration_since(since).as_secs() >= START_SECONDS;
-        let may_lack_secret = pods.iter().filter_map(pods::without_sandbox_since).any(waits);
+        let is_due = fresh || may_lack_secret(&pods, now);
         let current = match unwatched.take() {
-            Some(before) if !fresh && !may_lack_secret && before.is_current(ensemble, applied) => before,
+            Some(before) if !is_due && before.is_current(ensemble, applied) => before,
             before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
         };
         let unwatched = unwatched.insert(current);
@@ -184,6 +182,12 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// A deleted Secret shows only as a pod that does not start.
+fn may_lack_secret(pods: &[Pod], now: Timestamp) -> bool {
+    let waits = |since: Timestamp| now.duration_since(since).as_secs() >= START_SECONDS;
+    pods.iter().filter_map(pods::without_sandbox_since).any(waits)
 }
 
 fn has_ended(pod: &Pod) -> bool {
