@@ -57,7 +57,7 @@ pub use spec::{
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LostWrites,
+    ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LostPod, LostWrites,
     MemberStatus, NextCommand, Problem, RequestState, RequestStatus, RolloutStatus, StorageClassesStatus,
     VolumesStatus, ZkEnsembleStatus,
 };

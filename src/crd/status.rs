@@ -100,6 +100,9 @@ pub struct ZkEnsembleStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<i64>")]
     pub given_up: Vec<u64>,
+    /// Pods on nodes that did not answer. A hint: if one still runs after its member has got a new volume, the operator fences it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_pods: Vec<LostPod>,
     /// The state of requests that were made by annotation. A hint: it distinguishes a completed request from a new one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -149,6 +152,21 @@ pub struct Problem {
     /// When the operator first saw it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
+}
+
+/// A pod on a node that did not answer.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct LostPod {
+    /// The id of its member.
+    #[schemars(with = "i64")]
+    pub member: u64,
+    /// Its node.
+    pub node: String,
+    /// Its IP address.
+    pub address: String,
+    /// When its claim was created.
+    pub claimed_at: Time,
 }
 
 /// A command for the user.

@@ -9,10 +9,10 @@ from kazoo.client import KazooClient
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed, wait_shown
-from zkharness.kubernetes import kubectl, node_is_ready, nodes_lost
+from zkharness.kubernetes import kubectl, machine, node_is_ready, nodes_lost
 from zkharness.operators import WATCHES_NODES
 from zkharness.resources import ZkEnsemble
-from zkharness.servers import mode, wait_until
+from zkharness.servers import member_facts, wait_until
 from zkharness.writers import LOST, assert_nothing_lost, wait_writes, writing
 
 # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
@@ -101,25 +101,54 @@ def new_clients(addresses):
             thread.join()
 
 
+def is_fenced(address):
+    with suppress(OSError):
+        return member_facts(address, 8080)["fenced"]
+
+
+@contextmanager
+def kubelets_frozen(nodes):
+    """Each machine sees only its own processes."""
+    for node in nodes:
+        machine("exec", node, "sh", "-ec", "kill -STOP $(pidof kubelet)")
+    try:
+        yield
+    finally:
+        for node in nodes:
+            machine("exec", node, "sh", "-ec", "kill -CONT $(pidof kubelet)")
+
+
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("cut", ["unplug", "cut-off"], ids=["apart", "together"])
 @WATCHES_NODES
 def test_members_that_return_after_a_recovery_take_no_write(operator, namespace, cut):
-    """Risk: the two old members are a quorum, and DNS still has their addresses. If they reach each other, they have led all the time."""
+    """Risk: the two old members are a quorum, and DNS still has their addresses. If they reach each other, they have led all the time.
+
+    Fault: they served clients that had kept their addresses, until their kubelets ended them."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     survivor, pods = zoo.leader(), zoo.pods()
     old = [pod for name, pod in pods.items() if name != survivor]
     with ExitStack() as stack:
         # A client on the far side of the cut would lose writes, as the command warns.
         writers = stack.enter_context(writing(f"{pods[survivor]['status']['podIP']}:2181", 1, outage=True))
-        with nodes_lost(*(pod["spec"]["nodeName"] for pod in old), by=cut):
-            obey(zoo, f"recover zoo {survivor}")
+        nodes, addresses = [pod["spec"]["nodeName"] for pod in old], [pod["status"]["podIP"] for pod in old]
+        with nodes_lost(*nodes, by=cut), kubelets_frozen(nodes):
+            assert "Turn lost nodes off first" in obey(zoo, f"recover zoo {survivor}")
             with timed("from the command to service", 90):
                 wait_writes(writers, 3, timeout_s=90)
+            # Only the status knows the old pods then.
+            operator.stop()
+            operator.start()
             created = stack.enter_context(new_clients([zoo.address(), *zoo.member_addresses().split(",")]))
+            for node in nodes:
+                machine("plug-in", node)
             returned = time.monotonic()
-        wait_until(lambda: not any(mode(2181, host=pod["status"]["podIP"]) for pod in old), 120, "no old member serves", pause_s=0.3)
-        print(f"measured: from the return until no old member serves: at most {time.monotonic() - returned:.1f} s")
+            with timed("from the return until the old members are fenced", 15):
+                wait_until(lambda: all(map(is_fenced, addresses)), 15, "the old members are fenced", pause_s=0.1)
+            with new_clients([f"{address}:2181" for address in addresses]) as at_old_members:
+                wait_until(lambda: namespace.reasons("zoo").count("OldPodFenced") == 2 and "lostPods" not in zoo.status(), 60, "two events", pause_s=1)
+                time.sleep(3)
+            assert not at_old_members
         wait_healed(zoo)
         # Longer than DNS keeps an old address.
         time.sleep(max(0, returned + 35 - time.monotonic()))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use zk_crd::{ConditionType, Phase, RECOVER};
+use zk_plan::volumes::lost_pods::{remember, replaced_at};
 use zk_plan::{MemberId, Plan, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
@@ -156,4 +157,25 @@ fn no_member_moves_before_a_rollout_whose_template_is_unproven() {
     fake.annotate(zk_crd::MOVE, &format!("2@{}", fake.now));
     fake.run(60);
     assert_eq!((fake.acts(), fake.synced()), (vec![], 3));
+}
+
+/// A fence stays on the volume, so it must never reach one that the member still has.
+#[test]
+fn only_the_old_pod_of_a_member_with_a_new_claim_is_to_be_fenced() {
+    for is_replaced in [false, true] {
+        let mut fake = crate::disk::with_volumes(None);
+        (fake.disks.are_local, fake.toleration) = (is_replaced, 150);
+        fake.lose_node(MemberId(2));
+        fake.run(2);
+        let observed = fake.observe();
+        let lost = remember(&[], &observed, |_| Some("old"), fake.now);
+        assert!(matches!(&lost[..], [pod] if pod.member == 2 && replaced_at(pod, &observed).is_none()));
+        assert_eq!(remember(&lost, &observed, |_| Some("old"), fake.now), lost);
+        fake.obey(&fake.next_command().expect("a command"));
+        fake.run(30);
+        let observed = fake.observe();
+        assert_eq!(replaced_at(&lost[0], &observed).is_some(), is_replaced);
+        assert_eq!(remember(&lost, &observed, |_| Some("new"), fake.now).len(), usize::from(is_replaced));
+        assert_eq!(remember(&lost, &observed, |_| Some("new"), fake.now + Duration::from_hours(7 * 24)), []);
+    }
 }

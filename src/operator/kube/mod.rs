@@ -28,6 +28,7 @@ mod fake;
 mod introductions;
 mod invalid;
 pub mod lease;
+mod lost_pods;
 mod member_tls;
 mod name_locks;
 mod names;

@@ -17,6 +17,7 @@ use super::claims::RefusedExpansions;
 use super::context::{Outcome, PassContext};
 use super::events::Event;
 use super::introductions::Introductions;
+use super::lost_pods::Searches;
 use super::publish::Published;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
@@ -54,6 +55,7 @@ pub struct Memory {
     room: Option<(Room, Instant)>,
     announced: Announced,
     introductions: Introductions,
+    searches: Searches,
     unwatched: Option<UnwatchedObjects>,
     /// The last pass wanted to delete an object that it knew only from the watches. The next pass reads the objects
     /// from the API server.
@@ -94,6 +96,7 @@ impl Cluster {
         if !seen.fresh && memory.retries.may_act(&plan.steps, Instant::now()) {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
+        plan.status.lost_pods = memory.searches.update(self, &ensemble, &seen);
         let mut steps = Vec::new();
         let Memory { applied, refused_expansions, retries, unsure, introductions, .. } = &mut *memory;
         let mut context =

@@ -87,7 +87,8 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         requests: requests::status(scene, decision),
         last_requests: BTreeMap::new(),
         refusal: None,
-        // The adapter updates these two from the reports of the agents.
+        // The adapter updates these three.
+        lost_pods: old.lost_pods.clone(),
         backup: old.backup.clone().filter(|_| ensemble.spec.backup.is_some()),
         restore: old.restore.clone().or_else(|| restores.then(Default::default)),
         migration: None,

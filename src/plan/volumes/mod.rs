@@ -2,6 +2,7 @@
 
 pub mod affinity;
 mod claim_owners;
+pub mod lost_pods;
 pub mod old_volumes;
 
 pub use self::claim_owners::claim_owners;

@@ -1,0 +1,109 @@
+//! Fences the old pod of a replaced member as soon as it answers again. [`zk_plan::volumes::lost_pods`] has the reason.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt as _};
+use tokio::task::JoinSet;
+use tracing::warn;
+use zk_crd::{LostPod, ZkEnsemble};
+use zk_plan::template::objects::admin_secret;
+use zk_plan::volumes::lost_pods::{remember, replaced_at};
+use zk_plan::{Layout, MemberFacts, MemberId, POD_ADMIN_PORT, Timestamp};
+use zk_probe::Act;
+
+use super::Cluster;
+use super::events::Event;
+use super::seen::{Seen, address};
+
+/// The time between two questions, and for an answer.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// One task for each old pod. The next pass would be too late, because clients that kept the address write to that pod meanwhile.
+/// The tasks end with this value, and so with the lease.
+#[derive(Debug, Default)]
+pub(super) struct Searches {
+    /// The pods and the token with which the tasks began.
+    input: (Vec<LostPod>, Option<String>),
+    tasks: JoinSet<LostPod>,
+}
+
+impl Searches {
+    /// Starts and ends tasks, and returns the pods for the next status.
+    pub(super) fn update(&mut self, cluster: &Cluster, ensemble: &ZkEnsemble, seen: &Seen) -> Vec<LostPod> {
+        let before = ensemble.status.as_ref().map(|status| status.lost_pods.as_slice()).unwrap_or_default();
+        let mut all = remember(before, &seen.observed, |id| seen.host(id), Timestamp::now());
+        while let Some(Ok(ended)) = self.tasks.try_join_next() {
+            all.retain(|pod| *pod != ended);
+        }
+        let replaced = all.iter().filter(|pod| replaced_at(pod, &seen.observed).is_some());
+        let input = (replaced.cloned().collect(), seen.token.clone());
+        if input != self.input {
+            let search = |pod: &LostPod| Search {
+                cluster: cluster.clone(),
+                ensemble: ensemble.clone(),
+                layout: seen.observed.layout.clone(),
+                token: seen.token.clone().unwrap_or_default(),
+                pod: pod.clone(),
+            };
+            self.tasks = input.0.iter().map(|pod| search(pod).run()).collect();
+            self.input = input;
+        }
+        all
+    }
+}
+
+struct Search {
+    cluster: Cluster,
+    ensemble: ZkEnsemble,
+    layout: Layout,
+    token: String,
+    pod: LostPod,
+}
+
+impl Search {
+    /// Ends when the pod is fenced, or another server has its address.
+    async fn run(self) -> LostPod {
+        let mut last_error = String::new();
+        loop {
+            let pause = tokio::time::sleep(INTERVAL);
+            if let Ok(facts) =
+                zk_probe::get(&self.pod.address, POD_ADMIN_PORT, zk_probe::PATH, INTERVAL).await
+            {
+                let Err(error) = self.fence(&facts).await else { return self.pod };
+                if std::mem::replace(&mut last_error, error.to_string()) != last_error {
+                    warn!(namespace = self.ensemble.namespace(), ensemble = self.ensemble.name(), %error, "cannot fence an old pod");
+                }
+            }
+            pause.await;
+        }
+    }
+
+    async fn fence(&self, facts: &MemberFacts) -> anyhow::Result<()> {
+        let Self { cluster, ensemble, layout, token, pod } = self;
+        let (id, node) = (MemberId(pod.member), &pod.node);
+        let member = layout.address(ensemble.name(), id);
+        let line = format!("server.{id}={}:", member.host);
+        if facts.my_id != id || !facts.config.as_ref().is_some_and(|config| config.contains(&line)) {
+            return Ok(());
+        }
+        // The new pod may have got the old address. Its status has that only a moment after its start.
+        let pods = Api::<Pod>::namespaced(cluster.client.clone(), &ensemble.namespace().unwrap_or_default());
+        let new = pods.get(&member.name).await?;
+        if address(&new) == Some(&pod.address) {
+            return Ok(());
+        }
+        let may_run = new.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+        anyhow::ensure!(address(&new).is_some() || !may_run, "the new {} has no address yet", member.name);
+        let tls = cluster.member_tls(ensemble, layout, id, admin_secret(&new)).await?;
+        let fence = Act::Fence { reason: "the member has got a new volume".to_owned() };
+        zk_probe::act(&pod.address, POD_ADMIN_PORT, tls.as_ref(), token, &fence).await?;
+        let note = format!(
+            "The old {} still ran on node {node}, and is fenced now. Its log ends at {}. The ensemble lacks what clients wrote only to old pods",
+            member.name, facts.zxid_logged
+        );
+        warn!(namespace = ensemble.namespace(), ensemble = ensemble.name(), "{note}");
+        cluster.tell(ensemble, Event { warning: true, reason: "OldPodFenced", note: &note, pod: None }).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,48 @@
+//! Remembers the pods on nodes that do not answer, and decides which of them must never take part again.
+//!
+//! Such a pod may still run after its member has got a new volume. When its node returns, it has the id of that member, and it can
+//! be a second quorum with other such pods. Its kubelet ends it only after it has reached the API server, if it runs at all.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use zk_crd::LostPod;
+
+use crate::membership::MemberId;
+use crate::observation::observed::Observed;
+
+/// Seconds after a replacement for which the operator looks for the old pod.
+const SEARCH_SECONDS: i64 = 7 * 24 * 3600;
+/// The most pods in the status. The oldest go first.
+const PODS_MAX: usize = 16;
+
+/// The pods for the next status. `address` gives that of a member's present pod.
+#[must_use]
+pub fn remember<'a>(
+    before: &[LostPod],
+    observed: &Observed,
+    address: impl Fn(MemberId) -> Option<&'a str>,
+    now: Timestamp,
+) -> Vec<LostPod> {
+    let is_silent = |id| observed.members.get(&id).is_none_or(|member| member.facts.is_none());
+    let stays = |pod: &&LostPod| match replaced_at(pod, observed) {
+        Some(time) => now.duration_since(time).as_secs() < SEARCH_SECONDS,
+        None => is_silent(MemberId(pod.member)),
+    };
+    let mut all: Vec<LostPod> = before.iter().filter(stays).cloned().collect();
+    let lost = observed.members.iter().filter_map(|(id, member)| {
+        Some(LostPod {
+            member: id.0,
+            node: member.node.as_ref().filter(|node| node.is_down && is_silent(*id))?.name.clone(),
+            address: address(*id)?.to_owned(),
+            claimed_at: Time(observed.volumes.get(id)?.created_at),
+        })
+    });
+    all.extend(lost.filter(|pod| !before.contains(pod)));
+    all.split_off(all.len().saturating_sub(PODS_MAX))
+}
+
+/// When the member of `pod` got a new claim. Until then, the pod or its volume may be needed again.
+#[must_use]
+pub fn replaced_at(pod: &LostPod, observed: &Observed) -> Option<Timestamp> {
+    Some(observed.volumes.get(&MemberId(pod.member))?.created_at).filter(|time| *time != pod.claimed_at.0)
+}
