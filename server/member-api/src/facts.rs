@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::elections::Absence;
 use crate::reload::ReloadFacts;
-use crate::states::{DiskState, ResyncPhase, Role};
+use crate::states::{DiskState, FaultKind, ResyncPhase, Role};
 use crate::zxid::Zxid;
 
 /// What one member reports about itself. `Id` is the type of member ids, which are numbers in JSON.
@@ -104,6 +104,10 @@ pub struct MemberFacts<Id = i64> {
     pub following: Option<bool>,
     /// Its latest resync.
     pub resync: Option<ResyncFacts>,
+    /// The latest fault of its data, also one that has healed.
+    pub last_fault: Option<LastFault>,
+    /// What it gets from a leader while it synchronizes, as the rest of a sentence that begins with its name.
+    pub synchronization: Option<String>,
     /// The result of the last check of its own files.
     pub self_check: Option<SelfCheck>,
     /// Text of the configuration that it has: the lines `server.N=...`.
@@ -198,6 +202,15 @@ pub struct ResyncFacts {
     pub quarantine: Option<String>,
     /// Why it failed, if it did.
     pub error: Option<String>,
+}
+
+/// The latest fault of a member's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastFault {
+    /// What was wrong.
+    pub kind: FaultKind,
+    /// Milliseconds since the member found it.
+    pub ms_ago: u64,
 }
 
 /// The result of a member's last check of its own files.

@@ -23,10 +23,12 @@ pub use chroot::{
     AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant, Limits, PREVIOUS_PASSWORD_SECONDS,
     Reclaim,
 };
-pub use facts::{Digest, EpochEnd, MemberFacts, MemoryFacts, Promised, ResyncFacts, SelfCheck, SetAside};
+pub use facts::{
+    Digest, EpochEnd, LastFault, MemberFacts, MemoryFacts, Promised, ResyncFacts, SelfCheck, SetAside,
+};
 pub use health::Past;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use reload::ReloadFacts;
 pub use source::{Source, SourceServer, SourceSummary};
-pub use states::{DiskState, ResyncPhase, Role};
+pub use states::{DiskState, FaultKind, ResyncPhase, Role};
 pub use zxid::Zxid;

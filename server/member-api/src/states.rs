@@ -65,3 +65,18 @@ pub enum ResyncPhase {
     #[serde(other)]
     Unknown,
 }
+
+/// What was wrong with the data of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultKind {
+    /// Other members have shown its data to be wrong.
+    Diverged,
+    /// Its files were not what it wrote.
+    DamagedFiles,
+    /// A process exited because its memory was damaged.
+    DamagedMemory,
+    /// A value of a newer server.
+    #[serde(other)]
+    Unknown,
+}

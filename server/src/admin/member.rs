@@ -107,6 +107,8 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
+        last_fault: None,
+        synchronization: None,
         reload: Some(admin.config.live.get().facts.clone()),
         heals_alone: Some(admin.shared.heals_alone.load(Ordering::Relaxed)),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
