@@ -5090,6 +5090,25 @@ spec:
                     description: Its zxid.
                     type: string
                 type: object
+              lastRepair:
+                description: The last fault of a member that has healed.
+                nullable: true
+                properties:
+                  cause:
+                    description: What it had, such as `wrong data`.
+                    type: string
+                  member:
+                    description: Name of the member.
+                    type: string
+                  time:
+                    description: When it found the fault.
+                    format: date-time
+                    type: string
+                required:
+                - cause
+                - member
+                - time
+                type: object
               lastRequests:
                 additionalProperties:
                   type: string
@@ -5099,6 +5118,32 @@ spec:
                 description: Name of the member that leads.
                 nullable: true
                 type: string
+              lostPods:
+                description: "Pods on nodes that did not answer. A hint: if one still runs after its member has got a new volume, the operator fences it."
+                items:
+                  description: A pod on a node that did not answer.
+                  properties:
+                    address:
+                      description: Its IP address.
+                      type: string
+                    claimedAt:
+                      description: When its claim was created.
+                      format: date-time
+                      type: string
+                    member:
+                      description: The id of its member.
+                      format: int64
+                      type: integer
+                    node:
+                      description: Its node.
+                      type: string
+                  required:
+                  - address
+                  - claimedAt
+                  - member
+                  - node
+                  type: object
+                type: array
               lostWrites:
                 description: A loss of committed writes that no user has acknowledged.
                 nullable: true
@@ -5287,7 +5332,9 @@ spec:
                 nullable: true
                 type: integer
               problems:
-                description: What is wrong with the members and their disks, worst first.
+                description: >-
+                  What is wrong, worst first. The events and the log of the operator have the
+                  same words.
                 items:
                   description: One thing that is wrong.
                   properties:
@@ -5300,7 +5347,7 @@ spec:
                       type: string
                     message:
                       default: ""
-                      description: What is wrong, in one short sentence without a full stop.
+                      description: What is wrong, without a full stop.
                       type: string
                     reason:
                       default: ""

@@ -13,7 +13,7 @@ pub enum ConditionType {
     Available,
     /// Members are being updated to the current template.
     Progressing,
-    /// The user should look at the ensemble, although it may serve.
+    /// The user should look at the ensemble, although it may serve. A member that restarts counts only after 5 minutes.
     Degraded,
     /// The operator cannot reach the state that the spec asks for until a user changes something. Flux reports that as a failure.
     Stalled,

@@ -57,9 +57,9 @@ pub use spec::{
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LostPod, LostWrites,
-    MemberStatus, NextCommand, Problem, RequestState, RequestStatus, RolloutStatus, StorageClassesStatus,
-    VolumesStatus, ZkEnsembleStatus,
+    ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LastRepair, LostPod,
+    LostWrites, MemberStatus, NextCommand, Problem, RESTORING, RequestState, RequestStatus, RolloutStatus,
+    StorageClassesStatus, VolumesStatus, ZkEnsembleStatus,
 };
 pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};

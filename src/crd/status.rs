@@ -23,12 +23,15 @@ pub struct ZkEnsembleStatus {
     /// When the operator last wrote this status. It does so at least every 3 minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renewed_at: Option<Time>,
-    /// What is wrong with the members and their disks, worst first.
+    /// What is wrong, worst first. The events and the log of the operator have the same words.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Problem>,
     /// The command that the ensemble needs from a user. Absent while the operator can go on alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_command: Option<NextCommand>,
+    /// The last fault of a member that has healed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_repair: Option<LastRepair>,
     /// Voters that exist, whether or not they run.
     pub replicas: i32,
     /// Members, including observers, that take part in the ensemble and are ready for clients.
@@ -144,7 +147,7 @@ pub struct Problem {
     pub member: Option<String>,
     /// Whether clients or data are affected, or soon will be.
     pub urgent: bool,
-    /// What is wrong, in one short sentence without a full stop.
+    /// What is wrong, without a full stop.
     pub message: String,
     /// Its cause, or what happens next.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -152,6 +155,23 @@ pub struct Problem {
     /// When the operator first saw it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
+}
+
+impl std::fmt::Display for Problem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(format!("{}. {}", self.message, self.detail).trim_end())
+    }
+}
+
+/// A fault that has healed.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+pub struct LastRepair {
+    /// Name of the member.
+    pub member: String,
+    /// What it had, such as `wrong data`.
+    pub cause: String,
+    /// When it found the fault.
+    pub time: Time,
 }
 
 /// A pod on a node that did not answer.
@@ -438,6 +458,9 @@ pub struct MemberStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 }
+
+/// The `activity` while an agent restores data without a fault.
+pub const RESTORING: &str = "Restore";
 
 /// The `observedGeneration` that the API server gives to a resource without a status. Flux takes a resource without one for healthy.
 pub(crate) const UNSEEN: i64 = -1;

@@ -147,6 +147,11 @@ pub(super) enum Command {
         /// The ensemble.
         name: String,
     },
+    /// Confirm that you know of the lost writes that the status reports. That ends their alert.
+    Acknowledge {
+        /// The ensemble.
+        name: String,
+    },
     /// Keep members from taking part: no votes, no clients. Their processes continue to run.
     Fence {
         /// The ensemble.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_crd::{
-    APPROVE, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE, RESTARTED_AT,
-    RESYNC, ZkEnsemble,
+    ACKNOWLEDGE, APPROVE, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE,
+    RESTARTED_AT, RESYNC, ZkEnsemble,
 };
 use zk_plan::Timestamp;
 
@@ -64,6 +64,15 @@ pub(super) fn approve(ensemble: &ZkEnsemble) -> anyhow::Result<Edit> {
         waiting.with_context(|| format!("no rollout of {} waits for it", ensemble.name()))?.revision.clone();
     let told = format!("the leader may be brought to revision {revision}");
     Ok(Edit { annotation: APPROVE, value: Some(revision), told })
+}
+
+/// Ends the report of the present loss of writes, and of no later one.
+pub(super) fn acknowledge(ensemble: &ZkEnsemble) -> anyhow::Result<Edit> {
+    let lost = ensemble.status.as_ref().and_then(|status| status.lost_writes.clone());
+    let lost = lost.with_context(|| format!("the status of {} reports no lost writes", ensemble.name()))?;
+    let told =
+        format!("you have acknowledged the loss of the writes from {} to {}", lost.found, lost.committed);
+    Ok(Edit { annotation: ACKNOWLEDGE, value: Some(lost.committed), told })
 }
 
 /// Asks for the end of a migration, or withdraws that request.
@@ -129,14 +138,21 @@ pub(super) fn unfence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result
     if words.is_empty() {
         ids.clear();
     }
-    let freed: Vec<String> = before.difference(&ids).map(ToString::to_string).collect();
-    fence_edit(&ids, format!("member {} takes part again", freed.join(", ")))
+    let name = |id: &u64| {
+        member(ensemble, &id.to_string()).map_or_else(|_| format!("member {id}"), |row| row.name.clone())
+    };
+    let freed: Vec<String> = before.difference(&ids).map(name).collect();
+    fence_edit(&ids, format!("{} may take part again", freed.join(", ")))
 }
 
 /// Asks for a resync of a member.
 pub(super) fn resync(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
     let member = member(ensemble, word)?;
-    let told = format!("{} takes over the leader's data as soon as the others can spare it", member.name);
+    let told = format!(
+        "{} takes over the leader's data as soon as the others can spare it; if {} does not list the request, check that the operator runs",
+        member.name,
+        hint(ensemble, "status")
+    );
     Ok(Edit { annotation: RESYNC, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 

@@ -16,6 +16,7 @@ pub(super) const GROUPS: &[Group] = &[
             Entry::new("history", &["zoo /app/config", "zoo /app --recursive --backups"]),
             Entry::new("get", &["zoo /app/config --at 13:00", "zoo /app/config --at 2h --stat"]),
             Entry::new("check", &["zoo zoo-1"]),
+            Entry::new("acknowledge", &["zoo"]),
             Entry::new("aside", &["zoo"]),
             Entry::new("cli", &[]),
             Entry::new("report", &["zoo"]),

@@ -99,6 +99,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             ask(&cluster, &name, scope.output, |zk| Ok(edits::pause(zk, false))).await?
         }
         Command::Approve { name } => ask(&cluster, &name, scope.output, edits::approve).await?,
+        Command::Acknowledge { name } => ask(&cluster, &name, scope.output, edits::acknowledge).await?,
         Command::Fence { name, members } => {
             ask(&cluster, &name, scope.output, |ensemble| edits::fence(ensemble, &members)).await?;
         }

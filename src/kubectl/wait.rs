@@ -6,7 +6,6 @@ use anyhow::bail;
 use tokio::time::{Instant, sleep};
 use zk_crd::{ConditionType, Phase, RESTARTED_AT, RequestState, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
-use zk_plan::status::wording::with_pod_names;
 
 use super::cluster::Cluster;
 use super::edits::Edit;
@@ -37,14 +36,11 @@ pub(super) async fn until_ended(
     let mut told = UNSEEN.to_owned();
     loop {
         let line = match cluster.get(name).await {
-            Ok(ensemble) => {
-                let status = ensemble.status.clone().unwrap_or_default();
-                match progress(asked, &ensemble, edit) {
-                    Progress::Done => return Ok(ensemble),
-                    Progress::Failed(why) => bail!("{}", Plain(&with_pod_names(&why, &status))),
-                    Progress::Open(line) => with_pod_names(&line, &status),
-                }
-            }
+            Ok(ensemble) => match progress(asked, &ensemble, edit) {
+                Progress::Done => return Ok(ensemble),
+                Progress::Failed(why) => bail!("{}", Plain(&why)),
+                Progress::Open(line) => line,
+            },
             // The API server may be away for a moment.
             Err(error) if error.is::<kube::Error>() => format!("{error:#}"),
             Err(error) => return Err(error),

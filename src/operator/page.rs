@@ -196,19 +196,19 @@ mod tests {
         let conditions = [
             condition("Available", "True", ""),
             condition("Degraded", "True", ""),
-            condition("MembersConsistent", "False", "members [2] differ from the majority"),
+            condition("MembersConsistent", "False", "zoo-1 has wrong data"),
         ];
         let page = render(&[ensemble(&format!(
             "{{ synced: 2, leader: zoo-0, memory: 7%, conditions: [{}], rollout: {{ revision: new }}, members: [
                 {{ id: 1, name: zoo-0, role: leader, joined: true, state: in sync, revision: new, disk: 41% }},
-                {{ id: 2, name: zoo-1, role: follower, state: divergent, revision: old }} ] }}",
+                {{ id: 2, name: zoo-1, role: follower, state: divergent, revision: old }} ], problems: [{{ urgent: true, message: zoo-1 has wrong data }}] }}",
             conditions.join(", ")
         ))]);
         for part in [
             "serving, degraded",
             "2 of 3",
             "<dt>Memory for data</dt><dd>7%</dd>",
-            "MembersConsistent is false: members zoo-1 differ from the majority",
+            "zoo-1 has wrong data",
             "<td class=\"state good\">in sync</td>",
             "<td class=\"state bad\">divergent</td>",
             "value=\"41\"",

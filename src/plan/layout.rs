@@ -1,5 +1,7 @@
 //! The hosts, ports and directories that a platform gives to members.
 
+use std::borrow::Borrow;
+
 use crate::membership::MemberId;
 
 /// How a platform places members.
@@ -104,7 +106,52 @@ pub(crate) fn pod_secret(purpose: Purpose) -> String {
     format!("/etc/zookeeper-{}", purpose.name())
 }
 
+/// The names of the members of one ensemble. Messages use these, because the id 2 belongs to the pod `zoo-1`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Names {
+    ensemble: String,
+    are_pods: bool,
+}
+
+impl Names {
+    /// The name of one member.
+    #[must_use]
+    pub fn of(&self, id: MemberId) -> String {
+        match id.ordinal() {
+            _ if !self.are_pods => format!("{}-{id}", self.ensemble),
+            (ordinal, true) => format!("{}-observer-{ordinal}", self.ensemble),
+            (ordinal, false) => format!("{}-{ordinal}", self.ensemble),
+        }
+    }
+
+    /// As in `zoo-0, zoo-1 and zoo-2`.
+    pub(crate) fn list(&self, ids: impl IntoIterator<Item = impl Borrow<MemberId>>) -> String {
+        let names: Vec<String> = ids.into_iter().map(|id| self.of(*id.borrow())).collect();
+        match names.split_last() {
+            Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
+            _ => names.concat(),
+        }
+    }
+
+    /// The list as the subject of a verb, which is `one` or `several`.
+    pub(crate) fn with(
+        &self,
+        ids: impl IntoIterator<Item = impl Borrow<MemberId>>,
+        one: &str,
+        several: &str,
+    ) -> String {
+        let list = self.list(ids);
+        format!("{list} {}", if list.contains(' ') { several } else { one })
+    }
+}
+
 impl Layout {
+    /// The names of the members of the ensemble `name`.
+    #[must_use]
+    pub fn names(&self, name: &str) -> Names {
+        Names { ensemble: name.to_owned(), are_pods: matches!(self, Self::Cluster { .. }) }
+    }
+
     /// The host, ports and directories of member `id` of the ensemble `name`.
     ///
     /// # Panics
@@ -118,7 +165,7 @@ impl Layout {
                 let place =
                     u16::try_from(ordinal).unwrap_or(BLOCK - 1) + if observer { OBSERVER_OFFSET } else { 0 };
                 assert!(place < BLOCK, "member {id} does not fit into a block of {BLOCK} ports");
-                let member = format!("{name}-{id}");
+                let member = self.names(name).of(id);
                 Address {
                     host: "127.0.0.1".to_owned(),
                     client_bind: "127.0.0.1".to_owned(),
@@ -132,7 +179,7 @@ impl Layout {
                 }
             }
             Self::Cluster { namespace, domain } => {
-                let pod = format!("{name}-{}{ordinal}", if observer { "observer-" } else { "" });
+                let pod = self.names(name).of(id);
                 Address {
                     host: format!("{pod}.{name}-headless.{namespace}.svc.{domain}"),
                     client_bind: "0.0.0.0".to_owned(),

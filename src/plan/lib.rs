@@ -39,7 +39,7 @@ pub use zk_member_api::{
 };
 
 pub use self::held_template::HeldTemplate;
-pub use self::layout::{Address, Layout, MAX_BASE_PORT, POD_ADMIN_PORT};
+pub use self::layout::{Address, Layout, MAX_BASE_PORT, Names, POD_ADMIN_PORT};
 pub use self::step::{Change, Step, StepKey};
 pub use crate::concerns::gate::Closed;
 pub use crate::concerns::rollout_state::Rollout;
@@ -80,6 +80,8 @@ pub struct Plan {
     pub settings: Reloaded,
     /// The committed configuration. Adapters record it when it changes. It is needed when no member answers.
     pub membership: Membership,
+    /// The names of the members.
+    pub names: Names,
     /// The members that may run. All of them, unless the ensemble hibernates.
     pub awake: Awake,
     /// The concern that acts. None if there is only upkeep.
@@ -195,7 +197,7 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let fixed = observed.migrates(ensemble) || observed.first_members.is_some();
     let guests = if fixed { BTreeSet::new() } else { scaling::guests(&scene, &steps) };
     if let Some(concern) = decision.concern {
-        rollout.yield_to(concern);
+        rollout.yield_to(concern, &view.names);
     }
     let scene = Scene { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
     let status = status::status(&scene, &decision, &steps);
@@ -206,9 +208,10 @@ fn decide(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
         settings: reload::settings(ensemble, &view),
         awake: hibernation::awake(&scene),
         concern: decision.concern,
-        summary: decision.summary(&rollout),
+        summary: decision.summary(&scene),
         steps,
         status,
         membership: view.membership,
+        names: view.names,
     }
 }

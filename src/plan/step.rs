@@ -2,6 +2,7 @@
 
 use zk_member_api::Zxid;
 
+use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
 
@@ -133,50 +134,46 @@ impl Step {
             | Self::Expand { member, .. } => Some(*member),
         }
     }
-}
 
-impl std::fmt::Display for Step {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    /// The step in words, with its reason.
+    #[must_use]
+    pub fn describe(&self, names: &Names) -> String {
+        let pod = self.member().map(|id| names.of(id)).unwrap_or_default();
         match self {
-            Self::Record { reason, .. } => write!(f, "bootstrap: {reason}"),
-            Self::Start { member, revision, reason } => {
-                write!(f, "start member {member} at revision {revision}: {reason}")
+            Self::Record { reason, .. } => format!("bootstrap: {reason}"),
+            Self::Start { revision, reason, .. } => format!("start {pod} at revision {revision}: {reason}"),
+            Self::Restart { reason, .. }
+            | Self::Remove { reason, .. }
+            | Self::Fence { reason, .. }
+            | Self::Unfence { reason, .. }
+            | Self::Trust { reason, .. }
+            | Self::Resync { reason, .. }
+            | Self::Purge { reason, .. } => format!("{} {pod}: {reason}", self.kind()),
+            Self::Resign { successor, reason, .. } => {
+                format!("hand over from {pod} to {}: {reason}", names.of(*successor))
             }
-            Self::Restart { member, reason, .. } => write!(f, "restart member {member}: {reason}"),
-            Self::Remove { member, reason, .. } => write!(f, "remove member {member}: {reason}"),
-            Self::Resign { member, successor, reason } => {
-                write!(f, "hand over from member {member} to member {successor}: {reason}")
+            Self::Reconfigure { change: Change::Join { voter, .. }, reason, .. } => {
+                format!("make {pod} {}: {reason}", if *voter { "a voter" } else { "an observer" })
             }
-            Self::Reconfigure { change: Change::Join { member, voter, .. }, reason, .. } => {
-                write!(f, "make member {member} {}: {reason}", if *voter { "a voter" } else { "an observer" })
+            Self::Reconfigure { reason, .. } => format!("take {pod} out of the configuration: {reason}"),
+            Self::Initialize { beside: None, reason, .. } => format!("let {pod} begin empty: {reason}"),
+            Self::Initialize { beside: Some(beside), reason, .. } => {
+                format!("let {pod} begin empty beside {}: {reason}", names.of(*beside))
             }
-            Self::Reconfigure { change: Change::Leave { member }, reason, .. } => {
-                write!(f, "take member {member} out of the configuration: {reason}")
-            }
-            Self::Fence { member, reason } => write!(f, "fence member {member}: {reason}"),
-            Self::Unfence { member, reason } => write!(f, "unfence member {member}: {reason}"),
-            Self::Trust { member, reason } => write!(f, "trust member {member}: {reason}"),
-            Self::Resync { member, reason } => write!(f, "resync member {member}: {reason}"),
-            Self::Initialize { member, beside: None, reason } => {
-                write!(f, "let member {member} begin empty: {reason}")
-            }
-            Self::Initialize { member, beside: Some(beside), reason } => {
-                write!(f, "let member {member} begin empty beside member {beside}: {reason}")
-            }
-            Self::Promote { member, .. } => write!(f, "promote member {member}: no old voter runs"),
-            Self::Replace { member, reason, .. } => write!(f, "give member {member} a new volume: {reason}"),
-            Self::Move { member, reason, .. } => {
-                write!(f, "move member {member} to a new volume: {reason}")
-            }
-            Self::Purge { member, reason } => write!(f, "purge member {member}: {reason}"),
-            Self::Heal { member, alone: true } => {
-                write!(f, "let member {member} heal alone if it gets no turn")
-            }
-            Self::Heal { member, alone: false } => write!(f, "let member {member} heal only on request"),
-            Self::Zone { member, zone } => write!(f, "tell member {member} that it runs in zone {zone}"),
-            Self::Expand { member, bytes, reason } => {
-                write!(f, "grow the volume of member {member} to {} MiB: {reason}", bytes >> 20)
+            Self::Promote { .. } => format!("promote {pod}: no old voter runs"),
+            Self::Replace { reason, .. } => format!("give {pod} a new volume: {reason}"),
+            Self::Move { reason, .. } => format!("move {pod} to a new volume: {reason}"),
+            Self::Heal { alone: true, .. } => format!("let {pod} heal alone if it gets no turn"),
+            Self::Heal { alone: false, .. } => format!("let {pod} heal only on request"),
+            Self::Zone { zone, .. } => format!("tell {pod} that it runs in zone {zone}"),
+            Self::Expand { bytes, reason, .. } => {
+                format!("grow the volume of {pod} to {} MiB: {reason}", bytes >> 20)
             }
         }
+    }
+
+    /// Several steps in words.
+    pub(crate) fn describe_all(steps: &[Self], names: &Names) -> String {
+        steps.iter().map(|step| step.describe(names)).collect::<Vec<_>>().join("; ")
     }
 }

@@ -18,11 +18,11 @@ fn a_member_takes_part_in_nothing_while_the_file_says_so() {
     local.wait_for("ready:", LONG);
     let fence = format!("{ANNOTATIONS}    zkensemble.dev/fence: \"[2]\"\n");
     local.edit(ANNOTATIONS, &fence);
-    local.wait_for("fence member 2", LONG);
+    local.wait_for("fence three-members-2", LONG);
     local.wait_until("member 2 to be fenced", LONG, |local| local.status().contains("state: fenced"));
     Client::serving(base).must_create("/without", "member 2");
     local.edit(&fence, ANNOTATIONS);
-    local.wait_for("unfence member 2", LONG);
+    local.wait_for("unfence three-members-2", LONG);
     local.wait_until("member 2 to be back", LONG, |local| local.member_joined(2));
     let mut client = Client::serving(base + 1);
     client.sync();
@@ -82,7 +82,7 @@ fn two_damaged_members_take_over_the_data_of_the_third() {
         }
     }
     local.again();
-    local.wait_for("resync member", LONG);
+    local.wait_for("] resync ", LONG);
     local.wait_until("all to be back", LONG, |local| (1..=3).all(|id| local.member_joined(id)));
     for port in [base, base + 1, base + 2] {
         assert_eq!(Client::serving(port).get("/kept").0, "by all");
@@ -108,7 +108,7 @@ fn a_member_that_cannot_use_its_data_takes_over_the_leaders() {
         std::fs::write(data.join(file), content).expect("damage");
         local.again();
         local.wait_until("the damage to be told of", LONG, |local| local.status().contains(says));
-        local.wait_for("resync member 2", LONG);
+        local.wait_for("resync three-members-2", LONG);
         local.wait_until("member 2 to be back", LONG, |local| local.member_joined(2));
         let mut client = Client::connect(base + 1).expect("member 2 serves");
         client.sync();

@@ -134,7 +134,8 @@ impl Damaged {
         let written = writer.stop();
         for (member, port) in (1..).zip(self.ports) {
             let expected = if member == id { [1, 0] } else { [0, 0] };
-            let (found, resyncs) = (Self::set_aside(&self.data(member)), format!("resync member {member}"));
+            let (found, resyncs) =
+                (Self::set_aside(&self.data(member)), format!("resync three-members-{member}"));
             assert_eq!(found, expected, "member {member}: {}", self.local.report());
             assert_eq!(self.local.lines_with(&resyncs).len(), expected[0], "{}", self.local.report());
             check_history(port, &written);
@@ -158,7 +159,7 @@ fn a_member_that_lacks_a_write_heals_from_the_only_other_one_that_takes_part() {
     let mut damaged = Damaged::start(3);
     let data = damaged.data(3);
     damaged.local.wait_until("a kept history and a resync", LONG, |_| Damaged::set_aside(&data) == [1, 1]);
-    assert_eq!(damaged.local.lines_with("resync member 3").len(), 1, "{}", damaged.local.report());
+    assert_eq!(damaged.local.lines_with("resync three-members-3").len(), 1, "{}", damaged.local.report());
     for port in &damaged.ports[1..] {
         assert_eq!(Client::serving(*port).get("/lost").0, "by all");
     }

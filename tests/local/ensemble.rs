@@ -40,7 +40,7 @@ fn a_limit_reaches_the_members_without_a_restart_and_outlasts_a_crash() {
     crate::support::signal(local.pid_of(2), "KILL");
     local.edit("    maxClientCnxns: \"77\"\n", "");
     local.wait_until("the default", LONG, |local| all_have("60") && local.condition("Ready") == "True");
-    assert!(local.lines_with("restart member ").is_empty(), "{}", local.output());
+    assert!(local.lines_with("] restart ").is_empty(), "{}", local.output());
     local.stop();
 }
 
@@ -54,7 +54,7 @@ fn observers_serve_and_a_supervised_rollout_waits_before_the_leader() {
     assert!(four_letter(base + 10, "srvr").expect("an answer").contains("Mode: observer"));
     local.edit("  config:\n", "  config:\n    snapCount: \"50000\"\n");
     local.wait_for("awaitingapproval: to restart the leader", LONG);
-    let restarts = local.lines_with("restart member ");
+    let restarts = local.lines_with("] restart ");
     assert_eq!(restarts.len(), 4, "{restarts:#?}");
     assert!(restarts[..2].iter().all(|line| line.contains("an observer")), "{restarts:#?}");
     local.stop();
@@ -70,7 +70,7 @@ fn a_member_that_crashes_is_started_again_with_its_data() {
     local.wait_for("member 2 ended with signal: 9", LONG);
     local.wait_for("member 2 started", LONG);
     local.wait_until("member 2 to be back", LONG, |local| local.member_joined(2));
-    assert!(local.lines_with("restart member ").is_empty(), "a crash is no rollout");
+    assert!(local.lines_with("] restart ").is_empty(), "a crash is no rollout");
     local.stop();
 }
 
@@ -80,13 +80,13 @@ fn a_server_that_does_not_start_stalls_at_the_first_member_and_going_back_heals(
     let mut local = Local::start(THREE, base, &[]);
     local.wait_for("ready:", LONG);
     local.edit("spec:\n", "spec:\n  image: local:no/such/zk-server\n");
-    local.wait_for("stalled: member ", LONG);
+    local.wait_for("stalled: three-members-", LONG);
     std::thread::sleep(Duration::from_secs(3));
-    assert_eq!(local.lines_with("restart member ").len(), 1, "no second member gets a template that failed");
+    assert_eq!(local.lines_with("] restart ").len(), 1, "no second member gets a template that failed");
     assert!(local.status().contains("type: Available"), "the status tells");
     local.edit("  image: local:no/such/zk-server\n", "");
     local.wait_for("complete: every member runs revision", LONG);
-    assert_eq!(local.lines_with("restart member ").len(), 1, "only the failed one is touched again");
+    assert_eq!(local.lines_with("] restart ").len(), 1, "only the failed one is touched again");
     local.stop();
 }
 
@@ -99,7 +99,7 @@ fn a_refused_edit_changes_nothing_and_says_what_is_wrong() {
     local.wait_for("edit refused", LONG);
     local.wait_for("spec.replicas: must be odd", LONG);
     std::thread::sleep(Duration::from_secs(2));
-    assert!(local.lines_with("restart member ").is_empty());
+    assert!(local.lines_with("] restart ").is_empty());
     local.stop();
 }
 

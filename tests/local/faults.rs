@@ -20,7 +20,7 @@ fn a_member_that_cannot_be_started_keeps_no_other_from_starting() {
     std::fs::create_dir(&obstacle).expect("an obstacle");
     local.again();
     local.wait_until("the others to serve", LONG, |local| [2, 3].iter().all(|id| local.member_joined(*id)));
-    let steps = local.lines_with("start member 1");
+    let steps = local.lines_with("start three-members-1");
     assert_eq!(steps.len(), 1, "told once: {steps:#?}");
     let errors = local.lines_with("error: member 1: cannot write");
     assert_eq!(errors.len(), 1, "told once: {errors:#?}");

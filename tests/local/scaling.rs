@@ -20,10 +20,7 @@ fn one_grows_to_five_and_shrinks_to_three_while_clients_write_and_no_acknowledge
         local.edit(&format!("replicas: {from}"), &format!("replicas: {to}"));
         local.wait_for(&format!("ready: three-members serves with {to} members"), LONG);
         crate::support::wait(LONG, "writes after the change", || writer.count() > before + 10);
-        assert!(
-            local.lines_with("restart member ").is_empty(),
-            "no member is restarted for a change of size"
-        );
+        assert!(local.lines_with("] restart ").is_empty(), "no member is restarted for a change of size");
     }
     assert!([4, 5].iter().all(|id| !alive(local.pid_of(*id))), "who is no member does not run");
     let written = writer.stop();
@@ -37,7 +34,7 @@ fn one_grows_to_five_and_shrinks_to_three_while_clients_write_and_no_acknowledge
     std::fs::write(&record, "{ voters: [1], observers: [] }").expect("an old record");
     local.again();
     local.wait_for("ready: three-members serves with 3 members", LONG);
-    assert!(local.lines_with("take member ").is_empty() && local.lines_with("make member ").is_empty());
+    assert!(local.lines_with("] take ").is_empty() && local.lines_with("] make ").is_empty());
     check_history(ports[0], &written);
     local.stop();
 }

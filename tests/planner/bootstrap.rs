@@ -44,12 +44,9 @@ fn no_member_begins_empty_while_any_member_has_data() {
         let mut fake = over_old_volumes(Fake::new(ensemble(3, 1)), 3, &[holder]);
         fake.pass();
         fake.member(holder).unreachable = 20;
-        assert_eq!(fake.run(10).summary, format!("member {holder} has yet to answer"));
+        assert_eq!(fake.run(10).summary, format!("zoo-{holder} has yet to answer"));
         let waits = fake.run(50).summary;
-        assert!(
-            waits.starts_with(&format!("members [{holder}] have data and the others have none")),
-            "{waits}"
-        );
+        assert!(waits.starts_with(&format!("only the volumes of zoo-{holder} have data")), "{waits}");
         assert_eq!(fake.acts(), [""; 0]);
     }
 }

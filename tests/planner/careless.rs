@@ -185,7 +185,7 @@ fn deleted_claims_are_replaced_before_a_hibernation() {
         "the last member copies first"
     );
     let moves: Vec<&str> = fake.acts().into_iter().filter(|act| act.starts_with("move")).collect();
-    assert_eq!(moves, [2, 3, 1].map(|id| format!("move member {id} to a new volume")));
+    assert_eq!(moves, [2, 3, 1].map(|id| format!("move zoo-{id} to a new volume")));
     fake.spec().hibernate = false;
     assert_eq!(heal_by_status(&mut fake), [""; 0]);
 }

@@ -39,9 +39,9 @@ fn a_disk_that_fills_up_is_purged_at_once_and_then_every_ten_minutes() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(2).lie = Some(nearly_full);
     fake.run(250);
-    assert_eq!(fake.acts(), ["purge member 2"]);
+    assert_eq!(fake.acts(), ["purge zoo-2"]);
     fake.run(100);
-    assert_eq!(fake.acts(), ["purge member 2", "purge member 2"]);
+    assert_eq!(fake.acts(), ["purge zoo-2", "purge zoo-2"]);
     assert_eq!(storage(&mut fake).0, "DiskPressure");
 }
 
@@ -96,7 +96,7 @@ fn a_leader_that_restarts_for_room_hands_over_to_a_follower_with_room() {
     (fake.disks.stored, fake.disks.grow_offline) = (19 * GI, true);
     fake.spec().storage.size = "40Gi".to_owned();
     fake.run_until(|fake| fake.leader != Some(MemberId(1)));
-    let handover = "hand over from member 1 to member 2: the leader, last";
+    let handover = "hand over from zoo-1 to zoo-2: the leader, last";
     assert!(fake.log.iter().any(|line| line.starts_with(handover)), "{:#?}", fake.log);
 }
 
@@ -150,7 +150,7 @@ fn a_larger_size_is_given_to_every_volume_and_one_that_cannot_grow_is_told_of() 
     assert_eq!(sizes(&fake), [20, 20, 20]);
     let (reason, message) = storage(&mut fake);
     assert_eq!(reason, "ExpansionNotSupported");
-    assert!(message.contains("the volumes of members [1, 2, 3] should grow"), "{message}");
+    assert!(message.contains("the volumes of zoo-1, zoo-2 and zoo-3 should grow"), "{message}");
 }
 
 #[test]
@@ -174,8 +174,7 @@ fn only_the_full_disk_of_the_leader_is_reported_as_a_refusal() {
     (2..=3).for_each(|id| fake.member(id).store.disk_critical = true);
     assert_eq!(storage(&mut fake).0, "DiskPressure");
     fake.member(1).store.disk_critical = true;
-    let expected = "member 1 leads and refuses writes that add data, because its disk is full: delete znodes, or raise the size of \
-                    the volume in spec.storage";
+    let expected = "The disks of zoo-1, zoo-2 and zoo-3 are full, so the leader refuses new data. Delete znodes, or raise the size of the volumes";
     assert_eq!(storage(&mut fake), ("DiskFull".to_owned(), expected.to_owned()));
     assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Bad, "serving, refuses new data"));
     (1..=3).for_each(|id| fake.member(id).store.disk_critical = false);
@@ -192,7 +191,7 @@ fn volumes_for_logs_that_cannot_grow_are_told_of_too() {
     fake.log_volumes = [(MemberId(1), volume(None)), (MemberId(2), volume(Some(false)))].into();
     let (reason, message) = storage(&mut fake);
     assert_eq!(reason, "ExpansionNotSupported");
-    assert!(message.contains("members [2] should grow"), "{message}");
+    assert!(message.contains("zoo-2 should grow"), "{message}");
 }
 
 /// Fault: a size with a typing error stayed in the claims for ever, and every condition was true.
@@ -204,11 +203,11 @@ fn a_size_that_no_volume_got_is_told_of_and_taken_back() {
     fake.run(10);
     assert_eq!(storage(&mut fake).0, "AsExpected", "volumes may take a while to grow");
     fake.run(150);
-    let expected = "the volumes of members [1, 2, 3] do not get 100000Ti: see the events of their claims; spec.storage.size may be \
+    let expected = "the volumes of zoo-1, zoo-2 and zoo-3 do not get 100000Ti: see the events of their claims; spec.storage.size may be \
                     lowered to 20Gi";
     assert_eq!(storage(&mut fake), ("VolumeNotGrown".to_owned(), expected.to_owned()));
     fake.volumes.get_mut(&MemberId(2)).expect("a volume").fault = Some("the disk array is full".to_owned());
-    assert!(storage(&mut fake).1.contains("members [1, 2, 3]"));
+    assert!(storage(&mut fake).1.contains("zoo-1, zoo-2 and zoo-3"));
     fake.spec().storage.size = "20Gi".to_owned();
     fake.volume_limit = u64::MAX;
     fake.volumes.values_mut().for_each(|volume| volume.fault = None);
@@ -247,7 +246,7 @@ fn a_member_whose_file_system_grows_in_a_new_pod_is_restarted_once_and_the_leade
     fake.run(200);
     let restarts: Vec<&str> = fake.acts().into_iter().filter(|act| act.starts_with("restart")).collect();
     assert_eq!(restarts.len(), 3, "{:?}", fake.acts());
-    assert_eq!(restarts[2], format!("restart member {leader}"));
+    assert_eq!(restarts[2], format!("restart zoo-{leader}"));
 }
 
 /// Fault: the leader refused writes for two minutes, in which the operator waited for the file systems to grow in place.

@@ -19,19 +19,19 @@ const CASES: &[Case] = &[
     Case {
         voters: 3,
         trouble: |fake| fake.member(3).lie = Some(|facts| facts.role = Role::Leader),
-        says: "members [1, 3] each say they lead",
+        says: "zoo-1 and zoo-3 each say they lead",
     },
     Case {
         voters: 3,
         trouble: |fake| {
             fake.member(1).lie = Some(|facts| facts.voters = vec![MemberId(1), MemberId(2)]);
         },
-        says: "member 1 leads other voters than this ensemble's",
+        says: "zoo-1 leads other voters than this ensemble's",
     },
     Case {
         voters: 5,
         trouble: |fake| fake.member(3).state = State::Terminating(9),
-        says: "member 3 is still stopping",
+        says: "zoo-3 is still stopping",
     },
     Case {
         voters: 5,
@@ -40,7 +40,7 @@ const CASES: &[Case] = &[
             let member = fake.member(3);
             (member.revision, member.state) = (target, State::Looking);
         },
-        says: "member 3 was restarted and is not back yet: it is not synced with the leader",
+        says: "zoo-3 was restarted and is not back yet: it is not synced with the leader",
     },
     Case {
         voters: 5,
@@ -50,7 +50,7 @@ const CASES: &[Case] = &[
             member.revision = target;
             member.lie = Some(|facts| (facts.synced, facts.disk_slow) = (false, Some(true)));
         },
-        says: "member 3 was restarted and is not back yet: its disk is far behind those of the others",
+        says: "zoo-3 was restarted and is not back yet: its disk is far behind those of the others",
     },
     Case {
         voters: 5,
@@ -59,7 +59,7 @@ const CASES: &[Case] = &[
             let member = fake.member(3);
             (member.revision, member.boot) = (target, 99);
         },
-        says: "member 3 was restarted and is not back yet: it is settling",
+        says: "zoo-3 was restarted and is not back yet: it is settling",
     },
     Case {
         voters: 3,
@@ -69,24 +69,24 @@ const CASES: &[Case] = &[
     Case {
         voters: 3,
         trouble: |fake| fake.member(3).boot = 99,
-        says: "without member 2 only 1 voters are synced and settled, and a quorum is 2",
+        says: "without zoo-2 only 1 voters are synced and settled, and a quorum is 2",
     },
     Case {
         voters: 3,
         trouble: |fake| (2..=3).for_each(|id| fake.member(id).lag = 2_000_000),
-        says: "without member 2 only 1 voters are synced and settled, and a quorum is 2",
+        says: "without zoo-2 only 1 voters are synced and settled, and a quorum is 2",
     },
     Case {
         voters: 3,
         trouble: |fake| {
             (2..=3).for_each(|id| fake.member(id).epoch_files_error = Some("currentEpoch: empty".to_owned()));
         },
-        says: "without member 2 only 1 voters are synced and settled, and a quorum is 2",
+        says: "without zoo-2 only 1 voters are synced and settled, and a quorum is 2",
     },
     Case {
         voters: 3,
         trouble: |fake| fake.member(3).store.data = 1,
-        says: "members [3] hold other data than the majority",
+        says: "zoo-3 holds other data than the majority",
     },
     Case {
         voters: 3,
@@ -99,12 +99,12 @@ const CASES: &[Case] = &[
     Case {
         voters: 3,
         trouble: |fake| fake.member(3).mismatches = 1,
-        says: "members [3] saw digests from their leader that are not their own",
+        says: "zoo-3 computed other digests than the leader sent",
     },
     Case {
         voters: 3,
         trouble: |fake| fake.member(3).store.disk_low = true,
-        says: "the disk of member 3, which the quorum needs, is nearly full",
+        says: "the disk of zoo-3, which the quorum needs, is nearly full",
     },
 ];
 

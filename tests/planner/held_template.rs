@@ -27,9 +27,9 @@ impl Set {
         (self.held, self.pending) = (revision, pending);
         for step in &planned.steps {
             match step {
-                Step::Start { member, revision, .. } => assert_eq!(self.held, *revision, "member {member}"),
+                Step::Start { member, revision, .. } => assert_eq!(self.held, *revision, "zoo-{member}"),
                 Step::Restart { member, .. } => {
-                    assert_eq!(self.held, planned.objects.revision, "member {member}")
+                    assert_eq!(self.held, planned.objects.revision, "zoo-{member}")
                 }
                 _ => {}
             }

@@ -15,13 +15,7 @@ fn members_stop_after_the_last_copy_with_the_leader_last_and_wake_with_their_dat
     fake.run(10);
     (fake.spec().hibernate, fake.last_copy, fake.audits) = (true, 5, true);
     let status = fake.run(100).status;
-    let order = [
-        "stop member 101",
-        "hand over from member 3 to member 1",
-        "stop member 2",
-        "stop member 3",
-        "stop member 1",
-    ];
+    let order = ["stop zoo-101", "hand over from zoo-3 to zoo-1", "stop zoo-2", "stop zoo-3", "stop zoo-1"];
     assert_eq!(fake.acts(), order);
     assert!(fake.members.is_empty() && status.is_true(ConditionType::Ready), "{}", fake.picture());
     assert!(status.has_reason(ConditionType::Available, Reason::Hibernated));

@@ -22,7 +22,7 @@ fn a_rollout_goes_on_without_the_member_of_a_lost_node() {
     fake.lose_node(MemberId(4));
     let planned = fake.run(200);
     assert_eq!(fake.restarted(), [101, 2, 3, 5, 1]);
-    let remedy = "member 4 was on node node-4, which does not answer: bring the node back, or run `kubectl delete node node-4` if it is \
+    let remedy = "zoo-4 was on node node-4, which does not answer: bring the node back, or run `kubectl delete node node-4` if it is \
                   gone for good";
     assert_eq!(reason(&planned, ConditionType::Ready), ("NodeLost", remedy));
     assert_eq!(reason(&planned, ConditionType::Degraded), ("NodeLost", remedy));
@@ -59,7 +59,7 @@ fn a_rollout_that_waits_for_a_lost_node_is_stalled_after_its_deadline() {
     assert_eq!(planned.status.rollout.phase, Phase::Waiting, "{}", planned.summary);
     let planned = fake.run(40);
     assert_eq!(planned.status.rollout.phase, Phase::Stalled, "{}", planned.summary);
-    assert!(planned.summary.contains("without member 2 only 1 voters are synced"), "{}", planned.summary);
+    assert!(planned.summary.contains("without zoo-2 only 1 voters are synced"), "{}", planned.summary);
     assert_eq!(fake.restarted(), Vec::<u64>::new());
     fake.delete(MemberId(3));
     fake.run(100);
@@ -115,7 +115,7 @@ fn a_leader_leaves_a_node_in_trouble_before_it_has_to() {
     fake.member(3).node_trouble = Some("is cordoned");
     let planned = fake.run(10);
     assert_eq!(fake.leader, Some(MemberId(2)), "{}", planned.summary);
-    assert_eq!(fake.acts(), ["hand over from member 1 to member 2"]);
+    assert_eq!(fake.acts(), ["hand over from zoo-1 to zoo-2"]);
     assert_eq!(planned.status.members[0].state.to_string(), "in sync, node node-1 is short of memory");
     // With every node in trouble no leader is better off.
     fake.member(2).node_trouble = Some("is cordoned");
@@ -137,7 +137,7 @@ fn a_rollout_waits_for_a_member_that_could_not_start_again() {
         fake.annotate(zk_crd::RESTARTED_AT, &fake.now.to_string());
         let summary = fake.run(60).summary;
         assert!(
-            summary.contains("member 2 must wait: its volume is on a node that takes no new pod"),
+            summary.contains("zoo-2 must wait: its volume is on a node that takes no new pod"),
             "{summary}"
         );
         assert_eq!(fake.synced(), 3);

@@ -135,9 +135,10 @@ fn kept_histories_degrade_the_ensemble_until_they_are_discarded() {
     );
     let message = &status.condition(ConditionType::Degraded).expect("it is computed").message;
     assert!(
-        message.contains("member 1 keeps kept-1") && message.contains("member 3 keeps kept-3"),
+        ["zoo-1 keeps", "kept-1", "zoo-3 keeps", "kept-3"].iter().all(|it| message.contains(it)),
         "{message}"
     );
+    assert!(status.next_command.is_some_and(|next| next.command.ends_with("kept-1")));
     assert!(!look(&mut fake, [|facts| aside(facts, "cut.5", true); 3]).is_true(ConditionType::Degraded));
 }
 

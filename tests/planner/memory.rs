@@ -30,8 +30,8 @@ fn told(fake: &mut Fake) -> (String, Vec<String>) {
 fn a_refusal_is_reported_with_its_remedy_until_znodes_are_deleted() {
     let mut fake = limited();
     fake.data_bytes = 128 * MI;
-    let line = "MemoryHealthy is false: the leader refuses writes that add data, because the members have memory for only 128 MiB \
-                of it: delete znodes, or raise limits.memory in spec.resources (0 s)";
+    let line = "The leader refuses writes that add data, because the members have memory for only 128 MiB \
+                of it: delete znodes, or raise limits.memory in spec.resources (0 s).";
     assert_eq!(told(&mut fake), ("MemoryFull".to_owned(), vec![line.to_owned()]));
     assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Bad, "serving, refuses new data"));
     let status = fake.run(30).status;
@@ -67,9 +67,9 @@ fn a_kill_is_reported_for_an_hour() {
     assert_eq!(told(&mut fake).0, "OutOfMemory");
     assert!(fake.wait(1790).status.is_true(ConditionType::Ready));
     let (_, lines) = told(&mut fake);
-    assert!(lines[0].contains("members zoo-2") && lines[0].contains(&line), "{lines:?}");
+    assert!(lines[0].contains("zoo-2") && lines[0].contains(&line), "{lines:?}");
     assert!(lines.len() == 2 && lines[1].ends_with("--previous`"), "{lines:?}");
-    assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Busy, "serving, degraded"));
+    assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Good, "ready"));
     let status = fake.run(10).status;
     assert_eq!(summary::of(&fake.ensemble, fake.now), (Mood::Good, "ready"));
     assert_eq!(status.members[1].oom_killed_at.as_ref().map(|time| time.0), Some(killed_at));

@@ -101,7 +101,7 @@ impl World {
                 assert!(facts.fenced && *version > facts.zxid_logged);
                 (facts.following, facts.config_version, facts.voters) = (Some(false), *version, voters);
             }
-            other => panic!("{other}"),
+            other => panic!("{other:?}"),
         }
     }
 
@@ -149,11 +149,11 @@ fn each_doubt_stops_the_promotion_with_its_cause() {
         (|world| world.old().answers = true, "the old voters [1] still run"),
         (|world| world.observed.old.to_stop.push("scale".to_owned()), "Kubernetes still runs old voters"),
         (|world| drop(world.observed.old.reports.pop_last()), "not every member has confirmed"),
-        (|world| drop(world.observed.members.pop_last()), "member 83 does not answer"),
-        (|world| world.facts(83).draining = true, "member 83 does not answer"),
+        (|world| drop(world.observed.members.pop_last()), "zoo-2 does not answer"),
+        (|world| world.facts(83).draining = true, "zoo-2 does not answer"),
         (|world| world.facts(83).no_history = true, "do not follow the old ensemble"),
         (|world| world.facts(83).role = Role::Observer, "do not follow the old ensemble"),
-        (|world| world.facts(83).digest_mismatches = 1, "the data of member 83 is damaged"),
+        (|world| world.facts(83).digest_mismatches = 1, "the data of zoo-2 is damaged"),
         (|world| world.facts(83).following = None, "spec.version"),
         (
             |world| world.ensemble.spec.bootstrap.iter_mut().for_each(|spec| spec.promote = false),
@@ -185,7 +185,7 @@ fn only_a_member_that_is_overdue_gets_the_advice_to_delete_its_claims() {
         let member = world.observed.members.get_mut(&MemberId(83)).expect("a member");
         (member.facts, member.created_at) = (None, Timestamp::from_second(-age).expect("a time"));
         let summary = world.plan().summary;
-        assert!(summary.contains("member 83 does not answer"), "{summary}");
+        assert!(summary.contains("zoo-2 does not answer"), "{summary}");
         assert_eq!(summary.contains("delete its claims"), advised, "{summary}");
     }
 }

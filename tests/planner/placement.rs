@@ -54,10 +54,7 @@ fn a_resync_is_no_reason_to_move_a_member() {
         let status = fake.run(1).status;
         assert!(status.is_true(ConditionType::VotersSpread), "{:?}", status.conditions);
     }
-    assert_eq!(
-        fake.acts(),
-        ["make member 5 an observer", "fence member 5", "resync member 5", "make member 5 a voter"]
-    );
+    assert_eq!(fake.acts(), ["make zoo-5 an observer", "fence zoo-5", "resync zoo-5", "make zoo-5 a voter"]);
 }
 
 #[test]
@@ -66,8 +63,8 @@ fn a_leader_hands_over_and_moves_once() {
     ask(&mut fake, MOVE, 1);
     assert_eq!(fake.pass().status.requests[0].node.as_deref(), Some("node-1"));
     let planned = fake.run(60);
-    assert_eq!(fake.acts(), ["hand over from member 1 to member 3", "move member 1 to a new volume"]);
-    assert_eq!(request(&planned), (RequestState::Done, "member 1 runs on node node-91"));
+    assert_eq!(fake.acts(), ["hand over from zoo-1 to zoo-3", "move zoo-1 to a new volume"]);
+    assert_eq!(request(&planned), (RequestState::Done, "zoo-1 runs on node node-91"));
     assert!(fake.done() && planned.status.requests[0].node.is_none());
 }
 
@@ -78,7 +75,7 @@ fn a_move_waits_for_a_free_node_and_for_all_members_and_expires() {
     assert!(request(&fake.run(10)).1.contains("add a node"));
     fake.room = Some(Room { spare_nodes: 1, zones: 3 });
     fake.crash(MemberId(3), 1900);
-    assert!(request(&fake.run(10)).1.contains("member 3 takes no full part"));
+    assert!(request(&fake.run(10)).1.contains("zoo-3 takes no full part"));
     let planned = fake.wait(2000);
     assert!(request(&planned).0 == RequestState::Refused && fake.log.is_empty(), "{:?}", fake.log);
 }
@@ -95,7 +92,7 @@ fn the_lead_moves_once_and_only_to_a_voter_that_can_keep_it() {
         ask(&mut fake, LEAD, id);
         assert_eq!(request(&fake.run(10)).0, RequestState::Refused);
     }
-    assert_eq!(fake.acts(), ["hand over from member 1 to member 2"]);
+    assert_eq!(fake.acts(), ["hand over from zoo-1 to zoo-2"]);
 }
 
 #[test]
@@ -104,5 +101,5 @@ fn a_member_that_gives_zones_to_clients_is_told_its_own_once() {
     fake.member(2).zone = Some(String::new());
     fake.run(3);
     assert_eq!(fake.member(2).zone.as_deref(), Some("zone-2"));
-    assert_eq!(fake.log.iter().filter(|line| line.starts_with("tell member")).count(), 1, "{:?}", fake.log);
+    assert_eq!(fake.log.iter().filter(|line| line.starts_with("tell ")).count(), 1, "{:?}", fake.log);
 }

@@ -12,6 +12,12 @@ use crate::rollout_mutants::failure;
 /// Ticks for which a user sees a command before giving it.
 const PATIENCE: u32 = 20;
 
+/// These are about the spec, the nodes or the past. Every member can be well beside them.
+fn is_advice(problem: &zk_crd::Problem) -> bool {
+    ["OldDataFound", "OutOfMemory", "TooFewNodes", "VotersShareNode", "VotersShareZone"]
+        .contains(&&*problem.reason)
+}
+
 /// Gives the commands that the status names until the ensemble is healthy, and returns them.
 pub(crate) fn heal_by_status(fake: &mut Fake) -> Vec<String> {
     let (mut given, mut named) = (Vec::new(), (None, 0));
@@ -19,7 +25,11 @@ pub(crate) fn heal_by_status(fake: &mut Fake) -> Vec<String> {
         let status = fake.pass().status;
         let is_well =
             [ConditionType::Ready, ConditionType::MembersConsistent].iter().all(|kind| status.is_true(*kind));
-        if is_well && fake.done() && status.rollout.phase == Phase::Complete && status.problems.is_empty() {
+        if is_well
+            && fake.done()
+            && status.rollout.phase == Phase::Complete
+            && status.problems.iter().all(is_advice)
+        {
             return given;
         }
         let command = fake.next_command();

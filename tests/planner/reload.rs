@@ -24,7 +24,7 @@ fn a_limit_restarts_no_member_and_one_that_was_away_gets_it_too() {
     fake.pass();
     fake.limit_connections("200");
     assert!(fake.run(30).status.is_true(ConditionType::Ready));
-    assert_eq!(fake.acts(), [format!("start member 3 at revision {revision}")]);
+    assert_eq!(fake.acts(), [format!("start zoo-3 at revision {revision}")]);
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn the_status_names_a_member_that_lacks_the_limit() {
     });
     let status = fake.run(10).status;
     let ready = status.condition(ConditionType::Ready).expect("a condition");
-    assert_eq!(ready.message, "members [2] have yet to reload spec.config");
+    assert_eq!(ready.message, "zoo-2 has yet to reload spec.config");
 }
 
 #[test]

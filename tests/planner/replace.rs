@@ -32,26 +32,26 @@ fn a_member_whose_node_was_deleted_gets_a_new_volume_once_a_person_asks() {
     let mut fake = on_local_disks(3);
     fake.strand(MemberId(2));
     let planned = fake.run(400);
-    assert_eq!(fake.acts(), ["start member 2 at revision "].map(|act| format!("{act}{}", fake.target)));
+    assert_eq!(fake.acts(), ["start zoo-2 at revision "].map(|act| format!("{act}{}", fake.target)));
     let ready = planned.status.condition(ConditionType::Ready).expect("a condition");
     assert_eq!(
         (ready.reason.as_str(), ready.message.as_str()),
         (
             "NodeLost",
-            "the volume of member 2 needs a node with host=node-2, and the cluster has none: run `kubectl zk replace zoo 2` to give the member a new volume"
+            "the volume of zoo-2 needs a node with host=node-2, and the cluster has none: run `kubectl zk replace zoo zoo-2` to give the member a new volume"
         )
     );
     assert_eq!(planned.status.members[1].state.to_string(), "its volume is lost: no node has host=node-2");
     ask(&mut fake, 2);
     let planned = fake.run(2);
-    assert_eq!(answer(&planned), (RequestState::UnderWay, "member 2 has yet to join with its new volume"));
+    assert_eq!(answer(&planned), (RequestState::UnderWay, "zoo-2 has yet to join with its new volume"));
     let planned = fake.run(50);
     assert_eq!(answer(&planned), (RequestState::Done, ""));
     assert!(fake.done(), "{}", fake.picture());
     // The request stays in the annotation, and was met.
     fake.strand(MemberId(2));
     fake.run(50);
-    let replaced = fake.log.iter().filter(|line| line.starts_with("give member 2 a new volume")).count();
+    let replaced = fake.log.iter().filter(|line| line.starts_with("give zoo-2 a new volume")).count();
     assert_eq!(replaced, 1, "{:#?}", fake.log);
 }
 
@@ -93,15 +93,12 @@ fn a_volume_is_kept_while_its_data_may_be_needed() {
     };
     let lost_two = |fake: &mut Fake| [2, 3].into_iter().for_each(|id| fake.strand(MemberId(id)));
     for (told, says) in [
-        (
-            refusal(3, 2, lost_two),
-            "Waiting: member 2 must wait for a new volume: no member that answers leads",
-        ),
+        (refusal(3, 2, lost_two), "Waiting: zoo-2 must wait for a new volume: no member that answers leads"),
         (
             refusal(1, 1, |fake| fake.strand(MemberId(1))),
-            "Refused: member 1 is the only voter: no other member has its data",
+            "Refused: zoo-1 is the only voter: no other member has its data",
         ),
-        (refusal(3, 2, |_| {}), "to replace only its data, run `kubectl zk resync zoo 2`"),
+        (refusal(3, 2, |_| {}), "to replace only its data, run `kubectl zk resync zoo zoo-2`"),
         (
             refusal(3, 2, |fake| fake.lose_node(MemberId(2))),
             "run `kubectl delete node node-2` if it is gone for good",
@@ -111,7 +108,7 @@ fn a_volume_is_kept_while_its_data_may_be_needed() {
                 fake.strand(MemberId(2));
                 fake.volumes.clear();
             }),
-            "Waiting: member 2 has no volume that could be replaced",
+            "Waiting: zoo-2 has no volume that could be replaced",
         ),
         (refusal(3, 9, |_| {}), "Refused: there is no member 9"),
     ] {
@@ -162,7 +159,7 @@ fn a_request_for_a_healthy_member_is_refused_for_good() {
         assert!(!replaced(&fake), "{:#?}", fake.log);
         let (state, message) = answer(&planned);
         assert!(
-            state == RequestState::Refused && message.contains("member 2 could use its volume"),
+            state == RequestState::Refused && message.contains("zoo-2 could use its volume"),
             "{message}"
         );
         ask(&mut fake, 2);
@@ -212,7 +209,7 @@ fn a_request_ends_if_the_new_volume_is_lost_too() {
     ask(&mut fake, 2);
     assert_eq!(answer(&fake.run(2)).0, RequestState::UnderWay);
     fake.strand(MemberId(2));
-    let refusal = "the new volume of member 2 is lost too: ask again";
+    let refusal = "the new volume of zoo-2 is lost too: ask again";
     assert_eq!(answer(&fake.run(5)), (RequestState::Refused, refusal));
     assert_eq!(heal_by_status(&mut fake), ["kubectl zk replace zoo zoo-2"]);
 }

@@ -17,12 +17,12 @@ fn members_are_fenced_while_the_annotation_lists_them() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.annotate(FENCE, "[1]");
     let planned = fake.run(10);
-    assert!(fake.acts()[0].starts_with("hand over from member 1 to member "), "{:?}", fake.acts());
-    assert_eq!(fake.acts()[1..], ["fence member 1"]);
+    assert!(fake.acts()[0].starts_with("hand over from zoo-1 to zoo-"), "{:?}", fake.acts());
+    assert_eq!(fake.acts()[1..], ["fence zoo-1"]);
     assert_eq!(answer(&planned), (RequestState::Done, ""));
     fake.annotate(FENCE, "[]");
     fake.run(20);
-    assert_eq!(fake.acts()[2..], ["unfence member 1"]);
+    assert_eq!(fake.acts()[2..], ["unfence zoo-1"]);
     assert!(fake.done(), "{}", fake.picture());
 }
 
@@ -31,10 +31,10 @@ fn a_fence_that_would_cost_the_quorum_waits_and_says_so() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.annotate(FENCE, "[2, 3]");
     let planned = fake.run(30);
-    assert_eq!(fake.acts(), ["fence member 2"]);
+    assert_eq!(fake.acts(), ["fence zoo-2"]);
     let (state, message) = answer(&planned);
     assert_eq!(state, RequestState::Waiting);
-    assert!(message.contains("member 3 must wait to be fenced: without member 3 only 1 voters"), "{message}");
+    assert!(message.contains("zoo-3 must wait to be fenced: without zoo-3 only 1 voters"), "{message}");
     fake.annotate(FENCE, "two");
     let planned = fake.run(3);
     assert_eq!((answer(&planned).0, fake.acts().len()), (RequestState::Refused, 1));
@@ -97,7 +97,7 @@ fn a_lost_majority_is_given_back_from_the_copy_that_a_person_named() {
     recover(&mut fake, 1, 1);
     let planned = fake.run(60);
     assert_eq!(fake.acts().len(), 1, "one empty member and the copy are a quorum: {:?}", fake.acts());
-    assert!(fake.acts()[0].ends_with("begin empty beside member 1"), "{:?}", fake.acts());
+    assert!(fake.acts()[0].ends_with("begin empty beside zoo-1"), "{:?}", fake.acts());
     assert_eq!(answer(&planned).0, RequestState::Done);
     assert!(fake.done() && fake.members.values().all(|member| member.store.data == 7), "{}", fake.picture());
 }
@@ -123,7 +123,7 @@ fn a_recovery_goes_on_after_a_member_has_refused_its_step() {
     fake.refusals = 2;
     recover(&mut fake, 1, 1);
     fake.run(60);
-    assert_eq!(fake.acts(), ["let member 2 begin empty beside member 1"]);
+    assert_eq!(fake.acts(), ["let zoo-2 begin empty beside zoo-1"]);
     assert!(fake.done(), "{}", fake.picture());
 }
 
@@ -132,7 +132,7 @@ fn what_would_lose_data_or_was_forgotten_is_refused_in_words() {
     for (survivor, hours, says) in [
         (1, 0, "it expired at"),
         (1, 48, "name a time within 24 hours"),
-        (2, 1, "member 2 has no data either"),
+        (2, 1, "zoo-2 has no data either"),
         (9, 1, "member 9 is no voter"),
     ] {
         let mut fake = lost_majority();
@@ -154,7 +154,7 @@ fn the_longest_copy_has_to_be_the_one_that_is_named() {
         fake.member(2).lag = 1000;
         recover(&mut fake, id, 1);
         let planned = fake.run(1);
-        let refused = answer(&planned).1.contains("member 1 has newer data than member 2");
+        let refused = answer(&planned).1.contains("zoo-1 has newer data than zoo-2");
         assert_eq!(refused, id == 2, "{:?}", answer(&planned));
     }
     fake.run(150);
@@ -166,7 +166,7 @@ fn the_longest_copy_has_to_be_the_one_that_is_named() {
 fn a_voter_that_is_fenced_for_its_resync_counts_towards_a_lost_majority() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(3).store.data = 1;
-    fake.run_until(|fake| fake.acts() == ["fence member 3"]);
+    fake.run_until(|fake| fake.acts() == ["fence zoo-3"]);
     fake.wipe(MemberId(2));
     assert_eq!(heal_by_status(&mut fake), ["kubectl zk recover zoo zoo-1"]);
 }

@@ -186,7 +186,7 @@ fn a_follower_is_not_restarted_while_another_one_is_down() {
     assert_eq!(fake.restarted(), [3]);
     let planned = fake.run(2);
     assert_eq!(fake.restarted(), [3]);
-    assert!(planned.summary.contains("must wait: member 3"), "{}", planned.summary);
+    assert!(planned.summary.contains("must wait: zoo-3"), "{}", planned.summary);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn a_paused_rollout_restarts_no_member_and_starts_who_is_missing_as_it_was() {
     fake.delete(MemberId(3));
     let planned = fake.run(40);
     let reason = "it does not exist, and the rollout is paused";
-    assert_eq!(fake.log, [format!("start member 3 at revision {before}: {reason}")]);
+    assert_eq!(fake.log, [format!("start zoo-3 at revision {before}: {reason}")]);
     assert_eq!(planned.status.rollout.phase, Phase::Paused);
     assert_eq!(fake.synced(), 3);
 }

@@ -99,7 +99,7 @@ fn leader_does_not_hand_over(ensemble: &ZkEnsemble, observed: &Observed, now: Ti
 
 /// The plan of a planner that lacks the gate which gives the reason `why`.
 fn despite(why: &str, mut planned: Plan, observed: &Observed) -> Plan {
-    let waits = planned.summary.strip_prefix("member ").and_then(|rest| rest.split_once(" must wait: "));
+    let waits = planned.summary.strip_prefix("zoo-").and_then(|rest| rest.split_once(" must wait: "));
     let waits = waits.filter(|(_, reason)| reason.split("; ").next().is_some_and(|it| it.contains(why)));
     if let Some(Ok(id)) = waits.map(|(id, _)| id.parse()) {
         planned.steps.push(restart(observed, MemberId(id), None));

@@ -30,15 +30,15 @@ fn one_becomes_three_by_way_of_observers_and_keeps_its_data() {
     let mut fake = resized((1, 0), (3, 0));
     fake.member(1).store.data = 7;
     fake.run(150);
-    let start = |id: u64| format!("start member {id} at revision {}", Revision::of(&fake.ensemble));
+    let start = |id: u64| format!("start zoo-{id} at revision {}", Revision::of(&fake.ensemble));
     assert_eq!(
         fake.acts(),
         [
             start(2).as_str(),
             start(3).as_str(),
-            "make member 3 an observer",
-            "make member 2 a voter",
-            "make member 3 a voter",
+            "make zoo-3 an observer",
+            "make zoo-2 a voter",
+            "make zoo-3 a voter",
         ]
     );
     assert!(fake.done(), "{}", fake.picture());
@@ -58,7 +58,7 @@ fn no_member_gets_a_vote_before_as_many_can_have_one_as_make_an_odd_number() {
     }
     assert_eq!(fake.wanted().voters.len(), 3, "{}", fake.picture());
     let planned = fake.pass();
-    assert_eq!(scale(&planned), ("True", "Scaling", "member 5 has yet to catch up before it may vote"));
+    assert_eq!(scale(&planned), ("True", "Scaling", "zoo-5 has yet to catch up before it may vote"));
     fake.run(60);
     assert!(fake.done(), "{}", fake.picture());
 }
@@ -70,10 +70,10 @@ fn five_become_three_from_the_highest_id_and_the_leader_goes_last() {
     assert_eq!(
         fake.acts(),
         [
-            "take member 5 out of the configuration",
-            "take member 4 out of the configuration",
-            "remove member 5",
-            "remove member 4",
+            "take zoo-5 out of the configuration",
+            "take zoo-4 out of the configuration",
+            "remove zoo-5",
+            "remove zoo-4",
         ]
     );
     assert!(fake.done(), "{}", fake.picture());
@@ -82,9 +82,9 @@ fn five_become_three_from_the_highest_id_and_the_leader_goes_last() {
     fake.spec().replicas = 3;
     fake.run(150);
     let acts = fake.acts();
-    assert_eq!(acts[0], "take member 4 out of the configuration");
-    assert!(acts[1].starts_with("hand over from member 5 to member "), "{acts:?}");
-    assert_eq!(acts[2..], ["take member 5 out of the configuration", "remove member 5", "remove member 4"]);
+    assert_eq!(acts[0], "take zoo-4 out of the configuration");
+    assert!(acts[1].starts_with("hand over from zoo-5 to zoo-"), "{acts:?}");
+    assert_eq!(acts[2..], ["take zoo-5 out of the configuration", "remove zoo-5", "remove zoo-4"]);
     assert!(fake.leader.is_some_and(|id| id.0 <= 3) && fake.done(), "{}", fake.picture());
 }
 
@@ -115,7 +115,7 @@ fn the_last_synced_copy_is_never_what_leaves() {
     assert_eq!(fake.acts(), Vec::<&str>::new());
     let (status, reason, message) = scale(&planned);
     assert_eq!((status, reason), ("False", "GateClosed"));
-    assert!(message.contains("member 1 takes no full part: it does not run"), "{message}");
+    assert!(message.contains("zoo-1 takes no full part: it does not run"), "{message}");
     fake.member(1).state = State::Looking;
     fake.run(150);
     assert!(fake.done(), "{}", fake.picture());
@@ -133,7 +133,7 @@ fn who_takes_no_part_may_leave_at_once() {
     assert!(fake.done(), "{}", fake.picture());
     assert_eq!(
         fake.acts()[..2],
-        ["take member 5 out of the configuration", "take member 4 out of the configuration"]
+        ["take zoo-5 out of the configuration", "take zoo-4 out of the configuration"]
     );
 }
 
@@ -147,7 +147,7 @@ fn a_rollout_comes_first_and_newcomers_start_from_what_it_brought() {
     assert!(message.contains("every member is first brought to revision"), "{message}");
     fake.run(300);
     assert!(fake.done(), "{}", fake.picture());
-    assert!(fake.log.iter().any(|line| line.starts_with(&format!("start member 4 at revision {target}"))));
+    assert!(fake.log.iter().any(|line| line.starts_with(&format!("start zoo-4 at revision {target}"))));
 }
 
 /// Fault of others: a size changed in the middle of a rollout, and members were stopped that still counted.
@@ -169,7 +169,7 @@ fn a_newcomer_whose_template_does_not_work_is_tried_again_with_the_next_one() {
     fake.member(4).state = State::Booting(100_000);
     let planned = fake.run(10);
     assert_eq!(scale(&planned).1, "Scaling", "{}", planned.summary);
-    assert!(planned.summary.contains("member 4 was started and has yet to answer"), "{}", planned.summary);
+    assert!(planned.summary.contains("zoo-4 was started and has yet to answer"), "{}", planned.summary);
     fake.edit(2000, Quality::Good);
     fake.spec().rollout.paused = false;
     fake.run(300);
@@ -204,7 +204,7 @@ fn observers_come_and_go_without_a_vote() {
     fake.spec().observers = 1;
     fake.run(30);
     assert!(fake.done(), "{}", fake.picture());
-    assert_eq!(fake.acts().last(), Some(&"remove member 102"));
+    assert_eq!(fake.acts().last(), Some(&"remove zoo-102"));
 }
 
 /// Fault: the members were those of the bootstrap for ever.
@@ -257,7 +257,7 @@ fn two_voters_stay_until_the_member_that_remains_has_its_vote() {
     fake.spec().replicas = 1;
     fake.run(300);
     assert!(fake.done(), "{}", fake.picture());
-    assert_eq!(fake.acts()[0], "make member 1 a voter");
+    assert_eq!(fake.acts()[0], "make zoo-1 a voter");
 }
 
 /// Fault: the leader of two voters with full disks never left.

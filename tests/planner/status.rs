@@ -32,9 +32,9 @@ fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
     assert_eq!(states(&planned), ["divergent", "saw a digest mismatch", "saw a digest mismatch"]);
     assert_eq!(told(&planned, ConditionType::MembersConsistent), ("False", "MembersDivergent"));
     let text = message(&planned, ConditionType::MembersConsistent);
-    assert!(text.contains("members [1] differ from the majority"), "{text}");
-    assert!(text.contains("members [2, 3] saw digests from their leader"), "{text}");
-    assert!(text.contains("this ends when their data agrees with a majority's"), "{text}");
+    assert!(text.contains("zoo-1 has wrong data"), "{text}");
+    assert!(text.contains("zoo-2 and zoo-3 have computed other digests"), "{text}");
+    assert!(text.contains("That ends when the data agrees with a majority's"), "{text}");
 }
 
 /// Fault: a mismatch seen made its reporter divergent.
@@ -149,13 +149,13 @@ fn nothing_is_claimed_for_members_that_do_not_answer() {
         ConditionType::MemoryHealthy,
         ConditionType::EpochFilesHealthy,
     ];
-    for silent in [vec![3], vec![1, 2, 3]] {
+    for (silent, pods) in [(vec![3], "zoo-3 does"), (vec![1, 2, 3], "zoo-1, zoo-2 and zoo-3 do")] {
         let mut fake = Fake::settled(ensemble(3, 0));
         silent.iter().for_each(|id| fake.member(*id).unreachable = 9);
         let planned = fake.pass();
         for kind in KINDS {
             assert_eq!(told(&planned, kind), ("Unknown", "NoFacts"), "{kind}");
-            assert_eq!(message(&planned, kind), format!("members {silent:?} do not answer"));
+            assert_eq!(message(&planned, kind), format!("{pods} not answer"));
         }
     }
     let mut fake = Fake::settled(ensemble(3, 0));
@@ -193,4 +193,42 @@ fn silence_without_a_leader_is_an_outage_only_where_the_platform_agrees() {
         }
         assert_eq!(!fake.log.is_empty(), acts, "local mode: {local}: {:?}", fake.log);
     }
+}
+
+/// Lets each member report that it has left a leader.
+fn leave(observed: &mut zk_plan::Observed, ms_ago: u64) {
+    let absence = serde_json::json!([{
+        "epoch": 1, "leader": 1, "cause": "leader_closed", "reason": "", "ms_ago": ms_ago, "handed_over": false,
+        "stood_still_ms": 0, "fsync_ms": 0,
+    }]);
+    for facts in observed.members.values_mut().filter_map(|member| member.facts.as_mut()) {
+        (facts.role, facts.synced, facts.leader_id) = (zk_plan::Role::Looking, false, None);
+        facts.absences = serde_json::from_value(absence.clone()).expect("absences");
+    }
+}
+
+/// Faults: a gap below a second showed as "not serving". An outage blamed a right member for its old count of mismatches.
+#[test]
+fn only_a_lasting_election_is_an_outage_and_it_revives_no_mismatch() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(2).mismatches = 1;
+    for (ms_ago, expected) in [(500, &[][..]), (5000, &["NoLeader"])] {
+        let mut observed = fake.observe();
+        leave(&mut observed, ms_ago);
+        let status = zk_plan::plan(&fake.ensemble, &observed, fake.now).status;
+        assert_eq!(status.problems.iter().map(|it| &it.reason).collect::<Vec<_>>(), expected);
+        assert_eq!(status.is_true(ConditionType::Available), expected.is_empty());
+    }
+}
+
+/// Fault: each rollout was "degraded".
+#[test]
+fn a_member_that_is_away_degrades_the_ensemble_after_five_minutes() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.edit(2000, crate::fake::Quality::Good);
+    assert!((0..100).all(|_| !fake.pass().status.is_true(ConditionType::Degraded)) && fake.done());
+    let since = fake.now;
+    fake.hang(zk_plan::MemberId(2), 1000);
+    (0..500).find(|_| fake.pass().status.is_true(ConditionType::Degraded));
+    assert!((300..310).contains(&fake.now.duration_since(since).as_secs()));
 }

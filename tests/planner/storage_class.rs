@@ -8,7 +8,7 @@ use crate::fake::Fake;
 use crate::progress::heal_by_status;
 
 fn moved(fake: &Fake) -> Vec<&str> {
-    fake.acts().into_iter().filter_map(|act| act.strip_prefix("move member ")?.split(' ').next()).collect()
+    fake.acts().into_iter().filter_map(|act| act.strip_prefix("move zoo-")?.split(' ').next()).collect()
 }
 
 #[test]

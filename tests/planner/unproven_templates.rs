@@ -39,7 +39,7 @@ fn while_a_leader_serves_a_template_is_proven_by_joining_only() {
     fake.member(3).restarts = 9;
     let planned = fake.run(50);
     assert_eq!(fake.restarted(), [2]);
-    assert!(planned.summary.contains("member 2 has yet to show that it joins"), "{}", planned.summary);
+    assert!(planned.summary.contains("zoo-2 has yet to show that it joins"), "{}", planned.summary);
     // Member 2 is what the first attempt left behind: the second one starts there, although 3 is dead.
     fake.edit(2002, Quality::Good);
     fake.pass();
@@ -158,7 +158,7 @@ fn a_member_that_joins_and_gets_no_clients_is_the_only_one_with_its_template() {
     fake.edit(2001, Quality::BadSidecar);
     let planned = fake.run(40);
     assert_eq!(fake.restarted(), [2]);
-    let why = "member 2 was restarted and is not ready yet: container proxy: ImagePullBackOff";
+    let why = "zoo-2 was restarted and is not ready yet: container proxy: ImagePullBackOff";
     assert!(planned.summary.contains(why), "{}", planned.summary);
     assert!(planned.status.is_true(ConditionType::Available), "1 and 3 serve");
     assert!(!planned.status.is_true(ConditionType::Ready));

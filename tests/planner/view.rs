@@ -54,7 +54,7 @@ fn a_member_that_is_further_behind_than_a_pass_and_the_limit_has_not_joined() {
     let plans = run_busy(&mut fake, 60, |facts| behind(facts, 3 * BUSY));
     let last = plans.last().expect("a plan");
     assert_eq!(fake.members[&MemberId(2)].state, State::Synced);
-    assert!(last.summary.contains("member 2 was restarted and is not back yet"), "{}", last.summary);
+    assert!(last.summary.contains("zoo-2 was restarted and is not back yet"), "{}", last.summary);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_leader_of_other_voters_is_no_leader_and_no_lack_of_one() {
         }
         let planned = fake.pass();
         assert_eq!(planned.steps, [], "{}", planned.summary);
-        assert!(planned.summary.contains("member 1 leads other voters"), "{}", planned.summary);
+        assert!(planned.summary.contains("zoo-1 leads other voters"), "{}", planned.summary);
         let available = planned.status.condition(ConditionType::Available).expect("it is computed");
         assert_eq!((available.status.as_str(), available.reason.as_str()), ("False", "ForeignLeader"));
         fake.tick();

@@ -205,7 +205,7 @@ fn diverge(fake: &mut Fake, seed: u64) {
         fake.tick();
         fake.done() && fake.members.values().all(|member| member.store.data == 0)
     });
-    assert!(repaired, "member {id} keeps other data than the majority:\n{}", fake.picture());
+    assert!(repaired, "zoo-{id} keeps other data than the majority:\n{}", fake.picture());
 }
 
 /// `prepare` may change the fake after the ensemble has begun. Returns the number of steps.

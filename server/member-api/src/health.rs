@@ -73,6 +73,28 @@ impl<Id> MemberFacts<Id> {
         phase.is_some_and(|phase| !matches!(phase, ResyncPhase::Done | ResyncPhase::Failed))
     }
 
+    /// The problems that a member knows by itself, by their reasons in the operator's status, and whether it has each. The server
+    /// and the operator both export them for the alerts. One cause gives one problem, besides `NoLeader`.
+    #[must_use]
+    pub fn problems(&self) -> [(&'static str, bool); 10] {
+        let has_failed = self.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Failed);
+        let (waits, is_wrong) = (!self.resyncing() && !has_failed, self.diverged == Some(true));
+        let (is_usable, is_alone) = (self.data_error.is_none(), self.role == Role::Standalone);
+        let knows_epochs = is_usable && !is_alone && !self.disk_stale;
+        [
+            ("NoLeader", !self.synced || self.leader_id.is_none() && !is_alone),
+            ("MembersDivergent", waits && is_wrong),
+            ("DataUnusable", waits && !is_wrong && !is_usable),
+            ("DataInDoubt", waits && is_usable && self.doubt.is_some()),
+            ("EpochFileUnhealthy", waits && knows_epochs && self.epoch_trouble().is_some()),
+            ("ResyncFailed", has_failed),
+            ("HistoryKept", self.kept_histories.as_ref().is_some_and(|kept| !kept.is_empty())),
+            ("DiskPressure", self.disk_pressure()),
+            ("DiskFull", self.leads() && self.disk() == DiskState::Critical),
+            ("MemoryFull", self.leads() && self.memory.is_some_and(|memory| memory.full)),
+        ]
+    }
+
     /// The fault of the epoch files: they cannot be read, or they differ from the values in memory (invariants 3 and
     /// 8).
     #[must_use]

@@ -53,16 +53,16 @@ pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Ac
         shared.cluster.pass(ensemble, &mut *known.memory.lock().await).await
     })
     .await;
-    counted.ended(outcome.is_ok());
-    let result = outcome?;
-    known.failures.store(0, Ordering::Relaxed);
-    let PassResult { status, facts, steps, mut again, idle } = result;
+    counted.ended(outcome.as_ref().is_ok_and(|result| result.failure.is_none()));
+    let PassResult { status, facts, steps, mut again, idle, failure } = outcome?;
     if idle {
         again = again.max(idle_pause(shared.metrics.ensemble_count()));
     }
     let wait = spread(again);
     let ensemble = ZkEnsemble { status: Some(status), ..ensemble.clone() };
     shared.metrics.found(Finding { ensemble, facts, steps, again });
+    failure.map_or(Ok(()), Err)?;
+    known.failures.store(0, Ordering::Relaxed);
     Ok(Action::requeue(wait))
 }
 

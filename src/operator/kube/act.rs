@@ -9,12 +9,13 @@ use hyper::StatusCode;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
-use tracing::{info, warn};
+use tracing::{debug, warn};
 use zk_crd::MemberStatus;
+use zk_plan::status::wording::sentence;
 use zk_plan::template::objects::{
     Blueprint, Component, Record, grace_seconds, selector_text, stateful_set_name,
 };
-use zk_plan::{MemberId, POD_ADMIN_PORT, Plan, Step};
+use zk_plan::{MemberId, Names, POD_ADMIN_PORT, Plan, Step};
 use zk_probe::{Act, ProbeError};
 
 use super::context::{Outcome, PassContext};
@@ -110,7 +111,7 @@ impl PassContext<'_> {
 
     async fn report(&mut self, step: &Step, outcome: &Outcome, seen: &Seen) {
         let (refused, reason, note) = match outcome {
-            Outcome::Done => (false, event_reason(step), step.to_string()),
+            Outcome::Done => (false, event_reason(step), step.describe(&self.names(seen))),
             Outcome::Later(why) => (true, "StepRefused", why.clone()),
             Outcome::Soon => return,
         };
@@ -175,9 +176,15 @@ impl PassContext<'_> {
             Stopped::Yes => {}
             // The successor of this instance may exist already.
             Stopped::Gone => return Ok(Outcome::Soon),
-            Stopped::Later(why) => return Ok(Outcome::Later(format!("member {member} must wait: {why}"))),
+            Stopped::Later(why) => {
+                return Ok(Outcome::Later(format!("{} must wait: {why}", self.names(seen).of(member))));
+            }
         }
-        let note = format!("Restarting member {member} at revision {}: {reason}", plan.objects.revision);
+        let note = format!(
+            "Restarting {} at revision {}: {reason}",
+            self.names(seen).of(member),
+            plan.objects.revision
+        );
         let event = Event { warning: false, reason: "MemberRestarting", note: &note, pod: Some(pod) };
         self.cluster.tell(self.ensemble, event).await;
         Ok(Outcome::Done)
@@ -205,7 +212,9 @@ impl PassContext<'_> {
         match evict(&pods, name, uid, grace).await? {
             Stopped::Yes => self.delete_claims(name, seen).await.map(|()| Outcome::Done),
             Stopped::Gone => Ok(Outcome::Soon),
-            Stopped::Later(why) => Ok(Outcome::Later(format!("member {member} must wait: {why}"))),
+            Stopped::Later(why) => {
+                Ok(Outcome::Later(format!("{} must wait: {why}", self.names(seen).of(member))))
+            }
         }
     }
 
@@ -227,29 +236,17 @@ impl PassContext<'_> {
         }
     }
 
+    fn names(&self, seen: &Seen) -> Names {
+        seen.observed.layout.names(self.ensemble.name())
+    }
+
     pub(super) async fn ask(&self, seen: &Seen, member: MemberId, act: &Act) -> Result<(), Error> {
         let token = seen.token.as_deref().unwrap_or_default();
         let host = seen.host(member).unwrap_or_default();
         let tls = self.member_tls(seen, member).await?;
         let answer = zk_probe::act(host, POD_ADMIN_PORT, tls.as_ref(), token, act).await;
-        let answer = answer.map_err(|source| Error::Act { member: member.0, source })?;
-        info!(namespace = self.namespace(), ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
+        let answer = answer.map_err(|source| Error::Act { pod: self.names(seen).of(member), source })?;
+        debug!(namespace = self.namespace(), ensemble = self.ensemble.name(), member = member.0, act = act.name(), %answer, "act done");
         Ok(())
-    }
-}
-
-/// `text` with a capital first letter, as in events.
-fn sentence(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn events_begin_with_a_capital_letter() {
-        assert_eq!(sentence("grow it"), "Grow it");
     }
 }

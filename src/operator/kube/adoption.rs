@@ -133,7 +133,7 @@ mod tests {
         let api = FakeApi::start();
         let paths =
             ["zoo", "zoo-headless", "zoo-for-my-clients", "zoo-member-1"].map(|name| service(&api, name));
-        api.cluster.pass(&api.ensemble("zoo", ""), &mut Memory::default()).await.expect("a pass");
+        api.pass(&api.ensemble("zoo", "")).await.expect("a pass");
         assert_eq!(
             paths.each_ref().map(|path| owner(&api, path)),
             [json!("uid-of-zoo"), json!("uid-of-zoo"), Value::Null, Value::Null]
@@ -148,7 +148,7 @@ mod tests {
         let mut deleted = api.get(RESOURCE);
         deleted["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
         api.put(RESOURCE, deleted);
-        api.cluster.pass(&zoo, &mut Memory::default()).await.expect_err("the name is taken");
+        api.pass(&zoo).await.expect_err("the name is taken");
         assert_eq!(owner(&api, &path), Value::Null);
     }
 }

@@ -38,7 +38,7 @@ fn paused(api: &FakeApi) -> ZkEnsemble {
 }
 
 async fn pass(api: &FakeApi, zoo: &ZkEnsemble) {
-    api.cluster.pass(zoo, &mut Memory::default()).await.expect("a pass");
+    api.pass(zoo).await.expect("a pass");
 }
 
 fn owners(api: &FakeApi, claim: &str) -> Vec<Value> {
@@ -167,7 +167,7 @@ async fn a_volume_is_lost_only_by_the_affinity_of_its_persistent_volume() {
         let volume = json!({ "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } } });
         api.put(&format!("/api/v1/persistentvolumes/pv-{number}"), volume);
     }
-    let passed = api.cluster.pass(&paused(&api), &mut Memory::default()).await.expect("a pass");
+    let passed = api.pass(&paused(&api)).await.expect("a pass");
     let expected = [
         "no node takes it",
         "its volume is lost: no node has zone=b",

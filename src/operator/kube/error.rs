@@ -28,11 +28,11 @@ pub enum Error {
     #[error("the {kind} {name} of a deleted resource of this name is not gone yet")]
     StillLeaving { kind: &'static str, name: String },
     /// A member refused a request, or did not answer.
-    #[error("member {member}: {source}")]
-    Act { member: u64, source: ProbeError },
+    #[error("{pod}: {source}")]
+    Act { pod: String, source: ProbeError },
     /// There is no way to check who a member is, so no token is sent to it.
-    #[error("member {member}: Secret {secret}, whose certificate it shows: {detail}")]
-    Certificate { member: u64, secret: String, detail: String },
+    #[error("{pod}: Secret {secret}, whose certificate it shows: {detail}")]
+    Certificate { pod: String, secret: String, detail: String },
     /// A volume cannot be changed.
     #[error("volume {name}: {}", api_message(source))]
     Volume { name: String, source: kube::Error },

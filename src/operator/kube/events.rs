@@ -3,8 +3,9 @@
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use kube::Resource as _;
 use kube::runtime::events::{self, EventType, Recorder, Reporter};
-use tracing::warn;
-use zk_crd::ZkEnsemble;
+use tracing::{info, warn};
+use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::status::events::only_in;
 use zk_plan::template::objects::MANAGER;
 
 use super::Cluster;
@@ -63,6 +64,33 @@ impl Cluster {
         }
         let fresh = || Recorder::new(self.client.clone(), Reporter::from(MANAGER));
         recorders.entry(event.note.to_owned()).or_insert_with(fresh).clone()
+    }
+}
+
+/// Logs the problems that have ended or begun. `before` is the status of the last pass of this process.
+pub(super) fn log_problems(
+    ensemble: &ZkEnsemble,
+    before: Option<&ZkEnsembleStatus>,
+    status: &ZkEnsembleStatus,
+) {
+    let (namespace, ensemble) = (&ensemble.metadata.namespace, ensemble.name());
+    let before = before.map(|before| before.problems.as_slice()).unwrap_or_default();
+    for ended in only_in(before, &status.problems) {
+        info!(
+            namespace,
+            ensemble,
+            reason = ended.reason,
+            pod = ended.member,
+            problem = ended.message,
+            "problem ended"
+        );
+    }
+    for new in only_in(&status.problems, before) {
+        let (reason, pod, problem) = (&new.reason, &new.member, new.to_string());
+        match new.urgent {
+            true => warn!(namespace, ensemble, reason, pod, problem, "problem began"),
+            false => info!(namespace, ensemble, reason, pod, problem, "problem began"),
+        }
     }
 }
 

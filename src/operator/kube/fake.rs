@@ -26,6 +26,12 @@ pub(super) struct FakeApi {
 }
 
 impl FakeApi {
+    /// The first pass of an operator, or why any part of it failed.
+    pub(super) async fn pass(&self, ensemble: &ZkEnsemble) -> Result<super::PassResult, super::Error> {
+        let mut result = self.cluster.pass(ensemble, &mut super::Memory::default()).await?;
+        result.failure.take().map_or(Ok(result), Err)
+    }
+
     pub(super) fn start() -> Self {
         let objects = Objects::default();
         let client = Client::new(Router::new().fallback(answer).with_state(objects.clone()), "n");

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::admin_secret;
-use zk_plan::{AUTHORITY, CERTIFICATE, Layout, MemberId};
+use zk_plan::{AUTHORITY, Address, CERTIFICATE, Layout, MemberId};
 use zk_probe::MemberTls;
 
 use super::context::PassContext;
@@ -37,14 +37,14 @@ impl Cluster {
         secret: Option<&str>,
     ) -> Result<Option<MemberTls>, Error> {
         let Some(secret) = secret else { return Ok(None) };
+        let Address { name, host, .. } = layout.address(ensemble.name(), member);
         let wrong =
-            |detail: String| Error::Certificate { member: member.0, secret: secret.to_owned(), detail };
+            |detail: String| Error::Certificate { pod: name.clone(), secret: secret.to_owned(), detail };
         let secrets: Api<Secret> =
             Api::namespaced(self.client.clone(), ensemble.metadata.namespace.as_deref().unwrap_or_default());
         let found = secrets.get_opt(secret).await?.ok_or_else(|| wrong("it does not exist".to_owned()))?;
         let files = found.data.unwrap_or_default();
         let file = |name| files.get(name).map(|content| content.0.as_slice()).unwrap_or_default();
-        let host = layout.address(ensemble.name(), member).host;
         MemberTls::new(file(CERTIFICATE), file(AUTHORITY), &host).map(Some).map_err(wrong)
     }
 }

@@ -119,9 +119,9 @@ mod tests {
     async fn an_ensemble_is_told_at_once_which_other_one_has_its_name() {
         let api = FakeApi::start();
         let (one, second) = (api.ensemble("one", "observers: 1"), api.ensemble("one-observer", ""));
-        api.cluster.pass(&one, &mut Memory::default()).await.expect("it begins");
+        api.pass(&one).await.expect("it begins");
         let before = api.owned("one");
-        let error = api.cluster.pass(&second, &mut Memory::default()).await.expect_err("refused");
+        let error = api.pass(&second).await.expect_err("refused");
         assert_eq!(error.reason(), "NameTaken");
         let text = "StatefulSet one-observer belongs to ensemble one: delete ensemble one-observer and create it with another name";
         for kind in ["Ready", "Progressing"] {
@@ -137,8 +137,7 @@ mod tests {
         let api = FakeApi::start();
         let (first, second) = (api.ensemble("one", ""), api.ensemble("one-headless", ""));
         let (mut memory, mut other) = (Memory::default(), Memory::default());
-        let passes =
-            futures::join!(api.cluster.pass(&first, &mut memory), api.cluster.pass(&second, &mut other));
+        let passes = futures::join!(api.pass(&first), api.pass(&second));
         assert!(passes.0.is_ok() != passes.1.is_ok(), "{passes:?}");
     }
 
@@ -146,7 +145,7 @@ mod tests {
     async fn an_ensemble_that_serves_goes_on_without_the_observers_that_have_no_name() {
         let api = FakeApi::start();
         let first = api.ensemble("one-observer", "");
-        api.cluster.pass(&first, &mut Memory::default()).await.expect("it begins");
+        api.pass(&first).await.expect("it begins");
         let mut one = api.ensemble("one", "");
         one.status.get_or_insert_default().configuration = Some(zk_crd::ConfigurationStatus::default());
         let applier = api.cluster.applier(&one);
@@ -168,13 +167,13 @@ mod tests {
         };
         claim("data-one-observer-0", "one");
         let second = api.ensemble("one-observer", "");
-        let error = api.cluster.pass(&second, &mut Memory::default()).await.expect_err("refused").to_string();
+        let error = api.pass(&second).await.expect_err("refused").to_string();
         assert!(
             error.starts_with("PersistentVolumeClaim data-one-observer-0 belongs to ensemble one: "),
             "{error}"
         );
         claim("data-two-0", "two");
         let again = api.ensemble("two", "");
-        api.cluster.pass(&again, &mut Memory::default()).await.expect("its own volumes");
+        api.pass(&again).await.expect("its own volumes");
     }
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{debug, info};
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
-use zk_plan::status::events::Announced;
-use zk_plan::status::last_copy;
+use zk_plan::status::events::{Announced, Notice};
+use zk_plan::status::{kinds, last_copy};
 use zk_plan::template::objects::{Blueprint, DATA_CLAIM, LOG_CLAIM, Record, lasting_hints};
 use zk_plan::{History, MemberFacts, MemberId, Phase, Plan, Room, Step, Timestamp, plan, upgrade};
 
@@ -15,10 +15,11 @@ use super::agents::{Agents, Deployed};
 use super::apply::Applied;
 use super::claims::RefusedExpansions;
 use super::context::{Outcome, PassContext};
-use super::events::Event;
+use super::events::{Event, log_problems};
 use super::introductions::Introductions;
 use super::lost_pods::Searches;
 use super::publish::Published;
+use super::restore::READS;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, templates};
@@ -75,13 +76,15 @@ pub struct PassResult {
     pub again: Duration,
     /// Whether the ensemble is in its wanted state, and no client has written since the last pass.
     pub idle: bool,
+    /// Why a step, an object or the status was refused. The alerts need the rest all the same.
+    pub failure: Option<Error>,
 }
 
 impl Cluster {
     /// Observes `ensemble`, carries out the plan, and publishes the status.
     ///
     /// # Errors
-    /// The API server or a member refused. The status is published all the same, if possible.
+    /// The ensemble cannot be observed.
     pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
         let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
@@ -131,21 +134,18 @@ impl Cluster {
             waits = why,
             "pass"
         );
-        for notice in memory.announced.news(&plan.status, Timestamp::now()) {
-            self.tell(
-                &ensemble,
-                Event { warning: notice.warning, reason: &notice.reason, note: &notice.note, pod: None },
-            )
-            .await;
+        kinds::complete(&mut plan.status, ensemble.status.as_ref(), now);
+        log_problems(&ensemble, memory.status.as_ref(), &plan.status);
+        for Notice { warning, reason, note, .. } in memory.announced.news(&plan.status, Timestamp::now()) {
+            self.tell(&ensemble, Event { warning, reason: &reason, note: &note, pod: None }).await;
         }
         memory.status = Some(plan.status.clone());
         let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
-        acted?;
-        published?;
+        let failure = acted.err().or(published.err());
         let again = pause(&ensemble, &plan, why.is_some(), now);
         let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
         let idle = again == STEADY && ensemble.status.is_some_and(|before| before.zxid == plan.status.zxid);
-        Ok(PassResult { status: plan.status, facts, steps, again, idle })
+        Ok(PassResult { status: plan.status, facts, steps, again, idle, failure })
     }
 
     /// `ensemble` with the status of the last pass, or with the hints of an earlier resource of its name.
@@ -214,7 +214,11 @@ impl Cluster {
             (&blueprint.ensemble.spec, Agents::new(self, blueprint, &seen.agents, deployed));
         match (seen.record.as_ref().map(|record| record.begun), &spec.bootstrap, &spec.backup) {
             (Some(false), Some(bootstrap), _) => {
-                if let Err(why) = agents.restore(bootstrap, status.restore.get_or_insert_default()).await {
+                let waits = agents.restore(bootstrap, status.restore.get_or_insert_default()).await.err();
+                if waits.as_ref().is_none_or(|why| why.contains(READS)) {
+                    status.activity = Some(zk_crd::RESTORING.to_owned());
+                }
+                if let Some(why) = waits {
                     status.explain(ConditionType::Progressing, &why);
                 }
             }
@@ -309,12 +313,17 @@ impl<'a> PassContext<'a> {
         let (mut waits, mut failed) = (None, None);
         for step in &plan.steps {
             match self.step(step, plan, seen).await {
+                // Each start of a member needs these.
+                Ok(Outcome::Done) if matches!(step, Step::Zone { .. } | Step::Heal { .. }) => {
+                    steps.push(step.kind())
+                }
                 Ok(Outcome::Done) => {
                     info!(
-                        namespace = self.namespace(), ensemble = self.ensemble.name(),
+                        namespace = self.namespace(),
+                        ensemble = self.ensemble.name(),
                         kind = step.kind(),
                         member = step.member().map(|id| id.0),
-                        %step,
+                        step = step.describe(&plan.names),
                         "step done"
                     );
                     steps.push(step.kind());

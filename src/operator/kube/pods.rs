@@ -35,8 +35,10 @@ pub fn drain_overran(pod: &Pod) -> bool {
     /// The exit code after SIGKILL.
     const KILLED: i32 = 137;
     let ended = container(pod).and_then(|container| container.state.as_ref()?.terminated.as_ref());
+    // A kubelet also reports that code for a container that has never started.
+    let started = ended.filter(|end| end.started_at.is_some());
     let killed =
-        ended.is_some_and(|end| end.exit_code == KILLED && end.reason.as_deref() != Some(OOM_KILLED));
+        started.is_some_and(|end| end.exit_code == KILLED && end.reason.as_deref() != Some(OOM_KILLED));
     pod.metadata.deletion_timestamp.is_some() && killed
 }
 
@@ -80,7 +82,18 @@ fn process(pod: &Pod) -> Process {
             }
             let last = container(pod).and_then(|container| container.last_state.as_ref()).and_then(exit);
             let why = last.or_else(|| waiting.message.clone()).unwrap_or_default();
-            Process::Failed { detail: format!("{reason}: {why}") }
+            let detail =
+                match container(pod).filter(|_| matches!(reason, "ErrImagePull" | "ImagePullBackOff")) {
+                    // The message repeats the image for each layer of the error, and the two reasons alternate.
+                    Some(ContainerStatus { image, .. }) => {
+                        format!(
+                            "ErrImagePull: cannot pull {image}: {}",
+                            why.rsplit("\": ").next().unwrap_or_default()
+                        )
+                    }
+                    None => format!("{reason}: {why}"),
+                };
+            Process::Failed { detail }
         }
         Some(state) => exit(state).map_or(Process::Running, |detail| Process::Failed { detail }),
         None => Process::Running,
@@ -90,7 +103,9 @@ fn process(pod: &Pod) -> Process {
 /// Why the scheduler finds no node for the pod. None if the pod needs none.
 pub(super) fn unplaced(pod: &Pod) -> Option<&str> {
     let (status, message) = condition(pod, "PodScheduled")?;
-    (status == "False" && pod.metadata.deletion_timestamp.is_none()).then(|| message.trim_end_matches('.'))
+    // The later sentences are about preemption.
+    let first = message.split(". ").next().unwrap_or_default().trim_end_matches('.');
+    (status == "False" && pod.metadata.deletion_timestamp.is_none()).then_some(first)
 }
 
 /// Since when the pod has had a node that has started none of its containers. A kubelet mounts all volumes before it makes the sandbox.
@@ -250,8 +265,8 @@ mod tests {
             |reason: &str| with_state(json!({ "waiting": { "reason": reason, "message": "m" } }), 0);
         assert_eq!(detail(&waiting("ContainerCreating")), "running");
         assert_eq!(
-            detail(&waiting("ImagePullBackOff")),
-            "ImagePullBackOff: ended with exit code 3 (the data on disk cannot be used)"
+            detail(&waiting("CrashLoopBackOff")),
+            "CrashLoopBackOff: ended with exit code 3 (the data on disk cannot be used)"
         );
         assert_eq!(detail(&with_state(json!({ "running": {} }), 0)), "running");
         assert_eq!(waiting("ImagePullBackOff").restarts, 0, "it never ran");
@@ -349,11 +364,12 @@ mod tests {
         let ended = |code: i32, reason: &str| {
             json!({ "containerStatuses": [{
                 "name": CONTAINER, "image": "", "imageID": "", "ready": false, "restartCount": 0,
-                "state": { "terminated": { "exitCode": code, "reason": reason } },
+                "state": { "terminated": { "exitCode": code, "reason": reason, "startedAt": (reason != "ContainerStatusUnknown").then_some("2026-01-01T00:00:00Z") } },
             }]})
         };
         let stopped = json!({ "deletionTimestamp": "2026-01-01T00:00:00Z" });
         assert!(drain_overran(&pod(stopped.clone(), ended(137, "Error"))));
+        assert!(!drain_overran(&pod(stopped.clone(), ended(137, "ContainerStatusUnknown"))));
         assert!(!drain_overran(&pod(stopped.clone(), ended(0, "Completed"))));
         assert!(!drain_overran(&pod(stopped, ended(137, "OOMKilled"))));
         assert!(!drain_overran(&pod(json!({}), ended(137, "Error"))));

@@ -11,6 +11,8 @@ use zk_plan::volumes::old_volumes;
 use super::agents::Agents;
 use super::{PAGE_SIZE, api_message};
 
+/// The only wait of a restore that needs no user, however long it takes.
+pub(super) const READS: &str = "an agent reads the data";
 /// Seconds within which the pod of an agent that works is ready.
 const REPORT_SECONDS: i64 = 60;
 
@@ -56,7 +58,7 @@ impl Agents<'_> {
     async fn read(&mut self, job: &Job) -> Result<(u32, TreeStatus), String> {
         let report = self.run(job).await?;
         report.problem.map_or(Ok(()), Err)?;
-        Ok((report.epoch, report.tree.ok_or("an agent reads the data")?))
+        Ok((report.epoch, report.tree.ok_or(READS)?))
     }
 
     /// Lets an agent read each volume, and returns the one that the planner chooses.

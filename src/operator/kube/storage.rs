@@ -372,7 +372,7 @@ mod tests {
         claim("data-zoo-1", "1Gi", json!({ "phase": "Pending" }));
         claim("data-zoo-2", "100000Ti", json!({ "phase": "Bound", "capacity": { "storage": "1Gi" } }));
         let zoo = api.ensemble("zoo", "storage: { size: 1Gi }");
-        api.cluster.pass(&zoo, &mut Memory::default()).await.expect("a pass");
+        api.pass(&zoo).await.expect("a pass");
         let there = ["data-zoo-0", "data-zoo-1", "data-zoo-2"].map(|name| api.has(&path(name)));
         assert_eq!(there, [false, true, true]);
     }

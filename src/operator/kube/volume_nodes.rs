@@ -79,7 +79,8 @@ impl Cluster {
                     if waits_for_volume(pod) {
                         let (zk, name, why) = (ensemble.plugin(), ensemble.name(), api_message(&error));
                         let doubt = format!(
-                            "the operator cannot tell whether its volume is lost ({why}): if it is, run `{zk} replace {name} {id}`"
+                            "the operator cannot tell whether its volume is lost ({why}): if it is, run `{zk} replace {name} {}`",
+                            pod.name_any()
                         );
                         explain(&mut seen.observed, *id, &doubt);
                     }
@@ -135,9 +136,9 @@ fn mark(observed: &mut Observed, id: MemberId, pod: &Pod, reach: Reach) {
         Reach::Tainted { node } => {
             observed.tied.insert(id);
             if has_no_node {
-                let cause =
+                let detail =
                     format!("only node {node} can use its volume, and that node is cordoned or has a taint");
-                explain(observed, id, &cause);
+                member.process = Process::Failed { detail };
             }
         }
         Reach::Nowhere { .. } | Reach::Open => {}

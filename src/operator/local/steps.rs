@@ -25,7 +25,7 @@ impl Machine {
                 continue;
             }
             if self.retries.refusals(step.key()) == 0 {
-                self.printer.step(&in_words(step));
+                self.printer.step(&in_words(step, plan));
             }
             let result = self.carry_out(step, plan, now).await;
             self.ended(step.key(), result);
@@ -124,9 +124,10 @@ impl Machine {
 }
 
 /// The text for a step. In local mode, a drain cannot name the successor, so the text does not promise one.
-fn in_words(step: &Step) -> String {
+fn in_words(step: &Step, plan: &Plan) -> String {
+    let text = step.describe(&plan.names);
     match step {
-        Step::Restart { successor: Some(_), .. } => format!("{step}; the vote decides who leads next"),
-        _ => step.to_string(),
+        Step::Restart { successor: Some(_), .. } => format!("{text}; the vote decides who leads next"),
+        _ => text,
     }
 }

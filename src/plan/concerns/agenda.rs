@@ -8,7 +8,6 @@
 //! The operator grows volumes and purges old logs (`storage`) in every pass, whatever the agenda decides, and it tells
 //! members their zones (`nodes`). These steps stop no member and wait for none, and other concerns may depend on them.
 
-use super::rollout_state::Rollout;
 use super::scene::Scene;
 use super::turn::{Concern, Turn};
 use super::{
@@ -97,12 +96,12 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Decision {
 
 impl Decision {
     /// The steps, the state of the rollout and the reasons for waiting, as one text.
-    pub(crate) fn summary(&self, rollout: &Rollout) -> String {
+    pub(crate) fn summary(&self, scene: &Scene<'_>) -> String {
         let own =
             matches!(self.concern, None | Some(Concern::Bootstrap | Concern::LostMembers | Concern::Rollout));
-        let steps = self.steps.iter().filter(|_| !own).map(ToString::to_string);
+        let steps = self.steps.iter().filter(|_| !own).map(|step| step.describe(&scene.view.names));
         let waiting = self.waiting.iter().map(|(_, why)| why.clone());
-        steps.chain([rollout.message.clone()]).chain(waiting).collect::<Vec<_>>().join("; ")
+        steps.chain([scene.rollout.message.clone()]).chain(waiting).collect::<Vec<_>>().join("; ")
     }
 
     /// Why `concern` waits, if it does.

@@ -56,7 +56,7 @@ impl Bootstrap<'_> {
         if let Some(seat) =
             self.view.seats.iter().find(|seat| self.may_have_data(seat) && past(seat).is_none())
         {
-            return Err(format!("member {} has yet to answer", seat.id));
+            return Err(format!("{seat} has yet to answer"));
         }
         if self.observed.first_members.is_some() {
             return self.initialize();
@@ -168,18 +168,17 @@ impl Bootstrap<'_> {
         }
         let having: Vec<&Seat<'_>> =
             self.view.all().filter(|seat| past(seat) == Some(Past::History)).collect();
-        let ids: Vec<u64> = having.iter().map(|seat| seat.id.0).collect();
+        let pods = self.view.names.list(having.iter().map(|seat| seat.id));
         let recover = having.iter().find(|seat| seat.voter).map(|seat| {
             format!(
-                "go on with the data of one member (`{} recover {} {}`), ",
+                "go on with the data of one member (`{} recover {} {seat}`), ",
                 self.ensemble.plugin(),
-                self.ensemble.name(),
-                seat.id
+                self.ensemble.name()
             )
         });
         format!(
-            "members {ids:?} have data and the others have none: a quorum must have it before one can lead. Restore the other \
-             volumes, {}or delete the volumes of {ids:?} to start without that data",
+            "only the volumes of {pods} have data: a quorum must have it before one can lead. Restore the other \
+             volumes, {}or delete the volumes of {pods} to start without that data",
             recover.unwrap_or_default()
         )
     }

@@ -46,19 +46,19 @@ fn fence(scene: &Scene<'_>, id: MemberId) -> Turn {
         return Turn::Wait(format!("there is no member {id} to be fenced"));
     };
     let Some(facts) = seat.facts() else {
-        return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
+        return scene.wait(id, WHAT, "it does not answer");
     };
     if facts.fenced {
         return Turn::Idle;
     }
     // A fence would leave it without data.
     if resync::runs_on_request(scene, id) {
-        return Turn::Await(format!("member {id} must wait {WHAT}: it takes over the leader's data"));
+        return Turn::Await(format!("{} must wait {WHAT}: it takes over the leader's data", scene.pod(id)));
     }
     if seat.voter
         && let Err(closed) = gate::quorum_stands(scene, id, scene.view.membership.quorum())
     {
-        return Turn::closed(id, WHAT, &closed);
+        return scene.closed(id, WHAT, &closed);
     }
     if seat.leads() {
         return leader_first(scene, id, WHAT, |_| true);

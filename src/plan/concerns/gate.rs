@@ -12,6 +12,7 @@ use zk_member_api::Zxid;
 
 use super::scene::Scene;
 use super::turn::Turn;
+use crate::layout::Names;
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::{in_resync, set_aside};
@@ -20,49 +21,67 @@ use crate::observation::view::{Leadership, Seat, Standing, View};
 
 /// Why a gate is closed. The texts contain no number that changes from pass to pass, so that the same situation has the
 /// same text.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Closed {
-    #[error("no member that answers leads")]
     NoLeader,
-    #[error("members {0:?} each say they lead")]
-    ManyLeaders(Vec<u64>),
-    #[error("member {0} leads other voters than this ensemble's")]
+    ManyLeaders(Vec<MemberId>),
     ForeignLeader(MemberId),
-    #[error("member {0} is still stopping")]
     Terminating(MemberId),
-    #[error("member {member} was restarted and is not back yet: {what}")]
     NotBack { member: MemberId, what: &'static str },
-    #[error("member {member} was restarted and is not ready yet: {why}")]
     NotReady { member: MemberId, why: String },
-    #[error("member {0} is fenced or takes over the leader's data")]
     Held(MemberId),
-    #[error("member {member} takes no full part: {what}")]
     Away { member: MemberId, what: &'static str },
-    #[error("members hold different configuration versions")]
     ConfigVersions,
-    #[error("without member {member} only {synced} voters are synced and settled, and a quorum is {quorum}")]
     Quorum { member: MemberId, synced: usize, quorum: usize },
-    #[error("members {0:?} hold other data than the majority")]
-    Divergent(Vec<u64>),
-    #[error("members differ and no majority agrees: a person must decide")]
+    Divergent(Vec<MemberId>),
     Undecided,
-    #[error("no majority was seen to hold the leader's data yet")]
     Unconfirmed,
-    #[error("members {0:?} saw digests from their leader that are not their own")]
-    MismatchSeen(Vec<u64>),
-    #[error("the disk of member {0}, which the quorum needs, is nearly full")]
+    MismatchSeen(Vec<MemberId>),
     DiskPressure(MemberId),
-    #[error("its volume is on a node that takes no new pod: uncordon that node, or remove its taint")]
     Tied,
-    #[error("{0}")]
     Refused(Refusal),
-    #[error("{0}")]
     TooSmall(String),
-    #[error("its claim is deleted, so a restart would delete data that no quorum of the others has")]
     ClaimDeleted,
 }
 
 impl Closed {
+    /// Why `waiting` has to wait, in words.
+    pub(crate) fn describe(&self, names: &Names, waiting: MemberId) -> String {
+        let pod =
+            self.member().filter(|id| *id != waiting).map_or_else(|| "it".to_owned(), |id| names.of(id));
+        match self {
+            Self::NoLeader => "no member that answers leads".to_owned(),
+            Self::ManyLeaders(ids) => format!("{} each say they lead", names.list(ids)),
+            Self::ForeignLeader(_) => format!("{pod} leads other voters than this ensemble's"),
+            Self::Terminating(_) => format!("{pod} is still stopping"),
+            Self::NotBack { what, .. } => format!("{pod} was restarted and is not back yet: {what}"),
+            Self::NotReady { why, .. } => format!("{pod} was restarted and is not ready yet: {why}"),
+            Self::Held(_) => format!("{pod} is fenced or takes over the leader's data"),
+            Self::Away { what, .. } => format!("{pod} takes no full part: {what}"),
+            Self::ConfigVersions => "members hold different configuration versions".to_owned(),
+            Self::Quorum { member, synced, quorum } => format!(
+                "without {} only {synced} voters are synced and settled, and a quorum is {quorum}",
+                names.of(*member)
+            ),
+            Self::Divergent(ids) => names.with(ids, "holds", "hold") + " other data than the majority",
+            Self::Undecided => "members differ and no majority agrees: a person must decide".to_owned(),
+            Self::Unconfirmed => "no majority was seen to hold the leader's data yet".to_owned(),
+            Self::MismatchSeen(ids) => names.list(ids) + " computed other digests than the leader sent",
+            Self::DiskPressure(id) => {
+                format!("the disk of {}, which the quorum needs, is nearly full", names.of(*id))
+            }
+            Self::Tied => {
+                "its volume is on a node that takes no new pod: uncordon that node, or remove its taint"
+                    .into()
+            }
+            Self::Refused(refusal) => refusal.describe(names),
+            Self::TooSmall(why) => why.clone(),
+            Self::ClaimDeleted => {
+                "its claim is deleted, so a restart would delete data that no quorum of the others has".into()
+            }
+        }
+    }
+
     /// The member that the gate waits for, if it waits for one.
     pub(crate) fn member(&self) -> Option<MemberId> {
         match self {
@@ -89,10 +108,15 @@ impl Closed {
     }
 }
 
-impl Turn {
+impl Scene<'_> {
     /// The answer of a concern that cannot do `what` about `member` because a gate is closed.
-    pub(crate) fn closed(member: MemberId, what: &str, closed: &Closed) -> Self {
-        Self::Wait(format!("member {member} must wait {what}: {closed}"))
+    pub(crate) fn closed(&self, member: MemberId, what: &str, closed: &Closed) -> Turn {
+        self.wait(member, what, &closed.describe(&self.view.names, member))
+    }
+
+    /// The same for any other reason.
+    pub(crate) fn wait(&self, member: MemberId, what: &str, why: &str) -> Turn {
+        Turn::Wait(format!("{} must wait {what}: {why}", self.pod(member)))
     }
 }
 
@@ -141,7 +165,7 @@ pub(crate) fn spare_idle(scene: &Scene<'_>, id: MemberId) -> Result<(), Closed> 
 pub(crate) fn right_leader(scene: &Scene<'_>) -> Result<(), Closed> {
     one_leader(scene.view)?;
     let wrong = scene.view.leader().filter(|leader| scene.found.divergent.contains(&leader.my_id));
-    wrong.map_or(Ok(()), |leader| Err(Closed::Divergent(vec![leader.my_id.0])))
+    wrong.map_or(Ok(()), |leader| Err(Closed::Divergent(vec![leader.my_id])))
 }
 
 /// Whether a majority is known to have the leader's data. While all members take part, a difference would show. While
@@ -226,7 +250,7 @@ fn one_leader(view: &View<'_>) -> Result<(), Closed> {
         Leadership::One(_) => Ok(()),
         Leadership::None => Err(Closed::NoLeader),
         Leadership::Foreign(id) => Err(Closed::ForeignLeader(*id)),
-        Leadership::Many(ids) => Err(Closed::ManyLeaders(ids.iter().map(|id| id.0).collect())),
+        Leadership::Many(ids) => Err(Closed::ManyLeaders(ids.clone())),
     }
 }
 
@@ -271,7 +295,7 @@ fn everyone_back(
 
 /// Whether no difference between members is known.
 pub(crate) fn consistent(found: &Consistency) -> Result<(), Closed> {
-    let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect();
+    let ids = |ids: &BTreeSet<MemberId>| ids.iter().copied().collect();
     if found.undecided.is_some() {
         Err(Closed::Undecided)
     } else if found.unconfirmed.is_some() {

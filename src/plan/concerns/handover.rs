@@ -87,15 +87,15 @@ pub(crate) fn leader_first(
 /// The same with a given successor.
 pub(crate) fn hand_to(scene: &Scene<'_>, id: MemberId, what: &str, successor: Option<MemberId>) -> Turn {
     let Some(successor) = successor else {
-        return Turn::Wait(format!(
-            "member {id} must wait {what}: it leads, and no other voter is ready to take over"
-        ));
+        return scene.wait(id, what, "it leads, and no other voter is ready to take over");
     };
     match hand_over(scene.ensemble, id, successor, &format!("it leads and is {what}"), scene.now) {
         Handover::Ask(step) => step.into(),
-        Handover::Asked => Turn::Await(format!("member {id} hands over to member {successor}: it is {what}")),
-        Handover::Vain => Turn::Wait(format!(
-            "member {id} must wait {what}: it leads, and did not hand over although it was asked several times"
-        )),
+        Handover::Asked => {
+            Turn::Await(format!("{} hands over to {}: it is {what}", scene.pod(id), scene.pod(successor)))
+        }
+        Handover::Vain => {
+            scene.wait(id, what, "it leads, and did not hand over although it was asked several times")
+        }
     }
 }

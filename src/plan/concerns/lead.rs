@@ -20,7 +20,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let open = requests::timed(scene.ensemble, LEAD, scene.now).and_then(Result::ok);
     let Some(request) = open.filter(|request| progress(scene, request).is_none()) else { return Turn::Idle };
     let id = request.member;
-    let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
+    let wait = |why: &str| scene.wait(id, WHAT, why);
     let Some(leader) = scene.view.leader().map(|leader| leader.my_id) else {
         let facts = scene.view.seat(id).and_then(Seat::facts);
         if facts.is_some_and(|facts| facts.doubt.is_some() && facts.trusted != Some(true)) {
@@ -31,7 +31,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
             }
             return Step::Trust { member: id, reason: "a user asked it to lead".to_owned() }.into();
         }
-        return Turn::closed(id, WHAT, &gate::Closed::NoLeader);
+        return scene.closed(id, WHAT, &gate::Closed::NoLeader);
     };
     if scene.successor(|seat| seat.id == id).is_none() {
         return wait(
@@ -40,9 +40,9 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     }
     match hand_over(scene.ensemble, leader, id, "a user asked for it", scene.now) {
         Handover::Ask(step) => step.into(),
-        Handover::Asked => Turn::Await(format!("member {leader} hands over to member {id}")),
+        Handover::Asked => Turn::Await(format!("{} hands over to {}", scene.pod(leader), scene.pod(id))),
         Handover::Vain => {
-            wait(&format!("member {leader} did not hand over although it was asked several times"))
+            wait(&format!("{} did not hand over although it was asked several times", scene.pod(leader)))
         }
     }
 }
@@ -69,7 +69,8 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
         request.untimely(scene.now).or_else(|| match scene.view.seat(id).filter(|seat| seat.voter) {
             None => Some(format!("there is no voter {id}")),
             Some(seat) => Some(format!(
-                "the node of member {id} {}, so it would hand over again",
+                "the node of {} {}, so it would hand over again",
+                scene.pod(id),
                 seat.node()?.trouble?
             )),
         })?;

@@ -86,7 +86,7 @@ impl Migration<'_> {
         } else {
             ""
         };
-        format!("member {} does not answer, and the migration needs every member{remedy}", seat.id)
+        format!("{seat} does not answer, and the migration needs every member{remedy}")
     }
 
     /// Gives one member the present template. A member that serves gets it only while all do.
@@ -119,8 +119,9 @@ impl Migration<'_> {
         let (zk, name, seen) = (self.ensemble.plugin(), self.ensemble.name(), &self.observed.old);
         if let Some(facts) = self.members.iter().find(|facts| facts.following.is_none()) {
             return Err(format!(
-                "spec.version: zk-server {} of member {} cannot migrate: use the operator's version",
-                facts.version, facts.my_id
+                "spec.version: zk-server {} of {} cannot migrate: use the operator's version",
+                facts.version,
+                self.view.names.of(facts.my_id)
             ));
         }
         old_reports::check(seen)?;
@@ -128,12 +129,11 @@ impl Migration<'_> {
             self.members.iter().find(|facts| facts.data_error.is_some() || facts.digest_mismatches > 0)
         {
             return Err(format!(
-                "the data of member {} is damaged: while the old ensemble runs, delete the member's claims and pod",
-                facts.my_id
+                "the data of {} is damaged: while the old ensemble runs, delete the member's claims and pod",
+                self.view.names.of(facts.my_id)
             ));
         }
-        let apart = self.view.seats.iter().filter(|seat| !seat.facts().is_some_and(has_leader));
-        let apart: Vec<u64> = apart.map(|seat| seat.id.0).collect();
+        let apart = self.view.ids(|seat| !seat.facts().is_some_and(has_leader));
         if apart.is_empty() {
             return Err(old_reports::advice(self.ensemble, seen));
         }
@@ -141,8 +141,9 @@ impl Migration<'_> {
             facts.past() == Past::History && matches!(facts.role, Role::Looking | Role::Fenced)
         };
         if !self.members.iter().all(idle) {
+            let apart = self.view.names.with(apart, "does", "do");
             return Err(format!(
-                "members {apart:?} do not follow the old ensemble: if this stays, check its leader, the network and spec.bootstrap.ensemble; \
+                "{apart} not follow the old ensemble: if this stays, check its leader, the network and spec.bootstrap.ensemble; \
                  the logs of both sides have the cause"
             ));
         }
@@ -172,7 +173,8 @@ impl Migration<'_> {
             Some(last) if last > newest.0 && survivor(self.ensemble, self.now).is_none() => Err(format!(
                 "the old ensemble reached {last}, and the members have only {}: start it again until they have caught up, or give up \
                  those writes with `{zk} recover {name} {}`",
-                newest.0, newest.1
+                newest.0,
+                self.view.names.of(newest.1)
             )),
             _ => Ok(newest.0),
         }
@@ -200,16 +202,16 @@ impl Migration<'_> {
         // A member that has just started reports neither its fence nor its history.
         if let Some(facts) = self.members.iter().find(|facts| facts.current_epoch == 0 && !facts.no_history) {
             return Err(format!(
-                "member {} has not read its data yet: if it cannot, delete its claims and pod",
-                facts.my_id
+                "{} has not read its data yet: if it cannot, delete its claims and pod",
+                self.view.names.of(facts.my_id)
             ));
         }
         if let Some(facts) =
             self.members.iter().find(|facts| !is_promoted(facts) && !facts.fenced && !facts.no_history)
         {
             return Err(format!(
-                "member {} has followed the old ensemble after the promotion: stop the old voters, then delete the member's claims and pod",
-                facts.my_id
+                "{} has followed the old ensemble after the promotion: stop the old voters, then delete the member's claims and pod",
+                self.view.names.of(facts.my_id)
             ));
         }
         let steps = self.promote(self.view.membership.version);

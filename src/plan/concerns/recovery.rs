@@ -59,16 +59,16 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     let voters: Vec<&Seat<'_>> = scene.view.seats.iter().filter(|seat| seat.voter).collect();
     let own = voters.iter().find(|seat| seat.id == survivor);
     let own = own.ok_or_else(|| format!("member {survivor} is no voter of this ensemble"))?;
-    let kept = own.facts().ok_or_else(|| format!("member {survivor} does not answer"))?;
-    let kept = history(kept).ok_or_else(|| format!("member {survivor} has no data either"))?;
+    let kept = own.facts().ok_or_else(|| format!("{own} does not answer"))?;
+    let kept = history(kept).ok_or_else(|| format!("{own} has no data either"))?;
     // Data that a member is about to discard does not count, however new it is.
     let counts = |seat: &&&Seat<'_>| seat.facts().is_some_and(|facts| !in_resync(facts));
     let newer = voters.iter().filter(counts).find(|seat| seat.facts().and_then(history) > Some(kept));
     if let Some(newer) = newer {
-        return Err(format!("member {} has newer data than member {survivor}: name that one", newer.id));
+        return Err(format!("{newer} has newer data than {own}: name that one"));
     }
     if !own.facts().is_some_and(votes) {
-        return Err(format!("member {survivor} is fenced"));
+        return Err(format!("{own} is fenced"));
     }
     let holds = |facts: &MemberFacts| votes(facts) && history(facts).is_some();
     let holders = voters.iter().filter(|seat| seat.facts().is_some_and(holds)).count();
@@ -78,7 +78,7 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
     }
     // A member that runs and does not answer may have newer data, or follow a leader that the operator cannot reach.
     if let Some(seat) = voters.iter().find(|seat| seat.is_awaited()) {
-        return Err(format!("member {} runs and does not answer: it may have newer data", seat.id));
+        return Err(format!("{seat} runs and does not answer: it may have newer data"));
     }
     let leaderless = scene.observed.history.leaderless_seconds(scene.now);
     // Any other voter may still start, or get its logs back from the others.
@@ -142,7 +142,7 @@ fn new_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Step> {
 fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> Result<Turn, String> {
     let (empty, quorum) = (begun_empty(scene), scene.view.membership.quorum());
     if voters.iter().filter(|seat| seat.facts().is_some_and(votes)).count() >= quorum {
-        return Ok(Turn::Await(format!("member {survivor} is about to lead")));
+        return Ok(Turn::Await(format!("{} is about to lead", scene.pod(survivor))));
     }
     // A member may have refused the step, or lost its volume again. Asking it once more adds no empty voter.
     let waiting = voters.iter().filter(|seat| {
@@ -151,16 +151,16 @@ fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> R
     let lost = waiting
         .min_by_key(|seat| (!empty.contains(&seat.id), seat.unusable() || seat.is_fenced_or_resyncing()));
     if empty.len() + 1 >= quorum && !lost.is_some_and(|seat| empty.contains(&seat.id)) {
-        let ids: Vec<u64> = empty.iter().map(|id| id.0).collect();
+        let pods = scene.pods(empty);
         return Err(format!(
-            "members {ids:?} began without data and must run first: with one more such member, a quorum could form without any data"
+            "{pods} began without data and must run first: with one more such member, a quorum could form without any data"
         ));
     }
     let lost = lost.ok_or_else(|| {
         let more = "one more voter has to run, with an empty volume, to make up a quorum";
         let failed = voters.iter().filter(|seat| !seat.lacks_volume()).find_map(|seat| {
             match &seat.observed?.process {
-                Process::Failed { detail } => Some(format!("member {} does not: {detail}", seat.id)),
+                Process::Failed { detail } => Some(format!("{seat} does not: {detail}")),
                 _ => None,
             }
         });
@@ -242,14 +242,16 @@ pub(crate) fn backups_are_newer(scene: &Scene<'_>) -> bool {
 
 /// The way out, if so many voters have lost their data that the others are no quorum.
 pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
-    let lost: Vec<u64> = lost_majority(scene)?.into_iter().map(|id| id.0).collect();
+    let lost = lost_majority(scene)?;
     let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let way = match newest(scene) {
-        Some(id) => format!("if their volumes are gone for good, run `{zk} recover {name} {id}`"),
+        Some(id) => {
+            format!("if their volumes are gone for good, run `{zk} recover {name} {}`", scene.pod(id))
+        }
         None if lost.len() < scene.view.membership.voters.len() => {
             "bring back the other voters, which may still have theirs".to_owned()
         }
         None => format!("restore a backup into a new ensemble: see `{zk} backups {name}`"),
     };
-    Some(format!("voters {lost:?} have lost their data: {way}"))
+    Some(format!("the data of {} is not available: {way}", scene.pods(lost)))
 }

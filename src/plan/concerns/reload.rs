@@ -60,11 +60,11 @@ pub(crate) fn pending(ensemble: &ZkEnsemble, view: &View<'_>) -> Option<String> 
     let wanted = reloaded(ensemble);
     let lacks =
         |seat: &&Seat<'_>| report(seat).map_or(hint(ensemble).is_some(), |has| in_force(has) != wanted);
-    let ids: Vec<u64> = view.seats.iter().filter(lacks).map(|seat| seat.id.0).collect();
+    let ids = view.ids(|seat| lacks(&seat));
+    let have = view.names.with(&ids, "has", "have");
     let refusal = view.seats.iter().find_map(|seat| {
         let place = report(seat)?.refused_at.as_ref()?;
-        Some(format!("; member {} refuses {place}, and its log says why", seat.id))
+        Some(format!("; {seat} refuses {place}, and its log says why"))
     });
-    (!ids.is_empty())
-        .then(|| format!("members {ids:?} have yet to reload spec.config{}", refusal.unwrap_or_default()))
+    (!ids.is_empty()).then(|| format!("{have} yet to reload spec.config{}", refusal.unwrap_or_default()))
 }

@@ -25,7 +25,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let id = request.member;
     // The new volume would be older than the request too, so the operator would move the member again.
     if request.time > scene.now {
-        return Turn::Wait(format!("member {id} must wait {WHAT}: it is not {} yet", request.time));
+        return Turn::Wait(format!("{} must wait {WHAT}: it is not {} yet", scene.pod(id), request.time));
     }
     begin(scene, id, Purpose::Node)
 }
@@ -46,7 +46,7 @@ pub(super) fn in_turn(scene: &Scene<'_>, members: Vec<&Seat<'_>>, purpose: Purpo
 
 /// The next step of a move, if the ensemble can do without the member and its data.
 fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
-    let wait = |why: &str| Turn::Wait(format!("member {id} must wait {WHAT}: {why}"));
+    let wait = |why: &str| scene.wait(id, WHAT, why);
     let Some((seat, member)) = scene.view.seat(id).and_then(|seat| Some((seat, seat.observed?))) else {
         return wait("its pod is being created");
     };
@@ -70,7 +70,7 @@ fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
         .and_then(|()| restart(scene.ensemble, scene.view, scene.observed, id, scene.now))
         .and_then(|()| gate::spare_idle(scene, id));
     if let Err(closed) = open {
-        return Turn::closed(id, WHAT, &closed);
+        return scene.closed(id, WHAT, &closed);
     }
     if purpose == Purpose::Node && seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0)
     {
@@ -112,22 +112,21 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
     let Some(seat) = scene.view.seat(id) else { return Some(refused(format!("there is no member {id}"))) };
     let volume = scene.observed.volumes.get(&id);
     if volume.is_none() && seat.standing == Standing::Joined {
-        return Some(refused(format!("member {id} has no volume that could be replaced")));
+        return Some(refused(format!("{seat} has no volume that could be replaced")));
     }
     if volume.is_none_or(|volume| volume.created_at < request.time) {
         return request.untimely(scene.now).or_else(|| only_voter(scene, seat)).map(refused);
     }
     if seat.standing != Standing::Joined {
-        return Some((RequestState::UnderWay, format!("member {id} has yet to join with its new volume")));
+        return Some((RequestState::UnderWay, format!("{seat} has yet to join with its new volume")));
     }
     Some(match node(seat) {
         Some(node) if Some(&node) == origin(scene, request).as_ref() => refused(format!(
-            "member {id} has a new volume, and the scheduler chose node {node} again: cordon it, and ask again"
+            "{seat} has a new volume, and the scheduler chose node {node} again: cordon it, and ask again"
         )),
-        node => (
-            RequestState::Done,
-            node.map(|node| format!("member {id} runs on node {node}")).unwrap_or_default(),
-        ),
+        node => {
+            (RequestState::Done, node.map(|node| format!("{seat} runs on node {node}")).unwrap_or_default())
+        }
     })
 }
 

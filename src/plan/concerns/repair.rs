@@ -47,7 +47,7 @@ fn epoch_files(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
     const WHAT: &str = "to write its epoch files again";
     let id = seat.id;
     let Some(leader) = scene.view.leader() else {
-        return Turn::closed(id, WHAT, &gate::Closed::NoLeader);
+        return scene.closed(id, WHAT, &gate::Closed::NoLeader);
     };
     let since = scene.observed.history.trouble_epoch(id, Trouble::EpochFiles);
     // Its files are all that keeps it from joining, and a new epoch writes them.
@@ -59,7 +59,7 @@ fn epoch_files(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
         return resync::automatic(scene, id);
     }
     if let Err(closed) = gate::whole(scene, |other| scene.view.seat(other).is_some_and(repairable), true) {
-        return Turn::closed(id, WHAT, &closed);
+        return scene.closed(id, WHAT, &closed);
     }
     let fits = |other: &&Seat<'_>| {
         let roomy = other.facts().is_some_and(|facts| !facts.disk_pressure());
@@ -67,14 +67,12 @@ fn epoch_files(scene: &Scene<'_>, seat: &Seat<'_>) -> Turn {
     };
     let repairable_follower = || scene.view.seats.iter().find(fits).map(|other| other.id);
     let Some(successor) = scene.successor(|_| true).or_else(repairable_follower) else {
-        return Turn::Wait(format!(
-            "member {id} must wait {WHAT}: that needs a new leader, and no other voter is ready to take over"
-        ));
+        return scene.wait(id, WHAT, "that needs a new leader, and no other voter is ready to take over");
     };
-    let reason = format!("in a new epoch member {id} writes its epoch files again");
+    let reason = format!("in a new epoch {} writes its epoch files again", scene.pod(id));
     match hand_over(scene.ensemble, leader.my_id, successor, &reason, scene.now) {
         Handover::Ask(step) => step.into(),
-        Handover::Asked => Turn::Await(format!("member {} hands over: {reason}", leader.my_id)),
+        Handover::Asked => Turn::Await(format!("{} hands over: {reason}", scene.pod(leader.my_id))),
         Handover::Vain => resync::automatic(scene, id),
     }
 }

@@ -11,7 +11,7 @@
 use zk_crd::{REPLACE, RequestKind, RequestState};
 use zk_member_api::Past;
 
-use super::gate::{self, Closed};
+use super::gate;
 use super::scene::Scene;
 use super::turn::Turn;
 use super::{recovery, requests};
@@ -29,7 +29,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
     let asked = match open.filter(|request| progress(scene, request).is_none()) {
         // The new volume would be older than the request too, so the operator would replace it again.
         Some(request) if request.time > scene.now => {
-            Err(format!("member {} must wait {WHAT} until {}", request.member, request.time))
+            Err(format!("{} must wait {WHAT} until {}", scene.pod(request.member), request.time))
         }
         Some(request) => begin(scene, request.member, "a user asked for it"),
         None => Ok(Turn::Idle),
@@ -73,12 +73,12 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
     if scene.view.all().any(|seat| seat.id == id && seat.lacks_volume()) {
         return Some((
             RequestState::Refused,
-            format!("the new volume of member {id} is lost too: ask again"),
+            format!("the new volume of {} is lost too: ask again", scene.pod(id)),
         ));
     }
     Some(match scene.view.seat(id).is_some_and(|seat| seat.standing == Standing::Joined) {
         true => (RequestState::Done, String::new()),
-        false => (RequestState::UnderWay, format!("member {id} has yet to join with its new volume")),
+        false => (RequestState::UnderWay, format!("{} has yet to join with its new volume", scene.pod(id))),
     })
 }
 
@@ -95,7 +95,7 @@ fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
     let has_read = seat.facts().is_some_and(|facts| facts.past() != Past::Open) && !seat.unusable();
     if has_read || runs && scene.view.counted(id) {
         return Some(format!(
-            "member {id} could use its volume after the request: to replace only its data, run `{zk} resync {name} {id}`"
+            "{seat} could use its volume after the request: to replace only its data, run `{zk} resync {name} {seat}`"
         ));
     }
     only_voter(scene, seat)
@@ -103,7 +103,7 @@ fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
 
 pub(super) fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
     let alone = seat.voter && scene.view.membership.voters.len() == 1;
-    alone.then(|| format!("member {} is the only voter: no other member has its data", seat.id))
+    alone.then(|| format!("{seat} is the only voter: no other member has its data"))
 }
 
 /// The step that replaces the volume, or the reason why it has to wait.
@@ -114,10 +114,9 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
         .all()
         .find(|seat| seat.id == id)
         .ok_or_else(|| format!("there is no member {id} {WHAT}"))?;
-    let member =
-        seat.observed.ok_or_else(|| format!("member {id} must wait {WHAT}: its pod is being created"))?;
+    let member = seat.observed.ok_or_else(|| format!("{seat} must wait {WHAT}: its pod is being created"))?;
     if !scene.observed.volumes.contains_key(&id) {
-        return Err(format!("member {id} has no volume that could be replaced"));
+        return Err(format!("{seat} has no volume that could be replaced"));
     }
     only_voter(scene, seat).map_or(Ok(()), Err)?;
     match &member.process {
@@ -126,21 +125,23 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
         _ if seat.loss.is_some() => return Err(seat.lost(scene.ensemble).unwrap_or_default()),
         Process::Failed { .. } | Process::Stranded { .. } => {}
         Process::Terminating | Process::Lost { .. } => {
-            return Err(format!("member {id} must wait {WHAT}: {}", Closed::Terminating(id)));
+            return Err(format!("{seat} must wait {WHAT}: it is still stopping"));
         }
         Process::Running if seat.facts().is_some() => {
             return Err(format!(
-                "member {id} must wait {WHAT}: it runs; to replace only its data, run `{zk} resync {name} {id}`"
+                "{seat} must wait {WHAT}: it runs; to replace only its data, run `{zk} resync {name} {seat}`"
             ));
         }
         Process::Running => {
             return Err(format!(
-                "member {id} must wait {WHAT}: it runs without an answer, and may still take part"
+                "{seat} must wait {WHAT}: it runs without an answer, and may still take part"
             ));
         }
     }
     let open = gate::spare_idle(scene, id).and_then(|()| gate::right_leader(scene));
-    open.map_err(|closed| format!("member {id} must wait {WHAT}: {closed}"))?;
+    if let Err(closed) = open {
+        return Ok(scene.closed(id, WHAT, &closed));
+    }
     // A third voter on a shared node is better than none. It can move later.
     let shares = seat.voter && scene.observed.room.is_some_and(|room| room.spare_nodes == 0);
     let shares = if shares { "no node is free, so it will share one with another voter; " } else { "" };

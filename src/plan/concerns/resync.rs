@@ -33,9 +33,8 @@ const WHAT: &str = "to take over the leader's data";
 pub(crate) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
     let resync = facts.resync.as_ref().filter(|resync| resync.phase == ResyncPhase::Failed)?;
     let error = resync.error.as_deref().unwrap_or("no reason was given");
-    (seat.standing != Standing::Joined).then(|| {
-        format!("member {} could not take over the leader's data, and tries again: {error}", seat.id)
-    })
+    (seat.standing != Standing::Joined)
+        .then(|| format!("{seat} could not take over the leader's data, and tries again: {error}"))
 }
 
 /// Tells a new server to discard data that it cannot use. It is not a member yet, so the ensemble does not need it.
@@ -80,7 +79,7 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
             .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
         {
             Ok(()) => start(scene, id, "it is fenced for that"),
-            Err(closed) => Turn::closed(id, "to copy the leader's data", &closed),
+            Err(closed) => scene.closed(id, "to copy the leader's data", &closed),
         },
         (None, _) | (Some(ResyncPhase::Done), _) => Turn::Idle,
         (Some(ResyncPhase::Failed), _) if seat.standing == Standing::Joined => Turn::Idle,
@@ -88,7 +87,7 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
             Step::Resync { member: id, reason: "the last attempt failed".to_owned() }.into()
         }
         (Some(ResyncPhase::Failed), _) => Turn::Await(failure(seat, facts).unwrap_or_default()),
-        (Some(_), _) => Turn::Await(format!("member {id} takes over the leader's data")),
+        (Some(_), _) => Turn::Await(format!("{} takes over the leader's data", scene.pod(id))),
     }
 }
 
@@ -97,13 +96,13 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
 fn start(scene: &Scene<'_>, id: MemberId, reason: &str) -> Turn {
     let request = requests::resync(scene.ensemble, scene.now).and_then(Result::ok);
     if requested(scene) == Some(id) && request.is_some_and(|request| !is_recorded(scene, &request)) {
-        return Turn::Await(about_to_start(id));
+        return Turn::Await(about_to_start(scene, id));
     }
     Step::Resync { member: id, reason: reason.to_owned() }.into()
 }
 
-fn about_to_start(id: MemberId) -> String {
-    format!("member {id} is about {WHAT}")
+fn about_to_start(scene: &Scene<'_>, id: MemberId) -> String {
+    format!("{} is about {WHAT}", scene.pod(id))
 }
 
 fn is_recorded(scene: &Scene<'_>, request: &requests::Timed) -> bool {
@@ -163,16 +162,18 @@ pub(crate) fn progress(
     match seat.and_then(|seat| Some((seat, seat.facts()?))) {
         Some((_, facts)) if in_resync(facts) => Some((
             RequestState::UnderWay,
-            format!("member {} is fenced, or copies the leader's data", request.member),
+            format!("{} is fenced, or copies the leader's data", scene.pod(request.member)),
         )),
         Some((seat, facts)) if begun => Some(match failure(seat, facts) {
             Some(error) => (RequestState::UnderWay, error),
             None => (RequestState::Done, String::new()),
         }),
-        Some(_) if steps.iter().any(begins) || waits == Some(&about_to_start(request.member)) => {
-            Some((RequestState::UnderWay, about_to_start(request.member)))
+        Some(_) if steps.iter().any(begins) || waits == Some(&about_to_start(scene, request.member)) => {
+            Some((RequestState::UnderWay, about_to_start(scene, request.member)))
         }
-        _ => begun.then(|| (RequestState::UnderWay, format!("member {} does not answer", request.member))),
+        _ => {
+            begun.then(|| (RequestState::UnderWay, format!("{} does not answer", scene.pod(request.member))))
+        }
     }
 }
 
@@ -212,16 +213,18 @@ fn of_divergent(scene: &Scene<'_>) -> Turn {
 pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
     match scene.ensemble.spec.resync.policy {
         ResyncPolicy::Automatic if scene.found.undecided.is_some() => {
-            Turn::closed(id, WHAT, &Closed::Undecided)
+            scene.closed(id, WHAT, &Closed::Undecided)
         }
         ResyncPolicy::Automatic if scene.found.unconfirmed.is_some() => {
-            Turn::closed(id, WHAT, &Closed::Unconfirmed)
+            scene.closed(id, WHAT, &Closed::Unconfirmed)
         }
         ResyncPolicy::Automatic => begin(scene, id),
         ResyncPolicy::Manual => Turn::Wait(format!(
-            "member {id} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `{} resync {} {id}`",
+            "{} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `{} resync {} {}`",
+            scene.pod(id),
             scene.ensemble.plugin(),
-            scene.ensemble.name()
+            scene.ensemble.name(),
+            scene.pod(id)
         )),
     }
 }
@@ -261,17 +264,20 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     };
     let membership = &scene.view.membership;
     if seat.voter && membership.voters.len() == 1 {
-        return Turn::Wait(format!("member {id} is the only voter: there is no other copy to take over"));
+        return Turn::Wait(format!(
+            "{} is the only voter: there is no other copy to take over",
+            scene.pod(id)
+        ));
     }
     if seat.facts().is_none() {
-        return Turn::Wait(format!("member {id} must wait {WHAT}: it does not answer"));
+        return scene.wait(id, WHAT, "it does not answer");
     }
     if seat.is_fenced_or_resyncing() {
         let open =
             if requested(scene) == Some(id) { fenced_gate(scene, seat) } else { Err(Closed::Held(id)) };
         return match open {
             Ok(()) => start(scene, id, "a user asked for it"),
-            Err(closed) => Turn::closed(id, WHAT, &closed),
+            Err(closed) => scene.closed(id, WHAT, &closed),
         };
     }
     if keeps_its_vote(scene, seat) {
@@ -279,18 +285,20 @@ fn begin(scene: &Scene<'_>, id: MemberId) -> Turn {
     }
     if seat.unusable() && scene.view.stray(seat) {
         // With its present template the member may not be able to copy the data.
-        return Turn::Wait(format!(
-            "member {id} must wait {WHAT}: no member is known to join with its template, so it gets another template first"
-        ));
+        return scene.wait(
+            id,
+            WHAT,
+            "no member is known to join with its template, so it gets another template first",
+        );
     }
     if let Err(closed) = gate::spare(scene, id) {
-        return Turn::closed(id, WHAT, &closed);
+        return scene.closed(id, WHAT, &closed);
     }
     if seat.leads() {
         return leader_first(scene, id, WHAT, |_| true);
     }
     if let Err(closed) = gate::right_leader(scene) {
-        return Turn::closed(id, WHAT, &closed);
+        return scene.closed(id, WHAT, &closed);
     }
     let rest = membership.without(id);
     let others = scene.sound().into_iter().filter(|other| *other != id).count();

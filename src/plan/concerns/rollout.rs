@@ -43,6 +43,10 @@ pub(crate) fn decide(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed
     Rollout { phase: Phase::Stalled, message, ..rollout }
 }
 
+fn must_wait(view: &View<'_>, id: MemberId, closed: &Closed) -> String {
+    format!("{} must wait: {}", view.names.of(id), closed.describe(&view.names, id))
+}
+
 /// `rollout` without the restarts that would delete data.
 fn without_loss(rollout: Rollout, view: &View<'_>, observed: &Observed) -> Rollout {
     let closed = |step: &Step| {
@@ -52,8 +56,8 @@ fn without_loss(rollout: Rollout, view: &View<'_>, observed: &Observed) -> Rollo
     let Some((id, why)) = rollout.steps.iter().find_map(closed) else { return rollout };
     let steps: Vec<Step> = rollout.steps.iter().filter(|step| closed(step).is_none()).cloned().collect();
     match steps.is_empty() {
-        true => Rollout::idle(Phase::Waiting, Some(id), format!("member {id} must wait: {why}")),
-        false => Rollout::act(rollout.phase, steps).of(rollout.concern),
+        true => Rollout::idle(Phase::Waiting, Some(id), must_wait(view, id, &why)),
+        false => Rollout::act(rollout.phase, steps, &view.names).of(rollout.concern),
     }
 }
 
@@ -77,8 +81,10 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
             None => Bootstrap { ensemble, view, observed, now }.next(),
         };
         let rollout = match next {
-            Ok(steps) => Rollout::act(Phase::Bootstrapping, steps),
-            Err(why) => Rollout::idle(Phase::Bootstrapping, None, refused.map_or(why, ToString::to_string)),
+            Ok(steps) => Rollout::act(Phase::Bootstrapping, steps, &view.names),
+            Err(why) => {
+                Rollout::idle(Phase::Bootstrapping, None, refused.map_or(why, |it| it.describe(&view.names)))
+            }
         };
         return rollout.of(Concern::Bootstrap);
     }
@@ -100,7 +106,7 @@ fn next(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
         return waits;
     }
     let too_small = view.too_small.as_ref().map(|limit| (limit.member, limit.message.clone()));
-    let refusal = refused.map(|refusal| (refusal.member, refusal.to_string()));
+    let refusal = refused.map(|refusal| (refusal.member, refusal.describe(&view.names)));
     if let Some((id, message)) = too_small.or(stalled).or(refusal) {
         return Rollout::idle(Phase::Stalled, Some(id), message);
     }
@@ -137,7 +143,7 @@ fn missing(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Tim
     let first = view.seats.iter().find(|seat| seat.standing == Standing::Missing)?;
     let (held, revision) = for_lost(ensemble, view, observed, now);
     if let Some(refusal) = observed.refusals.get(revision) {
-        return Some(Rollout::idle(Phase::Stalled, Some(first.id), refusal.to_string()));
+        return Some(Rollout::idle(Phase::Stalled, Some(first.id), refusal.describe(&view.names)));
     }
     let reason = match held {
         Some(Phase::Stalled) => "it does not exist, and the rollout stalled",
@@ -150,7 +156,7 @@ fn missing(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Tim
     let steps: Vec<Step> = gone
         .map(|seat| Step::Start { member: seat.id, revision: revision.clone(), reason: reason.to_owned() })
         .collect();
-    Some(Rollout::act(phase, steps))
+    Some(Rollout::act(phase, steps, &view.names))
 }
 
 /// A member that fails at the target revision, unless a rollout to that revision was once completed.
@@ -195,7 +201,7 @@ fn failing(
             _ => late.then(|| format!("it did not rejoin within {deadline} s"))?,
         };
         let remedy = "if the template is the cause, correct or undo the last change of the spec";
-        Some((seat.id, format!("member {} fails at revision {}: {what}; {remedy}", seat.id, view.target)))
+        Some((seat.id, format!("{seat} fails at revision {}: {what}; {remedy}", view.target)))
     })
 }
 
@@ -222,7 +228,7 @@ fn complete(
                 Some(why) if seat.standing == Standing::Joined => format!("is not ready: {why}"),
                 _ => "has yet to join".to_owned(),
             };
-            let message = format!("member {} runs revision {} and {lacks}", seat.id, view.target);
+            let message = format!("{seat} runs revision {} and {lacks}", view.target);
             Rollout::idle(Phase::Waiting, Some(seat.id), seat.lost(ensemble).unwrap_or(message))
         }
         _ => {
@@ -249,13 +255,13 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
     let shows = |seat: &&Seat<'_>| !seat.outdated && seat.standing != Standing::Lost;
     let current: Vec<&Seat<'_>> = view.seats.iter().filter(shows).collect();
     if let Some(seat) = current.iter().find(|seat| seat.standing < Standing::Apart) {
-        let message = format!("member {} has yet to show that revision {} starts", seat.id, view.target);
+        let message = format!("{seat} has yet to show that revision {} starts", view.target);
         return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
     }
     let act = |chosen: &[&Seat<'_>]| {
         let reason = "its process ended at an old revision";
         let steps = chosen.iter().filter_map(|seat| restart(seat, None, reason)).collect();
-        Some(Rollout::act(Phase::Progressing, steps))
+        Some(Rollout::act(Phase::Progressing, steps, &view.names))
     };
     if view.proven() {
         return act(&dead);
@@ -267,11 +273,11 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
         return Some(Rollout::idle(
             Phase::Waiting,
             first,
-            format!("dead members must wait: {}", Closed::NoLeader),
+            "dead members must wait: no member that answers leads",
         ));
     }
     if let Some(seat) = current.first().filter(|_| !leaderless) {
-        let message = format!("member {} has yet to show that it joins at revision {}", seat.id, view.target);
+        let message = format!("{seat} has yet to show that it joins at revision {}", view.target);
         return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
     }
     let (strays, kept): (Vec<&Seat<'_>>, Vec<&Seat<'_>>) = dead.iter().partition(|seat| view.stray(seat));
@@ -312,7 +318,7 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     });
     let Some(next) = candidates.first() else {
         if let Some(held) = view.seats.iter().find(|seat| seat.outdated && seat.is_fenced_or_resyncing()) {
-            let message = format!("member {} must wait: {}", held.id, Closed::Held(held.id));
+            let message = must_wait(view, held.id, &Closed::Held(held.id));
             return Rollout::idle(Phase::Waiting, Some(held.id), message);
         }
         let stopping = view.seats.iter().find(|seat| seat.standing == Standing::Terminating);
@@ -328,17 +334,13 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     }
     if let Err(closed) = gate::in_place(ensemble, view, observed, next.id, now) {
         let current = closed.member().unwrap_or(next.id);
-        let waits =
-            Rollout::idle(Phase::Waiting, Some(current), format!("member {} must wait: {closed}", next.id));
+        let waits = Rollout::idle(Phase::Waiting, Some(current), must_wait(view, next.id, &closed));
         return Rollout { waits_for_disk: matches!(closed, Closed::DiskPressure(_)), ..waits };
     }
     let leads = next.leads();
     if leads && ensemble.spec.rollout.supervised && ensemble.annotation(APPROVE) != Some(view.target.as_str())
     {
-        let message = format!(
-            "to restart the leader, member {}, set the annotation {APPROVE}={}",
-            next.id, view.target
-        );
+        let message = format!("to restart the leader, {next}, set the annotation {APPROVE}={}", view.target);
         return Rollout::idle(Phase::AwaitingApproval, Some(next.id), message);
     }
     let successor = if leads { successor(view, next.id) } else { None };
@@ -346,16 +348,16 @@ fn live(ensemble: &ZkEnsemble, view: &View<'_>, observed: &Observed, now: Timest
     if let Some(successor) = successor {
         let reason = format!("{}; it runs the old revision {}", LEADER_LAST, revision(next));
         match hand_over(ensemble, next.id, successor, &reason, now) {
-            Handover::Ask(step) => return Rollout::act(Phase::Progressing, vec![step]),
+            Handover::Ask(step) => return Rollout::act(Phase::Progressing, vec![step], &view.names),
             Handover::Asked => {
-                let message = format!("member {} hands over to member {successor}", next.id);
+                let message = format!("{next} hands over to {}", view.names.of(successor));
                 return Rollout::idle(Phase::Waiting, Some(next.id), message);
             }
             Handover::Vain => {}
         }
     }
     let steps = restart(next, successor, &reason(next, successor)).into_iter().collect();
-    Rollout::act(Phase::Progressing, steps)
+    Rollout::act(Phase::Progressing, steps, &view.names)
 }
 
 /// The sort key of a live member: its class, then members that get no clients, then the largest lag, then the id.
@@ -401,7 +403,7 @@ fn leaderless(
         None => !seat.server_ready(),
     })?;
     let reason = "there has been no leader for long, and it takes no part";
-    Some(Rollout::act(Phase::Progressing, restart(idle, None, reason).into_iter().collect()))
+    Some(Rollout::act(Phase::Progressing, restart(idle, None, reason).into_iter().collect(), &view.names))
 }
 
 /// The best of the synced followers.
@@ -425,7 +427,7 @@ fn reason(seat: &Seat<'_>, successor: Option<MemberId>) -> String {
         Standing::Apart => "it takes no full part".to_owned(),
         Standing::Joined if !seat.voter => "an observer".to_owned(),
         Standing::Joined if seat.leads() => match successor {
-            Some(id) => format!("{LEADER_LAST}; it did not hand over, and member {id} is ready to"),
+            Some(_) => format!("{LEADER_LAST}; it did not hand over, and a successor is ready"),
             None => "the only voter".to_owned(),
         },
         Standing::Joined => format!("a follower, {} behind", seat.lag.unwrap_or_default()),

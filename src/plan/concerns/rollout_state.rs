@@ -3,6 +3,7 @@
 use zk_crd::{Phase, RolloutStatus};
 
 use super::turn::{Concern, Turn};
+use crate::layout::Names;
 use crate::membership::MemberId;
 use crate::step::Step;
 
@@ -52,15 +53,12 @@ impl Rollout {
     }
 
     /// Replaces the steps by a message if the planner decided for `other`.
-    pub(crate) fn yield_to(&mut self, other: Concern) {
+    pub(crate) fn yield_to(&mut self, other: Concern, names: &Names) {
         if other != self.concern && !self.steps.is_empty() {
             self.steps.clear();
             self.phase = Phase::Waiting;
-            self.message = format!(
-                "member {} waits: the operator first handles {}",
-                shown(self.current),
-                other.subject()
-            );
+            let waits = names.list(self.current);
+            self.message = format!("{waits} waits: the operator first handles {}", other.subject());
         }
     }
 
@@ -68,13 +66,9 @@ impl Rollout {
         Self { concern, ..self }
     }
 
-    pub(crate) fn act(phase: Phase, steps: Vec<Step>) -> Self {
-        let message = steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+    pub(crate) fn act(phase: Phase, steps: Vec<Step>, names: &Names) -> Self {
+        let message = Step::describe_all(&steps, names);
         let current = steps.first().and_then(Step::member);
         Self { phase, steps, message, current, concern: Concern::Rollout, waits_for_disk: false }
     }
-}
-
-fn shown(id: Option<MemberId>) -> String {
-    id.map(|id| id.to_string()).unwrap_or_default()
 }

@@ -79,7 +79,7 @@ pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
         return Turn::Wait("the members with deleted claims first get new ones".to_owned());
     }
     let Some(leader) = scene.view.leader() else {
-        return Turn::Wait(format!("the members cannot be changed: {}", Closed::NoLeader));
+        return Turn::Wait("the members cannot be changed: no member that answers leads".to_owned());
     };
     let plan = Scaling { scene, leader, wanted };
     // The configuration comes first. A removed member does no harm while it waits to be stopped.
@@ -154,21 +154,21 @@ impl Scaling<'_> {
         // The guest's template may keep it from reaching the leader.
         let deadline = i64::from(scene.ensemble.spec.rollout.progress_deadline_seconds);
         if guest.is_fenced_or_resyncing() && !(guest.outdated && guest.stuck(deadline)) {
-            return Turn::closed(first, WHAT, &Closed::Held(first));
+            return scene.closed(first, WHAT, &Closed::Held(first));
         }
         // The rollout restarts members only, so scaling restarts this guest.
         if !follows && let Some(step) = try_again(scene, guest) {
             return step.into();
         }
         if !follows || facts.epoch_files_error.is_some() || resync::suspect(scene, guest) {
-            return Turn::Await(format!("member {first} has yet to catch up before it may vote"));
+            return Turn::Await(format!("{} has yet to catch up before it may vote", scene.pod(first)));
         }
         match gate::whole(scene, |_| false, true).and_then(|()| gate::consistent(scene.found)) {
             Ok(()) => {
                 change_part(scene, self.leader, first, true, "it has caught up, and so has the next one")
                     .into()
             }
-            Err(closed) => Turn::closed(first, WHAT, &closed),
+            Err(closed) => scene.closed(first, WHAT, &closed),
         }
     }
 
@@ -179,14 +179,14 @@ impl Scaling<'_> {
         let open = gate::whole(scene, |_| false, false).and_then(|()| gate::consistent(scene.found));
         let Some(guest) = scene.view.guests.iter().find(|guest| guest.id == id) else {
             if let Err(closed) = open {
-                return Turn::closed(id, WHAT, &closed);
+                return scene.closed(id, WHAT, &closed);
             }
             if let Some(why) = scene.observed.certificate_obstacle(scene.ensemble, id) {
-                return Turn::Wait(format!("member {id} waits for its certificate: {why}"));
+                return Turn::Wait(format!("{} waits for its certificate: {why}", scene.pod(id)));
             }
             let revision = for_lost(scene.ensemble, scene.view, scene.observed, scene.now).1.clone();
             if let Some(refusal) = scene.observed.refusals.get(&revision) {
-                return Turn::closed(id, WHAT, &Closed::Refused(refusal.clone()));
+                return scene.closed(id, WHAT, &Closed::Refused(refusal.clone()));
             }
             return Step::Start { member: id, revision, reason: "the resource asks for it".to_owned() }
                 .into();
@@ -200,14 +200,14 @@ impl Scaling<'_> {
                     change_part(scene, self.leader, id, false, "it gets the data before it gets a vote")
                         .into()
                 }
-                Err(closed) => Turn::closed(id, WHAT, &closed),
+                Err(closed) => scene.closed(id, WHAT, &closed),
             };
         }
         if let Some(step) = try_again(scene, guest) {
             return step.into();
         }
         let lacks = guest.lacks().unwrap_or_default();
-        Turn::Await(format!("member {id} was started and has yet to answer: {lacks}"))
+        Turn::Await(format!("{} was started and has yet to answer: {lacks}", scene.pod(id)))
     }
 
     /// Gives votes to the observers that should vote.
@@ -229,13 +229,13 @@ impl Scaling<'_> {
         let needed = coming.min(if self.odd() { 2 } else { 1 });
         let Some(id) = able.first().copied().filter(|_| able.len() >= needed) else {
             let late = observers.iter().find(|seat| !able.contains(&seat.id)).unwrap_or(first);
-            return Turn::Await(format!("member {} has yet to catch up before it may vote", late.id));
+            return Turn::Await(format!("{late} has yet to catch up before it may vote"));
         };
         let open =
             gate::whole(scene, |other| other == id, self.odd()).and_then(|()| gate::consistent(scene.found));
         match open {
             Ok(()) => change_part(scene, self.leader, id, true, "it has caught up").into(),
-            Err(closed) => Turn::closed(id, WHAT, &closed),
+            Err(closed) => scene.closed(id, WHAT, &closed),
         }
     }
 
@@ -257,13 +257,13 @@ impl Scaling<'_> {
         // A single voter cannot give a vote to an observer: see `pair`.
         let alone = rest.voters.len() == 1 && self.now().voters.contains(&id);
         if let Some(observer) = self.wanted.voters.intersection(&rest.observers).next().filter(|_| alone) {
-            return Turn::Await(format!("member {observer} has yet to catch up before it may vote"));
+            return Turn::Await(format!("{} has yet to catch up before it may vote", scene.pod(*observer)));
         }
         let open = gate::whole(scene, |other| leaving.contains(&other), self.odd())
             .and_then(|()| gate::quorum_stands(scene, id, rest.quorum()))
             .and_then(|()| gate::consistent(scene.found));
         if let Err(closed) = open {
-            return Turn::closed(id, WHAT, &closed);
+            return scene.closed(id, WHAT, &closed);
         }
         if id == self.leader.my_id {
             let stays = |seat: &Seat<'_>| self.wanted.contains(seat.id);
@@ -286,7 +286,7 @@ impl Scaling<'_> {
             return Turn::Await(lost);
         }
         if guest.standing == Standing::Terminating {
-            return Turn::Await(format!("member {} is stopping", guest.id));
+            return Turn::Await(format!("{guest} is stopping"));
         }
         let reason = "it is no longer a member".to_owned();
         Step::Remove { member: guest.id, uid: member.uid.clone(), reason }.into()

@@ -27,16 +27,12 @@ pub(crate) struct Scene<'a> {
 impl<'a> Scene<'a> {
     /// The name of a member.
     pub(crate) fn pod(&self, id: MemberId) -> String {
-        self.observed.layout.address(self.ensemble.name(), id).name
+        self.view.names.of(id)
     }
 
     /// The names of members, as in `zoo-0, zoo-1 and zoo-2`.
     pub(crate) fn pods(&self, ids: impl IntoIterator<Item = MemberId>) -> String {
-        let names: Vec<String> = ids.into_iter().map(|id| self.pod(id)).collect();
-        match names.split_last() {
-            Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
-            _ => names.concat(),
-        }
+        self.view.names.list(ids)
     }
 
     /// Seconds for which a state must last before it counts.

@@ -4,9 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_crd::{
-    AutoExpandSpec, FileSystemStatus, MemberStatus, Phase, Quantity, Reason, VolumesStatus, in_words,
-};
+use zk_crd::{AutoExpandSpec, FileSystemStatus, MemberStatus, Phase, Quantity, VolumesStatus, in_words};
 use zk_member_api::DiskState;
 
 use super::gate;
@@ -17,7 +15,7 @@ use crate::membership::MemberId;
 use crate::observation::facts::MemberFacts;
 use crate::observation::history::Disk;
 use crate::observation::observed::{Observed, Volume};
-use crate::observation::view::{Seat, Standing, View};
+use crate::observation::view::{Seat, Standing};
 use crate::step::Step;
 
 /// Seconds between two purges of one member. Files that one purge kept are still needed a moment later.
@@ -26,9 +24,6 @@ const PURGE_SECONDS: i64 = 600;
 const SLOW: i64 = 300;
 /// Seconds that a file system gets to grow while its pod runs. Most file systems can. A full disk does not wait for that.
 const ONLINE: i64 = 120;
-
-/// What the user can do about a disk that fills up.
-const REMEDY: &str = "delete znodes, or raise the size of the volume in spec.storage";
 
 /// The steps of every pass, whatever the agenda decides.
 pub(crate) fn upkeep(scene: &Scene<'_>) -> Vec<Step> {
@@ -113,20 +108,6 @@ fn expand(scene: &Scene<'_>, id: MemberId, volume: &Volume) -> Option<Step> {
     due.then_some(Step::Expand { member: id, bytes, reason })
 }
 
-/// A message if the leader refuses writes for its disk. The disk of a follower causes no refusal.
-pub(crate) fn refusal(view: &View<'_>) -> Option<(Reason, String)> {
-    let id = view.leader().filter(|leader| leader.disk() == DiskState::Critical)?.my_id;
-    let text =
-        format!("member {id} leads and refuses writes that add data, because its disk is full: {REMEDY}");
-    Some((Reason::DiskFull, text))
-}
-
-/// A message about the first member whose disk is nearly full.
-pub(crate) fn pressure(view: &View<'_>) -> Option<(Reason, String)> {
-    let id = view.all().find(|seat| seat.is_short_of_disk())?.id;
-    Some((Reason::DiskPressure, format!("the disk of member {id} is nearly full: {REMEDY}")))
-}
-
 /// Members whose volumes should grow, but whose storage class does not allow it.
 pub(crate) fn stuck(scene: &Scene<'_>) -> BTreeSet<MemberId> {
     let stuck = |id: MemberId, volume: &Volume| {
@@ -166,21 +147,19 @@ pub(crate) fn late(scene: &Scene<'_>) -> Option<String> {
                     || scene.observed.history.growing_seconds(**id, disk, scene.now) >= SLOW)
         };
         let late: Vec<(&MemberId, &Volume)> = volumes.iter().filter(late).collect();
-        let ids: Vec<u64> = late.iter().map(|(id, _)| id.0).collect();
+        let ids = late.iter().map(|(id, _)| **id);
         let (_, first) = late.first()?;
         let why = match (&first.fault, first.awaits_pod) {
             (Some(fault), _) => fault.as_str(),
             (None, Some(_)) => "their file systems grow when their pods restart",
             (None, None) => "see the events of their claims",
         };
-        let size = in_words(first.requested);
+        let (pods, size) = (scene.pods(ids), in_words(first.requested));
         let least = match largest(volumes) {
             0 => "any size".to_owned(),
             bytes => in_words(bytes),
         };
-        Some(format!(
-            "the volumes of members {ids:?} do not get {size}: {why}; {field} may be lowered to {least}"
-        ))
+        Some(format!("the volumes of {pods} do not get {size}: {why}; {field} may be lowered to {least}"))
     })
 }
 
@@ -266,7 +245,7 @@ pub(crate) fn restart(scene: &Scene<'_>) -> Turn {
     };
     if seat.standing != Standing::Dead && !is_out(seat) {
         if let Err(closed) = gate::in_place(scene.ensemble, scene.view, scene.observed, seat.id, scene.now) {
-            return Turn::closed(seat.id, WHAT, &closed);
+            return scene.closed(seat.id, WHAT, &closed);
         }
         if seat.leads() && scene.view.membership.voters.len() > 1 {
             return leader_first(scene, seat.id, WHAT, |_| true);

@@ -12,6 +12,7 @@ use zk_member_api::{ResyncPhase, Zxid};
 use super::facts::MemberFacts;
 use super::history::History;
 use super::view::{Seat, View};
+use crate::layout::Names;
 use crate::membership::MemberId;
 
 /// The result of comparing the members' digests.
@@ -46,11 +47,14 @@ fn may_be_copies(view: &View<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
         && facts().any(|facts| facts.digest_mismatches == 0)
 }
 
-/// The count of mismatches outlasts a resync. A server that compares would report a new mismatch as a doubt, or as a resync that
-/// has failed.
-fn has_replaced_its_data(facts: &MemberFacts) -> bool {
+/// The count of mismatches outlasts a resync and a comparison. Among servers that compare, a member leaves its leader for a
+/// mismatch, and from then on its doubt says whether that is open.
+fn is_count_outdated(view: &View<'_>, facts: &MemberFacts) -> bool {
     let has_copied = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
-    has_copied && facts.diverged == Some(false)
+    let all_compare = view.seats.iter().filter_map(Seat::facts).all(|other| other.diverged.is_some());
+    let has_left = facts.absences.iter().flatten().any(|absence| absence.leader.is_some());
+    facts.diverged == Some(false)
+        && (has_copied || all_compare && has_left && view.membership.voters.len() > 1)
 }
 
 impl Consistency {
@@ -76,7 +80,7 @@ impl Consistency {
                 found.outvoted.insert(seat.id);
             } else if facts.doubt.is_some() {
                 found.in_doubt.insert(seat.id);
-            } else if facts.digest_mismatches > 0 && !facts.no_history && !has_replaced_its_data(facts) {
+            } else if facts.digest_mismatches > 0 && !facts.no_history && !is_count_outdated(view, facts) {
                 found.reporters.insert(seat.id);
             }
             // A tree in doubt is no witness, and the members decide about it among themselves.
@@ -139,16 +143,9 @@ impl Consistency {
         &self.divergent | &self.outvoted
     }
 
-    /// Whether no difference and no mismatch is known.
-    #[must_use]
-    pub fn holds(&self) -> bool {
-        self.trouble().is_none()
-    }
-
     /// A message about what was found and how it ends. None if nothing was found.
     #[must_use]
-    pub fn trouble(&self) -> Option<String> {
-        let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    pub fn trouble(&self, names: &Names) -> Option<String> {
         let mut parts = Vec::new();
         if let Some(zxid) = self.undecided {
             parts.push(format!(
@@ -158,27 +155,14 @@ impl Consistency {
         if let Some(zxid) = self.unconfirmed {
             parts.push(format!("members differ at {zxid}, and the others have yet to say who is right"));
         }
-        if !self.divergent.is_empty() {
-            parts.push(format!("members {:?} differ from the majority", ids(&self.divergent)));
-        }
-        if !self.outvoted.is_empty() {
-            parts.push(format!(
-                "members {:?} have wrong data, and take no clients until their resync",
-                ids(&self.outvoted)
-            ));
-        }
-        if !self.in_doubt.is_empty() {
-            parts.push(format!(
-                "members {:?} take no clients until other members confirm their data: start the voters that are down, or choose the right data as the runbook says under DigestMismatch",
-                ids(&self.in_doubt)
-            ));
-        }
-        if !self.reporters.is_empty() {
-            let reporters = ids(&self.reporters);
-            parts.push(format!(
-                "members {reporters:?} saw digests from their leader that are not their own, so either they or the leader have wrong data; this ends when their data agrees with a majority's"
-            ));
-        }
+        let mut add = |ids: &BTreeSet<MemberId>, one, several, rest| {
+            parts.extend((!ids.is_empty()).then(|| format!("{} {rest}", names.with(ids, one, several))));
+        };
+        add(&self.wrong(), "has", "have", "wrong data");
+        add(&self.in_doubt, "takes", "take", "no clients until other members confirm their data");
+        let rest =
+            "computed other digests than the leader sent. That ends when the data agrees with a majority's";
+        add(&self.reporters, "has", "have", rest);
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 }

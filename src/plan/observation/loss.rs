@@ -38,24 +38,22 @@ impl<'a> Loss<'a> {
         }
     }
 
-    /// A message about member `id`, with what the user can do.
-    pub(super) fn describe(self, ensemble: &ZkEnsemble, id: MemberId) -> String {
-        let replace = format!("run `{} replace {} {id}`", ensemble.plugin(), ensemble.name());
+    /// A message about `pod`, with what the user can do.
+    pub(super) fn describe(self, ensemble: &ZkEnsemble, pod: &str) -> String {
+        let replace = format!("run `{} replace {} {pod}`", ensemble.plugin(), ensemble.name());
         match self {
             Self::Node(node) => format!(
-                "member {id} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
+                "{pod} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
                  is gone for good"
             ),
             Self::CutOff(node) => format!(
-                "member {id} and its volume are on node {node}, which does not answer: bring the node back, or {replace} if it is gone for good"
+                "{pod} and its volume are on node {node}, which does not answer: bring the node back, or {replace} if it is gone for good"
             ),
             Self::Stranded(needs) => format!(
-                "the volume of member {id} needs a node with {needs}, and the cluster has none: {replace} to give the member a new volume"
+                "the volume of {pod} needs a node with {needs}, and the cluster has none: {replace} to give the member a new volume"
             ),
             Self::Unmounted(cause) => {
-                format!(
-                    "the volume of member {id} cannot be mounted ({cause}): {replace} if it is gone for good"
-                )
+                format!("the volume of {pod} cannot be mounted ({cause}): {replace} if it is gone for good")
             }
         }
     }

@@ -9,7 +9,7 @@ use zk_member_api::Source;
 use super::certificates::Certificate;
 use super::facts::MemberFacts;
 use super::history::History;
-use crate::layout::Layout;
+use crate::layout::{Layout, Names};
 use crate::membership::{MemberId, Membership};
 use crate::template::release::Release;
 use crate::template::revision::Revision;
@@ -69,13 +69,10 @@ pub struct Refusal {
     pub message: String,
 }
 
-impl std::fmt::Display for Refusal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { member, message } = self;
-        write!(
-            f,
-            "the cluster refuses member {member} ({message}): change the resource, or that rule of the cluster"
-        )
+impl Refusal {
+    pub(crate) fn describe(&self, names: &Names) -> String {
+        let (pod, message) = (names.of(self.member), &self.message);
+        format!("the cluster refuses {pod} ({message}): change the resource, or that rule of the cluster")
     }
 }
 

@@ -14,6 +14,7 @@ use super::loss::Loss;
 use super::memory_limit::TooSmall;
 use super::observed::{Node, Observed, ObservedMember, Process};
 use super::{stage_progress, upgrade};
+use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
 use crate::template::stage::Stage;
@@ -70,6 +71,8 @@ impl Standing {
 pub struct Seat<'a> {
     /// The member's id.
     pub id: MemberId,
+    /// Its name, which `Display` prints.
+    name: String,
     /// Whether it votes.
     pub voter: bool,
     /// What the adapter saw of it. None if it does not exist.
@@ -89,6 +92,8 @@ pub struct Seat<'a> {
 pub struct View<'a> {
     /// The committed configuration.
     pub membership: Membership,
+    /// The names of the members.
+    pub names: Names,
     /// The revision that members should have.
     pub target: Revision,
     /// The last revision that every member joined with, as the last status recorded it.
@@ -113,13 +118,15 @@ impl<'a> View<'a> {
         let target = upgrade::target(ensemble, observed, stage_progress::next(ensemble, observed));
         let leadership = leadership(&membership, observed);
         let max_lag = ensemble.spec.rollout.max_lag_zxids;
-        let seat = |id| seat(id, &membership, observed, &leadership, &target, max_lag);
+        let names = observed.layout.names(ensemble.name());
+        let seat = |id| seat(id, names.of(id), &membership, observed, &leadership, &target, max_lag);
         let seats = membership.ids().map(seat).collect();
         let guests = observed.members.keys().filter(|id| !membership.contains(**id));
         let guests = guests.map(|id| seat(*id)).collect();
         let completed = completed(ensemble);
         let (joined, too_small) = (BTreeSet::new(), TooSmall::find(ensemble, observed));
-        let mut view = Self { membership, target, completed, joined, leadership, seats, guests, too_small };
+        let mut view =
+            Self { membership, names, target, completed, joined, leadership, seats, guests, too_small };
         view.joined = view.joined_revisions(ensemble);
         view
     }
@@ -214,16 +221,22 @@ impl<'a> View<'a> {
     /// A message if too many voters lack a node for their volumes. `replace` does not help then, because it needs a leader.
     fn lost_majority(&self) -> Option<String> {
         let voters = || self.seats.iter().filter(|seat| seat.voter);
-        let ids: Vec<u64> = voters().filter(|seat| seat.lacks_volume()).map(|seat| seat.id.0).collect();
+        let ids = self.ids(|seat| seat.voter && seat.lacks_volume());
+        let pods = self.names.list(&ids);
         let remedy =
             if ids.len() == voters().count() { "restore a backup" } else { "run `kubectl zk recover`" };
         let too_few = voters().count() - ids.len() < self.membership.quorum();
         (self.leader().is_none() && !ids.is_empty() && too_few).then(|| {
             format!(
-                "no node can use the volumes of voters {ids:?}, so no member can lead: bring their nodes back. If the volumes are \
+                "no node can use the volumes of {pods}, so no member can lead: bring their nodes back. If the volumes are \
                  gone for good, {remedy}"
             )
         })
+    }
+
+    /// The members for which `is` holds.
+    pub(crate) fn ids(&self, is: impl Fn(&Seat<'a>) -> bool) -> Vec<MemberId> {
+        self.seats.iter().filter(|seat| is(seat)).map(|seat| seat.id).collect()
     }
 
     /// All members, then the guests.
@@ -263,6 +276,12 @@ impl<'a> View<'a> {
     }
 }
 
+impl std::fmt::Display for Seat<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
 impl<'a> Seat<'a> {
     /// The member's answer. None while it stops.
     #[must_use]
@@ -298,7 +317,7 @@ impl<'a> Seat<'a> {
     /// A message that its node or its volume is lost, with what the user can do.
     #[must_use]
     pub fn lost(&self, ensemble: &ZkEnsemble) -> Option<String> {
-        Some(self.loss?.describe(ensemble, self.id))
+        Some(self.loss?.describe(ensemble, &self.name))
     }
 
     /// Whether no node that answers can use its volume.
@@ -450,6 +469,7 @@ fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership
 
 fn seat<'a>(
     id: MemberId,
+    name: String,
     membership: &Membership,
     observed: &'a Observed,
     leadership: &Leadership<'_>,
@@ -481,7 +501,7 @@ fn seat<'a>(
     };
     let outdated = member.is_some_and(|member| member.revision != *target);
     let loss = Loss::of(id, observed, answer.is_some() || leader.is_some_and(|leader| counts(leader, id)));
-    Seat { id, voter, observed: member, standing, lag, outdated, loss }
+    Seat { id, name, voter, observed: member, standing, lag, outdated, loss }
 }
 
 fn counts(leader: &MemberFacts, id: MemberId) -> bool {

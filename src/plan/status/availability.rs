@@ -12,22 +12,29 @@ pub(super) type Verdict = (ConditionType, Option<bool>, Reason, String);
 
 /// The members that have joined and get no clients, with the reason of the first.
 pub(super) fn unready(view: &View<'_>) -> Option<String> {
-    let joined = view.seats.iter().filter(|seat| seat.standing == Standing::Joined);
-    let unready: Vec<(u64, &str)> = joined.filter_map(|seat| Some((seat.id.0, seat.unready()?))).collect();
-    let ids: Vec<u64> = unready.iter().map(|(id, _)| *id).collect();
-    let (_, why) = unready.first()?;
-    Some(format!(
-        "members {ids:?} take part, and Kubernetes sends them no clients: {why}; if this stays, read the events of their pods, and \
-         check spec.podTemplate"
-    ))
+    let ids = view.ids(|seat| seat.standing == Standing::Joined && seat.unready().is_some());
+    let why = view.seat(*ids.first()?)?.unready()?;
+    Some(format!("{} in sync, and not ready for clients yet: {why}", view.names.with(ids, "is", "are")))
+}
+
+/// Whether a quorum has just lost its leader, and still holds its clients. The readiness probe has the same grace.
+pub(super) fn elects(view: &View<'_>) -> bool {
+    const GRACE_MS: u64 = 3000;
+    let has_just_left = |seat: &Seat<'_>| {
+        let last = seat.facts().and_then(|facts| facts.absences.as_ref()?.last());
+        last.is_some_and(|last| last.leader.is_some() && last.ms_ago < GRACE_MS)
+    };
+    let holds = |seat: &Seat<'_>| has_just_left(seat) || seat.facts().is_some_and(|facts| facts.synced);
+    view.ids(|seat| seat.voter && seat.server_ready() && holds(seat)).len() >= view.membership.quorum()
+        && view.seats.iter().any(has_just_left)
 }
 
 /// The members that the operator cannot reach, and what to check.
 pub(super) fn unreachable(view: &View<'_>) -> Option<String> {
-    let ids: Vec<u64> = view.unreachable().map(|seat| seat.id.0).collect();
-    (!ids.is_empty()).then(|| {
+    let pods = view.names.list(view.unreachable().map(|seat| seat.id));
+    (!pods.is_empty()).then(|| {
         format!(
-            "members {ids:?} do not answer the operator, and may still serve clients: check their nodes, and that network \
+            "the operator cannot reach {pods}, which may still serve clients: check the nodes, and that network \
              policies let the operator reach port {POD_ADMIN_PORT}"
         )
     })
@@ -47,13 +54,12 @@ pub(super) fn available(scene: &Scene<'_>) -> Verdict {
     let (holds, reason, text) = match &view.leadership {
         Leadership::None => without_leader(scene),
         Leadership::Many(ids) => {
-            let ids: Vec<u64> = ids.iter().map(|id| id.0).collect();
-            (Some(false), Reason::ManyLeaders, format!("members {ids:?} each say they lead"))
+            (Some(false), Reason::ManyLeaders, view.names.list(ids) + " each say they lead")
         }
         Leadership::Foreign(id) => (
             Some(false),
             Reason::ForeignLeader,
-            format!("member {id} leads other voters than this ensemble's"),
+            view.names.of(*id) + " leads other voters than this ensemble's",
         ),
         Leadership::One(leader) => {
             let (voters, quorum) = (&view.membership.voters, view.membership.quorum());
@@ -75,6 +81,14 @@ pub(super) fn available(scene: &Scene<'_>) -> Verdict {
             }
         }
     };
+    if holds != Some(true) && reason != Reason::MemberNotReady && elects(view) {
+        return (
+            ConditionType::Available,
+            Some(true),
+            Reason::QuorumServing,
+            "the leader changes".to_owned(),
+        );
+    }
     (ConditionType::Available, holds, reason, text)
 }
 

@@ -2,29 +2,27 @@
 //! their cause. Only the transition times and a loss of writes come from the last status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, LostWrites, PAUSE, Phase, Reason, ResyncPolicy, ZkEnsembleStatus};
+use zk_crd::{ConditionType, PAUSE, Phase, Problem, Reason, ResyncPolicy, ZkEnsembleStatus};
 
 use super::availability::{Verdict, available, reachable, unreachable, unready};
-use super::wording::shortened;
-use super::{last_copy, lost_writes, memory, problems, settings, spread};
+use super::{kinds, last_copy, memory, problems, settings, spread};
 use crate::concerns::agenda::Decision;
 use crate::concerns::rollout_state::Rollout;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::{Concern, Turn};
-use crate::concerns::{bootstrap, deleted_claims, reload, resync, scaling, storage, storage_class};
+use crate::concerns::{bootstrap, deleted_claims, reload, scaling, storage, storage_class};
 use crate::observation::consistency::Consistency;
 use crate::observation::facts::in_resync;
-use crate::observation::history::Trouble;
-use crate::observation::view::{Leadership, Seat, Standing, View};
-
-/// Characters of the error that a member reports.
-const HANDSHAKE_MAX: usize = 600;
+use crate::observation::history::{NO_LEADER_GRACE_SECONDS, Trouble};
+use crate::observation::loss::Loss;
+use crate::observation::view::{Seat, Standing, View};
+use crate::step::Step;
 
 /// Sets all conditions as they are after `decision`.
 pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mut ZkEnsembleStatus) {
     let verdicts = match scene.observed.hibernates(scene.ensemble) {
-        true => hibernating(scene, decision, status.lost_writes.as_ref()),
-        false => awake(scene, decision, status.lost_writes.as_ref()),
+        true => hibernating(scene, decision, &status.problems),
+        false => awake(scene, decision, &status.problems),
     };
     let paused = scene.ensemble.reconciliation_paused();
     let reason = if paused { Reason::PausedByAnnotation } else { Reason::NotPaused };
@@ -35,7 +33,7 @@ pub(crate) fn set_conditions(scene: &Scene<'_>, decision: &Decision, status: &mu
 }
 
 /// An ensemble whose members have stopped is as its spec asks. The conditions about members are absent.
-fn hibernating(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {
+fn hibernating(scene: &Scene<'_>, decision: &Decision, problems: &[Problem]) -> Vec<Verdict> {
     let has_stopped =
         scene.view.all().all(|seat| matches!(seat.standing, Standing::Missing | Standing::Lost));
     let (reason, text) = match has_stopped {
@@ -43,33 +41,29 @@ fn hibernating(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>
         false => (Reason::Hibernating, decision.waits(Concern::Hibernation).unwrap_or("the members stop")),
     };
     let verdict = |kind, holds| (kind, Some(holds), reason, text.to_owned());
-    let (why, loss) = lost.map_or((Reason::AsExpected, String::new()), |lost| {
-        (Reason::WritesLost, lost_writes::describe(lost))
-    });
     let mut verdicts = vec![
         verdict(ConditionType::Ready, has_stopped),
         verdict(ConditionType::Available, false),
         verdict(ConditionType::Progressing, !has_stopped),
-        (ConditionType::Degraded, Some(lost.is_some()), why, loss),
+        degraded_by(quote(problems, &[Reason::WritesLost])),
     ];
     verdicts.extend(last_copy::verdict(scene));
     verdicts
 }
 
-fn awake(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> Vec<Verdict> {
+fn awake(scene: &Scene<'_>, decision: &Decision, problems: &[Problem]) -> Vec<Verdict> {
     let view = scene.view;
-    let down: Vec<u64> =
-        view.seats.iter().filter(|s| s.standing != Standing::Joined).map(|s| s.id.0).collect();
+
     let scale = scale(scene, decision);
     let verdicts: Vec<Verdict> = vec![
-        ready(scene, decision, &down, &scale),
+        ready(scene, decision, problems, &scale),
         available(scene),
         progressing(scene.rollout),
-        degraded(scene, &down, lost),
+        degraded(scene, problems),
         synced(view),
         reachable(view),
         consistent(scene, decision),
-        storage(scene),
+        storage(scene, problems),
         of_all(ConditionType::MemoryHealthy, view, memory::trouble(scene), ""),
         epoch_files(scene, decision),
         scale,
@@ -92,22 +86,26 @@ fn awake(scene: &Scene<'_>, decision: &Decision, lost: Option<&LostWrites>) -> V
 }
 
 /// As for a Deployment, Ready becomes true only when the last member runs the current template.
-fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) -> Verdict {
+fn ready(scene: &Scene<'_>, decision: &Decision, problems: &[Problem], scale: &Verdict) -> Verdict {
     let view = scene.view;
     let (_, serves, why, text) = available(scene);
-    let outdated: Vec<u64> = view.seats.iter().filter(|seat| seat.outdated).map(|seat| seat.id.0).collect();
+    let outdated = view.ids(|seat| seat.outdated);
     let (reason, text) = if serves != Some(true) {
         (why, text)
     } else if let Some(text) = deleted_claims::describe(scene) {
         and((Reason::ClaimDeleted, text), decision.waits(Concern::DeletedClaims).map(str::to_owned))
-    } else if let Some(found) = away(scene, down) {
+    } else if let Some(found) = away(scene, problems) {
         found
     } else if let Some(text) = unready(view) {
         (Reason::MemberNotReady, text)
     } else if !outdated.is_empty() {
         (
             Reason::MembersOutdated,
-            format!("members {outdated:?} have yet to be brought to revision {}", view.target),
+            format!(
+                "{} yet to be brought to revision {}",
+                view.names.with(outdated, "has", "have"),
+                view.target
+            ),
         )
     } else if scene.observed.membership.is_none() {
         // Only after that does the planner compare the members with the resource.
@@ -117,9 +115,9 @@ fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) 
     } else if let Some(text) = reload::pending(scene.ensemble, view) {
         (Reason::SettingsPending, text)
     } else if let ids @ [_, ..] =
-        &storage_class::outdated(scene).iter().map(|seat| seat.id.0).collect::<Vec<_>>()[..]
+        &storage_class::outdated(scene).iter().map(|seat| seat.id).collect::<Vec<_>>()[..]
     {
-        let text = format!("members {ids:?} have yet to get volumes of the new storage class");
+        let text = view.names.with(ids, "has", "have") + " yet to get volumes of the new storage class";
         and((Reason::VolumesOutdated, text), decision.waits(Concern::StorageClass).map(str::to_owned))
     } else {
         (Reason::AsExpected, "every member takes part and runs the current template".to_owned())
@@ -128,29 +126,26 @@ fn ready(scene: &Scene<'_>, decision: &Decision, down: &[u64], scale: &Verdict) 
 }
 
 /// Why members take no part. A lost node comes first, because the user has to act on it.
-fn away(scene: &Scene<'_>, down: &[u64]) -> Option<(Reason, String)> {
-    let handshake = failed_handshake(scene.view, down).map(|text| (Reason::HandshakeFailed, text));
-    let down = || (!down.is_empty()).then(|| (Reason::MemberDown, format!("members {down:?} take no part")));
+fn away(scene: &Scene<'_>, problems: &[Problem]) -> Option<(Reason, String)> {
+    let ids = scene.view.ids(|seat| seat.standing != Standing::Joined);
+    let down = || {
+        (!ids.is_empty())
+            .then(|| (Reason::MemberDown, scene.view.names.with(&ids, "takes", "take") + " no part"))
+    };
     let lost = scene.view.lost(scene.ensemble).map(|text| (Reason::NodeLost, text));
     let absent = scene.view.seats.iter().any(|seat| seat.standing == Standing::Missing);
     lost.or_else(|| refused(scene).filter(|_| absent))
         .or_else(|| unreachable(scene.view).map(|text| (Reason::MembersUnreachable, text)))
-        .or(handshake)
+        .or_else(|| quote(problems, &[Reason::HandshakeFailed]))
         .or_else(down)
 }
 
-/// A member that restarts beside a leader counts only when it is overdue.
-fn failed_handshake(view: &View<'_>, down: &[u64]) -> Option<String> {
-    let is_out = |id: u64| matches!(view.leadership, Leadership::None) || down.contains(&id);
-    view.seats.iter().filter(|seat| is_out(seat.id.0)).find_map(|seat| {
-        let open = seat.facts()?.absences.as_ref()?.last().filter(|last| last.end.is_none())?;
-        let failed = open.handshake.as_ref()?;
-        Some(format!(
-            "member {} cannot connect to member {}, so check the Secrets of spec.tls.quorum and spec.auth: {}",
-            seat.id,
-            failed.peer,
-            shortened(&failed.error, HANDSHAKE_MAX, "...")
-        ))
+/// The first of `reasons` that problems have, with their words.
+fn quote(problems: &[Problem], reasons: &[Reason]) -> Option<(Reason, String)> {
+    reasons.iter().find_map(|reason| {
+        let same = problems.iter().filter(|problem| problem.reason == reason.to_string());
+        let text = same.map(ToString::to_string).reduce(|all, next| format!("{all} {next}"))?;
+        Some((*reason, text.trim_end_matches('.').to_owned()))
     })
 }
 
@@ -158,7 +153,7 @@ fn failed_handshake(view: &View<'_>, down: &[u64]) -> Option<String> {
 fn refused(scene: &Scene<'_>) -> Option<(Reason, String)> {
     let refusals = &scene.observed.refusals;
     let refusal = refusals.get(&scene.view.target).or(refusals.values().next())?;
-    Some((Reason::PodRefused, refusal.to_string()))
+    Some((Reason::PodRefused, refusal.describe(&scene.view.names)))
 }
 
 fn progressing(rollout: &Rollout) -> Verdict {
@@ -175,66 +170,62 @@ fn progressing(rollout: &Rollout) -> Verdict {
     (ConditionType::Progressing, Some(holds), reason, rollout.message.clone())
 }
 
-fn degraded(scene: &Scene<'_>, down: &[u64], lost: Option<&LostWrites>) -> Verdict {
-    let view = scene.view;
-    let failed = view.all().find_map(|seat| resync::failure(seat, seat.facts()?));
-    let kept = kept_history(scene).map(|text| (Reason::HistoryKept, text));
-    let loss = kept.or(lost.map(|lost| (Reason::WritesLost, lost_writes::describe(lost))));
+fn degraded(scene: &Scene<'_>, problems: &[Problem]) -> Verdict {
+    let loss = quote(problems, &[Reason::HistoryKept, Reason::WritesLost]);
+    let differs = scene.found.trouble(&scene.view.names).map(|text| (inconsistency(scene.found), text));
+    let is_stalled = scene.rollout.phase == Phase::Stalled;
+    let is_fault =
+        |reason| matches!(reason, Reason::PodRefused | Reason::HandshakeFailed) || stays_away(scene);
     // An old mismatch lasts until the next write, and must not hide a loss.
-    let is_urgent = loss.is_none() || inconsistency(scene.found) != Reason::MismatchSeen;
-    let (holds, reason, text) = if let Some(trouble) = scene.found.trouble().filter(|_| is_urgent) {
-        (true, inconsistency(scene.found), trouble)
-    } else if let Some((reason, text)) = loss {
-        (true, reason, text)
-    } else if let Some(text) = deleted_claims::describe(scene) {
-        (true, Reason::ClaimDeleted, text)
-    } else if let Some(error) = failed {
-        (true, Reason::ResyncFailed, error)
-    } else if scene.rollout.phase == Phase::Stalled {
-        (true, Reason::RolloutStalled, scene.rollout.message.clone())
-    } else if let Some((reason, text)) = files(view) {
-        (true, reason, text)
-    } else if let Some((reason, text)) = scene.observed.any_unusable_secret(scene.ensemble) {
+    let cause = differs
+        .filter(|(reason, _)| loss.is_none() || *reason != Reason::MismatchSeen)
+        .or(loss)
+        .or_else(|| quote(problems, &[Reason::ClaimDeleted, Reason::ResyncFailed]))
+        .or_else(|| is_stalled.then(|| (Reason::RolloutStalled, scene.rollout.message.clone())))
+        .or_else(|| files(scene.view))
         // Running members need the Secret only when they start again, which a failure of any node can cause.
-        (true, reason, text)
-    } else if let Some((reason, text)) = away(scene, down) {
-        (true, reason, text)
-    } else if let Some((reason, text)) = storage::refusal(view)
-        .or_else(|| memory::trouble(scene))
+        .or_else(|| scene.observed.any_unusable_secret(scene.ensemble))
+        .or_else(|| away(scene, problems).filter(|(reason, _)| is_fault(*reason)))
+        .or_else(|| quote(problems, &[Reason::DiskFull]))
+        .or_else(|| {
+            memory::trouble(scene)
+                .filter(|(reason, _)| *reason == Reason::MemoryFull || memory::keeps_out(scene))
+        })
         .or_else(|| refused(scene))
-        .or_else(|| scene.observed.certificate_fault())
-    {
-        (true, reason, text)
-    } else {
-        (false, Reason::AsExpected, String::new())
-    };
-    (ConditionType::Degraded, Some(holds), reason, text)
+        .or_else(|| scene.observed.certificate_fault());
+    degraded_by(cause)
 }
 
-/// The directory is the only evidence of a loss, so the condition lasts until a person removes it.
-fn kept_history(scene: &Scene<'_>) -> Option<String> {
-    let kept = |seat: &Seat<'_>| {
-        let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?;
-        let directory = scene.observed.layout.address(scene.ensemble.name(), seat.id).data_dir;
-        Some(format!("member {} keeps {} in {directory}", seat.id, names.join(", ")))
+fn degraded_by(cause: Option<(Reason, String)>) -> Verdict {
+    let (reason, text) = cause.unwrap_or((Reason::AsExpected, String::new()));
+    (ConditionType::Degraded, Some(reason != Reason::AsExpected), reason, text)
+}
+
+/// Whether a rollout, a drain or a reboot no longer explains that members are away.
+fn stays_away(scene: &Scene<'_>) -> bool {
+    let cannot_return = |seat: &Seat<'_>| {
+        seat.standing == Standing::Lost
+            || matches!(seat.loss, Some(Loss::Unmounted(_)))
+            || seat.facts().is_some_and(|facts| facts.fenced)
     };
-    let all = scene.view.seats.iter().filter_map(kept).collect::<Vec<_>>().join("; ");
-    let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
-    (!all.is_empty()).then(|| {
-        format!(
-            "{all}. The leader never had that data, so acknowledged writes may be lost. Restore what you need from \
-             there, and then delete each directory: `{zk} discard {name} MEMBER ITEM`"
-        )
-    })
+    let is_long = |problem: &Problem| match kinds::lasted(problem, scene.now) {
+        seconds if problem.reason == Reason::NoLeader.to_string() => seconds >= NO_LEADER_GRACE_SECONDS,
+        seconds => kinds::is_absence(problem) && seconds >= kinds::START,
+    };
+    let mut before = scene.ensemble.status.iter().flat_map(|status| &status.problems);
+    scene.view.seats.iter().any(cannot_return) || before.any(is_long)
 }
 
 fn synced(view: &View<'_>) -> Verdict {
-    let missing: Vec<u64> =
-        view.seats.iter().filter(|s| s.voter && s.standing != Standing::Joined).map(|s| s.id.0).collect();
+    let missing = view.ids(|seat| seat.voter && seat.standing != Standing::Joined);
     let (holds, reason, text) = if missing.is_empty() {
         (true, Reason::AsExpected, "every voter is synced with the leader".to_owned())
     } else {
-        (false, Reason::VotersNotSynced, format!("voters {missing:?} are not synced with the leader"))
+        (
+            false,
+            Reason::VotersNotSynced,
+            view.names.with(missing, "is", "are") + " not synced with the leader",
+        )
     };
     (ConditionType::QuorumSynced, Some(holds), reason, text)
 }
@@ -253,10 +244,9 @@ fn inconsistency(found: &Consistency) -> Reason {
 
 /// A member whose resync is under way counts as different until it has the leader's data.
 fn consistent(scene: &Scene<'_>, decision: &Decision) -> Verdict {
-    let trouble = scene.found.trouble().map(|text| (inconsistency(scene.found), text));
+    let trouble = scene.found.trouble(&scene.view.names).map(|text| (inconsistency(scene.found), text));
     let copying = scene.view.all().find(|seat| seat.facts().is_some_and(in_resync));
-    let copying =
-        copying.map(|seat| (Reason::Resyncing, format!("member {} takes over the leader's data", seat.id)));
+    let copying = copying.map(|seat| (Reason::Resyncing, format!("{seat} takes over the leader's data")));
     // An outvoted member cannot use its data, so its resync is a repair of files.
     let repair = decision.waits(Concern::Files).filter(|_| !scene.found.wrong().is_empty());
     let waits = decision.waits(Concern::Divergence).or(repair).map(str::to_owned);
@@ -269,13 +259,11 @@ fn and((reason, text): (Reason, String), waits: Option<String>) -> (Reason, Stri
     (reason, [Some(text), waits].into_iter().flatten().collect::<Vec<_>>().join("; "))
 }
 
-fn storage(scene: &Scene<'_>) -> Verdict {
-    let pressed = storage::refusal(scene.view).or_else(|| storage::pressure(scene.view));
-    let stuck: Vec<u64> = storage::stuck(scene).into_iter().map(|id| id.0).collect();
+fn storage(scene: &Scene<'_>, problems: &[Problem]) -> Verdict {
+    let pressed = quote(problems, &[Reason::DiskFull, Reason::DiskPressure]);
+    let stuck = scene.pods(storage::stuck(scene));
     let stuck = (!stuck.is_empty()).then(|| {
-        let text = format!(
-            "the volumes of members {stuck:?} should grow, and their storage class does not allow it"
-        );
+        let text = format!("the volumes of {stuck} should grow, and their storage class does not allow it");
         (Reason::ExpansionNotSupported, text)
     });
     let late = storage::late(scene).map(|text| (Reason::VolumeNotGrown, text));
@@ -298,7 +286,7 @@ fn files(view: &View<'_>) -> Option<(Reason, String)> {
     });
     let found = unusable.or(epochs.map(|found| (Reason::EpochFileUnhealthy, found)));
     let (reason, (id, text)) = found.or(own.map(|found| (Reason::SelfCheckFailed, found)))?;
-    Some((reason, format!("member {id}: {text}")))
+    Some((reason, format!("{}: {text}", view.names.of(id))))
 }
 
 fn epoch_files(scene: &Scene<'_>, decision: &Decision) -> Verdict {
@@ -314,12 +302,11 @@ fn epoch_files(scene: &Scene<'_>, decision: &Decision) -> Verdict {
 /// A condition about all members that follows from what each reports. If one has trouble, the condition is false. If
 /// one does not answer, the condition is unknown.
 fn of_all(kind: ConditionType, view: &View<'_>, trouble: Option<(Reason, String)>, good: &str) -> Verdict {
-    let silent: Vec<u64> =
-        view.seats.iter().filter(|seat| seat.facts().is_none()).map(|seat| seat.id.0).collect();
+    let silent = view.ids(|seat| seat.facts().is_none());
     match trouble {
         Some((reason, text)) => (kind, Some(false), reason, text),
         None if !silent.is_empty() => {
-            (kind, None, Reason::NoFacts, format!("members {silent:?} do not answer"))
+            (kind, None, Reason::NoFacts, view.names.with(silent, "does", "do") + " not answer")
         }
         None => (kind, Some(true), Reason::AsExpected, good.to_owned()),
     }
@@ -342,9 +329,7 @@ fn scale(scene: &Scene<'_>, decision: &Decision) -> Verdict {
                 Reason::GateClosed,
                 format!("the operator first handles {}, and then changes the members", first.subject()),
             ),
-            _ => {
-                (true, Reason::Scaling, steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
-            }
+            _ => (true, Reason::Scaling, Step::describe_all(&steps, &scene.view.names)),
         },
     };
     (ConditionType::ScaleAllowed, Some(holds), reason, text)

@@ -25,7 +25,7 @@ pub(super) fn status(scene: &Scene<'_>, stored: &[ElectionStatus]) -> Vec<Electi
         view.all().filter_map(|seat| Some((seat.id.0.cast_signed(), seat.facts()?.absences.as_deref()?)));
     let name = |id: i64| {
         let seat = view.all().find(|seat| seat.id == MemberId(id.cast_unsigned()));
-        let known = seat.map(|seat| observed.layout.address(ensemble.name(), seat.id).name);
+        let known = seat.map(|seat| seat.to_string());
         known.unwrap_or_else(|| format!("server.{id}"))
     };
     merged(stored, &told.collect::<Vec<_>>(), &name, now)

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{ConditionExt as _, ConditionType, Phase, Reason, RequestState, ZkEnsembleStatus};
+use zk_crd::{ConditionExt as _, ConditionType, Phase, Problem, Reason, RequestState, ZkEnsembleStatus};
 
-/// Seconds for an election or a busy member.
-const MOMENT: i64 = 20;
-/// Seconds for a pod to get its volume and its image, and to start.
-const START: i64 = 300;
+use super::kinds::{self, MOMENT, START};
+use super::summary;
+
 /// Seconds for which an election is news. An operator that starts later does not report it again.
 const RECENT: i64 = 120;
 
@@ -46,6 +45,8 @@ pub struct Notice {
     instance: String,
     /// It reports that all is well, so it is of use only after another notice.
     good: bool,
+    /// A problem has the event, so this notice only prepares the good one.
+    is_problem: bool,
 }
 
 /// The last notice about each condition, request, member and election.
@@ -70,22 +71,45 @@ impl Announced {
             );
             self.0.extend(notice.or(known).map(|last| (subject, last)));
         }
+        news.retain(|notice| !notice.is_problem);
         news
     }
+}
+
+/// The problems of `status` that `other` lacks. The log has each problem when it begins, and when it ends.
+pub fn only_in<'a>(status: &'a [Problem], other: &'a [Problem]) -> impl Iterator<Item = &'a Problem> {
+    status.iter().filter(|one| other.iter().all(|it| (&it.reason, &it.member) != (&one.reason, &one.member)))
 }
 
 /// The notice for each subject. None while its state is unknown.
 fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Notice>)> {
     let notice = |warning, reason: &str, note: String, instance: &str| {
-        Some(Notice { warning, reason: reason.to_owned(), note, instance: instance.to_owned(), good: false })
+        Some(Notice {
+            warning,
+            reason: reason.to_owned(),
+            note,
+            instance: instance.to_owned(),
+            good: false,
+            is_problem: false,
+        })
     };
     let conditions = TOLD.into_iter().filter_map(|kind| status.condition(kind));
     let mut all: Vec<_> =
         conditions.map(|found| (found.type_.clone(), of_condition(found, status, now))).collect();
-    let loss = |found: &&Condition| found.because(Reason::HistoryKept) || found.because(Reason::WritesLost);
-    if let Some(found) = status.condition(ConditionType::Degraded).filter(loss) {
-        all.push((found.type_.clone(), notice(true, &found.reason, found.message.clone(), &found.message)));
+    // A member that is away for a restart has the events of that step.
+    for problem in status.problems.iter().filter(|it| kinds::is_overdue(it, now) || !kinds::is_absence(it)) {
+        // A second kill or loss is news.
+        let repeats = [Reason::OutOfMemory, Reason::MemoryFull, Reason::HistoryKept, Reason::WritesLost];
+        let is_new = repeats.iter().any(|reason| reason.to_string() == problem.reason);
+        let (note, subject) = (problem.to_string(), format!("{} {:?}", problem.reason, problem.member));
+        let waits = problem.reason == Reason::NoLeader.to_string()
+            && starts(status)
+            && kinds::lasted(problem, now) < START;
+        let warning = kinds::is_overdue(problem, now) && !waits;
+        all.push((subject, notice(warning, &problem.reason, note.clone(), if is_new { &note } else { "" })));
     }
+    let repair = status.last_repair.as_ref().map(summary::repair);
+    all.extend(repair.map(|note| ("repair".to_owned(), notice(true, "MemberRepaired", note.clone(), &note))));
     for request in &status.requests {
         let (warning, reason) = match request.state {
             RequestState::Waiting | RequestState::UnderWay => (false, "RequestOpen"),
@@ -100,7 +124,7 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
         let ended = member
             .last_end
             .as_ref()
-            .and_then(|end| notice(true, "MemberEnded", super::summary::last_end(member, "kubectl")?, end));
+            .and_then(|end| notice(true, "MemberEnded", summary::last_end(member, "kubectl")?, end));
         all.push((member.name.clone(), ended));
     }
     for election in status.elections.iter().filter(|one| now.duration_since(one.time.0).as_secs() <= RECENT) {
@@ -123,31 +147,32 @@ fn of_condition(condition: &Condition, status: &ZkEnsembleStatus, now: Timestamp
         [Reason::RolloutStalled, Reason::NameTaken].into_iter().any(|reason| condition.because(reason));
     let good = holds || condition.is(ConditionType::Progressing) && !stuck;
     let lasted = now.duration_since(condition.last_transition_time.0).as_secs();
-    let kills = status.members.iter().filter_map(|member| Some(member.oom_killed_at.as_ref()?.0));
-    let kill = kills.max().filter(|_| !holds && condition.is(ConditionType::MemoryHealthy));
     let reason = if condition.because(Reason::AsExpected) { &condition.type_ } else { &condition.reason };
     Some(Notice {
         warning: !good && lasted >= patience(condition, status),
         reason: reason.clone(),
         note: if condition.message.is_empty() { reason } else { &condition.message }.clone(),
-        instance: format!("{holds} {kill:?}"),
+        instance: holds.to_string(),
         good,
+        is_problem: status.problems.iter().any(|it| it.reason == condition.reason && !kinds::is_absence(it)),
     })
+}
+
+/// Whether the ensemble is new, or its only voter restarts.
+fn starts(status: &ZkEnsembleStatus) -> bool {
+    let alone = status.replicas == 1 && status.rollout.phase != Phase::Complete;
+    status.rollout.last_completed.is_none() && status.migration.is_none() || alone
 }
 
 /// Seconds for which a false condition is normal.
 fn patience(condition: &Condition, status: &ZkEnsembleStatus) -> i64 {
-    let alone = status.replicas == 1 && status.rollout.phase != Phase::Complete;
-    let starts = status.rollout.last_completed.is_none() && status.migration.is_none() || alone;
-    if [Reason::TooFewNodes, Reason::Hibernating, Reason::Hibernated]
-        .into_iter()
-        .any(|reason| condition.because(reason))
-    {
-        // Too few nodes are usual in a cluster for development, and the alert reports them.
+    if [Reason::Hibernating, Reason::Hibernated].into_iter().any(|reason| condition.because(reason)) {
         i64::MAX
-    } else if condition.because(Reason::GateClosed) || condition.is(ConditionType::Available) && starts {
+    } else if condition.because(Reason::GateClosed)
+        || condition.is(ConditionType::Available) && starts(status)
+    {
         START
-    } else if condition.is(ConditionType::Available) || condition.is(ConditionType::MembersReachable) {
+    } else if condition.is(ConditionType::Available) {
         MOMENT
     } else {
         0

@@ -1,7 +1,7 @@
 //! Notices when a quorum lacks a transaction that the ensemble had committed, as after a restore of all volumes from older
 //! copies. No member can know of that loss, so the status remembers the last commit.
 
-use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, ZkEnsembleStatus};
+use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, Reason, ZkEnsembleStatus};
 use zk_jute::epochs::{Contains, EpochTable, Point};
 use zk_member_api::Zxid;
 
@@ -69,9 +69,9 @@ fn point(zxid: Zxid, began_ms: Option<i64>) -> Point {
     Point { zxid: zk_jute::Zxid(zxid.0), began_ms }
 }
 
-pub(super) fn describe(LostWrites { committed, found }: &LostWrites) -> String {
-    format!(
-        "the ensemble had committed {committed}, and went on from {found}: acknowledged writes are lost. Restart the clients \
-         that cannot connect, and then set the annotation {ACKNOWLEDGE}={committed}"
-    )
+pub(super) fn describe(LostWrites { committed, found }: &LostWrites) -> (Reason, String, String) {
+    let detail = format!(
+        "The ensemble had committed {committed}, and went on from {found}. Restart the clients that cannot connect."
+    );
+    (Reason::WritesLost, "Acknowledged writes are lost".to_owned(), detail)
 }

@@ -38,6 +38,13 @@ fn full(scene: &Scene<'_>) -> Option<String> {
     ))
 }
 
+/// A limit that ends the refusal of writes. None while a new template is on its way, or if `spec.config` decides.
+pub(crate) fn doubled_limit(scene: &Scene<'_>) -> Option<u64> {
+    let is_overridden = OVERRIDES.iter().any(|key| scene.ensemble.spec.config.contains_key(*key));
+    let helps = !is_overridden && !scene.view.seats.iter().any(|seat| seat.outdated);
+    scene.view.leader()?.memory.filter(|memory| memory.full && helps)?.limit_bytes.checked_mul(2)
+}
+
 /// The fields that limit the data.
 fn limit(ensemble: &ZkEnsemble) -> String {
     match OVERRIDES.into_iter().find(|key| ensemble.spec.config.contains_key(*key)) {
@@ -46,12 +53,18 @@ fn limit(ensemble: &ZkEnsemble) -> String {
     }
 }
 
+/// Whether a member has not come back from its kill.
+pub(crate) fn keeps_out(scene: &Scene<'_>) -> bool {
+    scene.view.all().any(|seat| !seat.serves() && seat.observed.is_some_and(|it| it.oom_killed_at.is_some()))
+}
+
 fn killed(scene: &Scene<'_>) -> Option<String> {
     let recent = |at: &Timestamp| scene.now.duration_since(*at).as_secs() < KILL_SECONDS;
-    let kill = |seat: &Seat<'_>| Some((seat.id.0, seat.observed?.oom_killed_at.filter(recent)?));
-    let (ids, times): (Vec<u64>, Vec<Timestamp>) = scene.view.all().filter_map(kill).unzip();
+    let kill = |seat: &Seat<'_>| Some((seat.id, seat.observed?.oom_killed_at.filter(recent)?));
+    let (ids, times): (Vec<_>, Vec<Timestamp>) = scene.view.all().filter_map(kill).unzip();
     let last = times.into_iter().max()?;
+    let pods = scene.pods(ids);
     Some(format!(
-        "members {ids:?} ran out of memory and were killed (OOMKilled), last at {last:.0}: raise the memory in spec.resources"
+        "{pods} ran out of memory (OOMKilled), last at {last:.0}: raise the memory in spec.resources"
     ))
 }

@@ -6,6 +6,7 @@ pub mod backup_health;
 mod conditions;
 mod elections;
 pub mod events;
+pub mod kinds;
 pub mod last_copy;
 mod lost_writes;
 mod memory;
@@ -13,6 +14,7 @@ mod migration_status;
 mod missed;
 mod next_command;
 mod problems;
+mod repairs;
 mod requests;
 mod settings;
 mod spread;
@@ -58,7 +60,8 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         observed_generation: ensemble.metadata.generation,
         // The adapter sets it when it writes the status.
         renewed_at: None,
-        problems: problems::list(scene),
+        problems: Vec::new(),
+        last_repair: repairs::last(scene, old.last_repair.clone()),
         next_command: None,
         replicas: count(&|seat| seat.voter && seat.standing != Standing::Missing),
         ready_replicas: count(&|seat| seat.serves()),
@@ -99,11 +102,13 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
     lost_writes::remember(scene, &old, &mut status);
     status.last_requests = requests::remember(scene, &status.requests);
     status.next_command = next_command::choose(scene, &status);
+    status.problems = problems::list(scene, status.lost_writes.as_ref());
     set_conditions(scene, decision, &mut status);
     if observed.migrates(ensemble) {
         migration_status::describe(scene, &mut status);
     }
     status.set_stalled(ensemble.status.as_ref(), Time(now));
+    kinds::complete(&mut status, ensemble.status.as_ref(), now);
     status
 }
 
@@ -155,19 +160,6 @@ fn versions(view: &View<'_>) -> Option<String> {
     }
 }
 
-/// A repair takes seconds, so the status keeps this time for an alert.
-fn diverged_at(scene: &Scene<'_>, seat: &Seat<'_>, before: Option<&MemberStatus>) -> Option<Time> {
-    // Each new time is a write of the status.
-    const RENEWED_SECONDS: i64 = 60;
-    let before = before.and_then(|row| row.diverged_at.clone());
-    let is_old = |at: &Time| scene.now.duration_since(at.0).as_secs() >= RENEWED_SECONDS;
-    if scene.found.wrong().contains(&seat.id) && before.as_ref().is_none_or(is_old) {
-        Some(Time(scene.now))
-    } else {
-        before
-    }
-}
-
 fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleStatus) -> MemberStatus {
     let facts = seat.facts();
     let before = old.members.iter().find(|row| row.id == seat.id.0);
@@ -198,7 +190,7 @@ fn member(scene: &Scene<'_>, seat: &Seat<'_>, steps: &[Step], old: &ZkEnsembleSt
         purged_at: purged.or_else(|| before.and_then(|row| row.purged_at.clone())),
         restarts: i32::try_from(seat.restarts()).unwrap_or(i32::MAX),
         oom_killed_at: seat.observed.and_then(|member| member.oom_killed_at).map(Time),
-        diverged_at: diverged_at(scene, seat, before),
+        diverged_at: repairs::diverged_at(scene, seat, before.and_then(|row| row.diverged_at.clone())),
         last_end: seat.observed.and_then(|member| member.last_end.clone()),
         node: seat.node().map(|node| node.name.clone()),
     }
@@ -288,7 +280,11 @@ fn cursor(scene: &Scene<'_>, old: &ZkEnsembleStatus) -> RolloutStatus {
         current: rollout.current.map(|id| id.0),
         started_at: before_of(&before.started_at).or(Some(Time(now))),
         progressed_at: before_of(&before.progressed_at).filter(|_| !moved).or(Some(Time(now))),
-        last_step: rollout.steps.last().map(ToString::to_string).or_else(|| before.last_step.clone()),
+        last_step: rollout
+            .steps
+            .last()
+            .map(|step| step.describe(&view.names))
+            .or_else(|| before.last_step.clone().filter(|_| before.revision == target)),
         hold: scene
             .observed
             .hold

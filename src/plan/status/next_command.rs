@@ -3,15 +3,15 @@
 
 use serde_json::{Value, json};
 use zk_crd::{
-    ACKNOWLEDGE, FENCE, NextCommand, Phase, Quantity, RequestKind, RequestState, ResyncPolicy,
-    ZkEnsembleStatus, in_words,
+    FENCE, NextCommand, Phase, Quantity, RequestKind, RequestState, ResyncPolicy, ZkEnsembleStatus, in_words,
 };
 
+use super::kinds::MOMENT;
 use super::problems::migrated_volumes;
 use crate::concerns::scene::Scene;
 use crate::concerns::{deleted_claims, recovery, relocation, requests, resync, storage, storage_class};
 use crate::membership::MemberId;
-use crate::observation::facts::{has_faulty_files, in_resync};
+use crate::observation::facts::{discard_command, has_faulty_files, in_resync};
 use crate::observation::history::Disk;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
@@ -23,7 +23,7 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
         return advisor.plugin("To let the operator act again", "resume", None);
     }
     if scene.observed.membership.is_none() || scene.observed.hibernates(scene.ensemble) {
-        return None;
+        return advisor.acknowledge();
     }
     let first = match scene.view.leadership {
         Leadership::One(_) => {
@@ -43,6 +43,7 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
         .or_else(|| advisor.make_room())
         .or_else(|| advisor.release())
         .or_else(|| advisor.discard())
+        .or_else(|| advisor.discard_kept())
 }
 
 struct Advisor<'a> {
@@ -167,7 +168,9 @@ impl Advisor<'_> {
             return self.ask(&purpose, RequestKind::Recover, &[newest]);
         }
         let in_doubt: Vec<MemberId> = scene.found.in_doubt.iter().copied().collect();
-        if in_doubt.contains(&newest) {
+        // The members usually end a doubt within seconds.
+        if in_doubt.contains(&newest) && scene.observed.history.leaderless_seconds(scene.now) >= Some(MOMENT)
+        {
             let purpose = "To see what differs, and to choose the data of this or another member";
             let is_asked = in_doubt.iter().any(|id| self.is_asked(RequestKind::Lead, *id));
             return self.plugin(purpose, "lead", Some(newest)).filter(|_| !is_asked);
@@ -198,7 +201,8 @@ impl Advisor<'_> {
     }
 
     fn raise_memory(&self) -> Option<NextCommand> {
-        let memory = in_words(self.scene.view.too_small.as_ref()?.enough);
+        let enough = self.scene.view.too_small.as_ref().map(|limit| limit.enough);
+        let memory = in_words(enough.or_else(|| super::memory::doubled_limit(self.scene))?);
         self.patch("To give the data room", &json!({ "resources": { "limits": { "memory": memory } } }))
     }
 
@@ -288,13 +292,20 @@ impl Advisor<'_> {
             }
             _ => None,
         };
-        self.unfence().filter(|_| !self.resync_is_under_way()).or(of_rollout).or_else(|| {
-            let lost = self.status.lost_writes.as_ref()?;
-            self.kubectl(
-                "To acknowledge the loss",
-                "annotate",
-                &format!("--overwrite {ACKNOWLEDGE}={}", lost.committed),
-            )
-        })
+        self.unfence().filter(|_| !self.resync_is_under_way()).or(of_rollout).or_else(|| self.acknowledge())
+    }
+
+    fn acknowledge(&self) -> Option<NextCommand> {
+        self.plugin("To end the alert", "acknowledge", None).filter(|_| self.status.lost_writes.is_some())
+    }
+
+    fn discard_kept(&self) -> Option<NextCommand> {
+        let ensemble = self.scene.ensemble;
+        let command = self.scene.view.seats.iter().find_map(|seat| {
+            let facts = seat.facts().filter(|_| seat.standing == Standing::Joined)?;
+            Some(discard_command(ensemble, &seat.to_string(), facts, facts.kept_histories.as_ref()?.first()?))
+        })?;
+        let diff = format!("{} diff {} --kept", ensemble.plugin(), ensemble.name());
+        Some(NextCommand { purpose: format!("If you need nothing of what `{diff}` lists"), command })
     }
 }

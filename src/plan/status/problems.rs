@@ -1,10 +1,11 @@
-//! Lists what is wrong with the members and their disks, in one short sentence each. It names members by their pods.
+//! Lists what is wrong with the members and their data, in one short sentence each. Conditions with the same reason quote them.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{Phase, Problem, Reason, ResyncPolicy};
+use zk_crd::{LostWrites, Phase, Problem, Reason, ResyncPolicy};
 use zk_member_api::DiskState;
+use zk_member_api::elections::FailedHandshake;
 
-use super::wording::shortened;
+use super::wording::{sentence, shortened};
+use super::{availability, lost_writes};
 use crate::concerns::gate::{self, Closed};
 use crate::concerns::scene::Scene;
 use crate::concerns::{deleted_claims, recovery, resync, storage, storage_class};
@@ -14,51 +15,76 @@ use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
-/// The kinds of problems, worst first, and whether each is urgent.
-const KINDS: [(Reason, bool); 12] = [
-    (Reason::NoLeader, true),
-    (Reason::NoMajority, true),
-    (Reason::ClaimDeleted, true),
-    (Reason::DiskFull, true),
-    (Reason::MembersDivergent, true),
-    (Reason::DataUnusable, true),
-    (Reason::DataInDoubt, true),
-    (Reason::NodeLost, true),
-    (Reason::DiskPressure, true),
-    (Reason::MemberDown, false),
-    (Reason::Resyncing, false),
-    (Reason::VotersNotSynced, false),
-];
-/// The most characters of a member's own words. The conditions have all of them.
-const CAUSE_MAX: usize = 100;
+/// The most characters of a member's own words.
+const CAUSE_MAX: usize = 600;
 
 /// A kind, the message and the detail.
 type Found = (Reason, String, String);
 
-/// Whether the problems say all that a condition with this reason says.
-pub(super) fn covers(reason: &str) -> bool {
-    let mut reasons = KINDS.into_iter().map(|(reason, _)| reason).chain([Reason::NoFacts]);
-    reasons.any(|covered| covered.to_string() == reason)
+/// `kinds::complete` adds the rest.
+pub(super) fn list(scene: &Scene<'_>, lost: Option<&LostWrites>) -> Vec<Problem> {
+    let Scene { ensemble, observed, view, .. } = *scene;
+    let problem = |seat: Option<&Seat<'_>>, (reason, message, detail): Found| {
+        let member = seat.map(ToString::to_string);
+        Problem {
+            reason: reason.to_string(),
+            member,
+            message: sentence(&message),
+            detail,
+            ..Problem::default()
+        }
+    };
+    let plain = |(reason, text)| (reason, text, String::new());
+    let mut all = Vec::from_iter(lost.map(|lost| problem(None, lost_writes::describe(lost))));
+    if observed.hibernates(ensemble) {
+        return all;
+    }
+    let has_begun = observed.membership.is_some();
+    let secret = observed.any_unusable_secret(ensemble).or_else(|| observed.certificate_fault()).map(plain);
+    let of_all = [
+        no_leader(scene).filter(|_| has_begun),
+        no_majority(scene),
+        claims(scene),
+        disks(scene),
+        secret,
+        handshake(view),
+    ];
+    all.extend(of_all.into_iter().flatten().map(|found| problem(None, found)));
+    for seat in &view.seats {
+        // No member of a new ensemble has joined yet, so only a failure is a problem.
+        let counts = has_begun
+            || seat.standing == Standing::Dead
+            || awaits_volume(scene, seat)
+            || seat.loss.is_some()
+            || seat.unusable();
+        let failed = seat.facts().and_then(|facts| resync::failure(seat, facts));
+        let own = [
+            of_member(scene, seat).filter(|_| counts),
+            kept(seat),
+            failed.map(|text| plain((Reason::ResyncFailed, text))),
+        ];
+        all.extend(own.into_iter().flatten().map(|found| problem(Some(seat), found)));
+    }
+    all
 }
 
-pub(super) fn list(scene: &Scene<'_>) -> Vec<Problem> {
-    if scene.observed.membership.is_none() || scene.observed.hibernates(scene.ensemble) {
-        return Vec::new();
-    }
-    let of_all = [no_leader(scene), no_majority(scene), claims(scene), disks(scene)].into_iter().flatten();
-    let of_members =
-        scene.view.seats.iter().filter_map(|seat| Some((Some(scene.pod(seat.id)), of_member(scene, seat)?)));
-    let mut all: Vec<_> = of_all.map(|found| (None, found)).chain(of_members).collect();
-    all.sort_by_key(|(_, (reason, ..))| KINDS.iter().position(|(kind, _)| kind == reason));
-    let problem = |(member, (kind, message, detail)): (Option<String>, Found)| {
-        let reason = kind.to_string();
-        let mut before = scene.ensemble.status.iter().flat_map(|status| &status.problems);
-        let since =
-            before.find(|old| old.reason == reason && old.member == member).and_then(|old| old.since.clone());
-        let urgent = KINDS.contains(&(kind, true));
-        Problem { reason, member, urgent, message, detail, since: since.or(Some(Time(scene.now))) }
-    };
-    all.into_iter().map(problem).collect()
+/// The directory is the only evidence of a loss, so the problem lasts until a person discards it.
+fn kept(seat: &Seat<'_>) -> Option<Found> {
+    let names = seat.facts()?.kept_histories.as_ref().filter(|names| !names.is_empty())?.join(", ");
+    let detail = format!("Acknowledged writes may be lost. Restore what you need from {names}.");
+    Some((Reason::HistoryKept, format!("{seat} keeps data that its leader never had"), detail))
+}
+
+fn handshake(view: &View<'_>) -> Option<Found> {
+    view.seats.iter().filter(|seat| seat.standing != Standing::Joined).find_map(|seat| {
+        let open = seat.facts()?.absences.as_ref()?.last().filter(|last| last.end.is_none())?;
+        let FailedHandshake { peer, error, .. } = open.handshake.as_ref()?;
+        let known = view.seat(MemberId(peer.cast_unsigned())).map(ToString::to_string);
+        let peer = known.unwrap_or_else(|| format!("server.{peer}"));
+        let cause = shortened(error, CAUSE_MAX, "..");
+        let detail = format!("Check the Secrets of spec.tls.quorum and spec.auth. Cause: {cause}.");
+        Some((Reason::HandshakeFailed, format!("{seat} cannot connect to {peer}"), detail))
+    })
 }
 
 fn no_leader(scene: &Scene<'_>) -> Option<Found> {
@@ -84,7 +110,8 @@ fn no_leader(scene: &Scene<'_>) -> Option<Found> {
         None => String::new(),
     };
     let detail = format!("A quorum is {quorum} of {voters} voters{rest}.");
-    let is_certain = matches!(view.leadership, Leadership::None) && !view.may_serve();
+    let is_certain =
+        matches!(view.leadership, Leadership::None) && !view.may_serve() && !availability::elects(view);
     is_certain.then(|| (Reason::NoLeader, "No member leads, so no client is served".to_owned(), detail))
 }
 
@@ -156,8 +183,22 @@ fn held_up(scene: &Scene<'_>) -> String {
 
 /// A sentence if a claim of the member has no volume yet. The scheduler does not name its class.
 fn unbound(scene: &Scene<'_>, id: MemberId) -> Option<String> {
-    let class = scene.observed.volumes_of(id).find(|volume| volume.capacity == 0)?.class.as_ref()?;
-    Some(format!(" Its claim has no volume of the storage class {class} yet: check that the class exists."))
+    let claim = scene.observed.volumes_of(id).find(|volume| volume.capacity == 0)?;
+    let size = zk_crd::in_words(claim.requested);
+    Some(match &claim.class {
+        Some(class) => format!(
+            "Its claim has no volume of the storage class {class} yet: check that the class exists and can give {size}. "
+        ),
+        None => {
+            "Its claim has no volume and no storage class: set spec.storage.storageClassName. ".to_owned()
+        }
+    })
+}
+
+/// While a class provides no volume, the scheduler reports nothing for ten minutes.
+fn awaits_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    let is_late = |since| scene.now.duration_since(since).as_secs() >= super::kinds::MOMENT;
+    scene.observed.volumes_of(seat.id).any(|volume| volume.capacity == 0 && is_late(volume.created_at))
 }
 
 fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
@@ -169,7 +210,13 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
             let has_other_cause =
                 detail.contains("nodes are available") && !detail.to_lowercase().contains("volume");
             let unbound = unbound(scene, seat.id).filter(|_| !has_other_cause);
-            format!("Cause: {detail}.{}", unbound.unwrap_or_default())
+            format!("{}Cause: {detail}.", unbound.unwrap_or_default())
+        }
+        (Reason::MemberDown, _) if awaits_volume(scene, seat) => unbound(scene, seat.id).unwrap_or_default(),
+        (Reason::MemberNotReady, _) => format!("Kubernetes reports: {}.", seat.unready().unwrap_or_default()),
+        (Reason::Resyncing | Reason::VotersNotSynced, _) => {
+            let told = seat.facts().and_then(|facts| facts.synchronization.as_ref());
+            told.map(|what| format!("It {}.", shortened(what, CAUSE_MAX, ".."))).unwrap_or_default()
         }
         (Reason::MembersDivergent, _) => repair(scene, seat),
         (Reason::DataUnusable, _) => {
@@ -184,7 +231,7 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
     let holds = scene.ensemble.spec.hibernate && seat.voter && scene.observed.history.fills_volume();
     let hibernation =
         if holds { " The hibernation waits up to five minutes until new volumes have the data." } else { "" };
-    Some((reason, format!("{} {state}", scene.pod(seat.id)), (detail + hibernation).trim_start().to_owned()))
+    Some((reason, format!("{} {state}", scene.pod(seat.id)), (detail + hibernation).trim().to_owned()))
 }
 
 /// What is wrong with the member, as the rest of a sentence that begins with its name.
@@ -203,6 +250,7 @@ fn state(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<(Reason, String)> {
         (_, Some(facts)) => told(scene, seat, facts).and_then(|(reason, text)| found(reason, text)),
         (Standing::Missing, _) => found(Reason::MemberDown, "has no pod"),
         (Standing::Dead | Standing::Lost, _) => found(Reason::MemberDown, "does not run"),
+        (Standing::Silent, _) if awaits_volume(scene, seat) => found(Reason::MemberDown, "does not run"),
         (Standing::Terminating, _) => found(Reason::MemberDown, "is stopping"),
         (Standing::Silent | Standing::Apart | Standing::Joined, _) => {
             found(Reason::MemberDown, "does not answer")
@@ -224,6 +272,8 @@ fn told(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<(Reas
         (Reason::DataInDoubt, "takes no clients until other members confirm their data")
     } else if facts.no_history {
         (Reason::VotersNotSynced, "has no data")
+    } else if seat.standing == Standing::Joined && seat.unready().is_some() {
+        (Reason::MemberNotReady, "is in sync, and not ready for clients yet")
     } else if seat.standing == Standing::Joined || scene.view.leader().is_none() {
         return None;
     } else if facts.disk_slow == Some(true) {
@@ -261,7 +311,8 @@ fn repair(scene: &Scene<'_>, seat: &Seat<'_>) -> String {
         (_, Err(_), Some((pod, state))) => format!("Its repair waits for {pod}, which {state}."),
         _ if is_fenced && !is_asked => "Its repair waits for you, because it is fenced.".to_owned(),
         _ if is_manual => "Its repair waits for you, because spec.resync.policy is Manual.".to_owned(),
-        _ => "The operator repairs it.".to_owned(),
+        _ => "The operator repairs it. If that does not begin within a minute, check that the operator runs."
+            .to_owned(),
     }
 }
 

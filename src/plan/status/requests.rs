@@ -110,7 +110,7 @@ fn why_waits(scene: &Scene<'_>, decision: &Decision, concern: Concern) -> String
     match (decision.waits(concern), decision.concern) {
         (Some(why), _) => why.to_owned(),
         (_, Some(acting)) if acting == concern => {
-            decision.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+            crate::step::Step::describe_all(&decision.steps, &scene.view.names)
         }
         _ if scene.ensemble.reconciliation_paused() => {
             format!(

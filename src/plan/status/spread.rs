@@ -14,7 +14,7 @@ pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
     let (view, name, room) = (scene.view, scene.ensemble.name(), scene.observed.room);
     let zk = scene.ensemble.plugin();
     let voters = view.seats.iter().filter(|seat| seat.voter);
-    let placed: Vec<(u64, &Node)> = voters.filter_map(|seat| Some((seat.id.0, seat.node()?))).collect();
+    let placed: Vec<(_, &Node)> = voters.filter_map(|seat| Some((seat.id, seat.node()?))).collect();
     // With an even number, a resync or a change of size is under way. The advice must hold for the odd number above it.
     let spared = view.membership.voters.len() / 2;
     if placed.is_empty() || view.membership.voters.len() <= view.membership.quorum() {
@@ -23,11 +23,11 @@ pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
     // The first place with more voters than the quorum can spare, and those voters.
     let crowded = |place: fn(&Node) -> Option<&str>| {
         placed.iter().filter_map(|(_, node)| place(node)).find_map(|here| {
-            let ids: Vec<u64> =
+            let ids: Vec<_> =
                 placed.iter().filter(|(_, node)| place(node) == Some(here)).map(|(id, _)| *id).collect();
-            let last = ids.get(spared..)?.last().copied()?;
+            let (last, pods) = (scene.pod(*ids.get(spared..)?.last()?), scene.pods(ids));
             Some((
-                format!("{here} has the voters {ids:?}, so its loss ends the quorum"),
+                format!("{here} has the voters {pods}, so its loss ends the quorum"),
                 format!("run `{zk} move {name} {last}`"),
             ))
         })

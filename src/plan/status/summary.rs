@@ -3,13 +3,13 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{
-    ConditionExt as _, ConditionType, MemberState, MemberStatus, Phase, Reason, RequestKind, RequestState,
-    ZkEnsemble, ZkEnsembleStatus,
+    ConditionExt as _, ConditionType, LastRepair, MemberState, MemberStatus, Phase, Problem, Reason,
+    RequestKind, RequestState, ZkEnsemble, ZkEnsembleStatus,
 };
 use zk_plain::Plain;
 
-use super::problems;
-use super::wording::{age, with_pod_names};
+use super::kinds;
+use super::wording::{age, sentence};
 
 /// Seconds after which the operator writes an unchanged status again.
 pub const RENEW_SECONDS: i64 = 180;
@@ -51,8 +51,11 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Mood, &'static str) {
         return (Mood::Bad, "not reachable");
     }
     if !status.is_true(ConditionType::Available) {
-        let refused = status.has_reason(ConditionType::Progressing, Reason::NameTaken)
-            || status.has_reason(ConditionType::PodsAdmitted, Reason::PodRefused);
+        let blocks = |it: &Problem| {
+            it.urgent && kinds::is_overdue(it, now)
+                || kinds::is_absence(it) && kinds::lasted(it, now) >= kinds::MOMENT
+        };
+        let refused = status.problems.iter().any(blocks);
         return match status.rollout.phase == Phase::Bootstrapping {
             true if refused => (Mood::Bad, "cannot start"),
             true => (Mood::Busy, "starting"),
@@ -101,11 +104,12 @@ pub fn synced(ensemble: &ZkEnsemble) -> Option<String> {
     status.migration.is_none().then(|| format!("{} of {voters}", status.synced))
 }
 
-/// Figures about the migration and the backups, each with its name.
+/// Figures about the last repair, the migration and the backups, each with its name.
 #[must_use]
 pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
     let number = |value: Option<i64>| value.map_or_else(|| "unknown".to_owned(), |value| value.to_string());
     let mut all = Vec::new();
+    all.extend(status.last_repair.iter().map(|it| ("Last repair", repair(it))));
     if let Some(migration) = &status.migration {
         all.push(("Lag behind the old ensemble", number(migration.lag)));
         all.push(("Clients on old servers", number(migration.old_clients)));
@@ -131,6 +135,10 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
         ));
     }
     all
+}
+
+pub(super) fn repair(LastRepair { member, cause, time }: &LastRepair) -> String {
+    format!("{member} had {cause} at {:.0}", time.0)
 }
 
 /// The state of a member.
@@ -164,51 +172,41 @@ pub fn concerns(status: &ZkEnsembleStatus, kubectl: &str, now: Timestamp) -> Vec
         (if problem.urgent { Mood::Bad } else { Mood::Busy }, line.trim_end().to_owned())
     });
     let ends = status.members.iter().filter_map(|member| Some((Mood::Busy, last_end(member, kubectl)?)));
-    let all = stale.into_iter().chain(problems).chain(of_conditions(status, now)).chain(ends);
-    let mut all: Vec<_> =
-        all.map(|(mood, line)| (mood, Plain(&with_pod_names(&line, status)).to_string())).collect();
+    let mut all: Vec<_> = stale.into_iter().chain(problems).collect();
+    let refusal = status.refusal.iter().map(|refusal| (Mood::Bad, format!("refused: {refusal}")));
+    let hold = status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone()));
+    for (mood, line) in work(status).chain(requests(status, now)).chain(refusal).chain(hold).chain(ends) {
+        // The work often waits for a problem.
+        let line = sentence(&line);
+        let core = line.trim_start_matches("Refused: ").to_lowercase();
+        if !all.iter().any(|(_, said)| said.to_lowercase().contains(&core)) {
+            all.push((mood, line));
+        }
+    }
     all.sort_by_key(|(mood, _)| *mood != Mood::Bad);
-    all
+    all.into_iter().map(|(mood, line)| (mood, Plain(&line).to_string())).collect()
 }
 
-/// The conditions that no problem repeats, and the requests.
-fn of_conditions(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(Mood, String)> {
-    let is_news = |(_, condition): &(Mood, &Condition)| {
-        let is_told = !status.problems.is_empty() && problems::covers(&condition.reason);
-        !is_told && !condition.because(Reason::Hibernated)
+/// What the operator does, or waits for. `data` has the next step of a migration.
+fn work(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
+    let is_idle = |it: &Condition| {
+        [Reason::RolloutComplete, Reason::Hibernated, Reason::AsExpected]
+            .into_iter()
+            .any(|idle| it.because(idle))
     };
-    // `data` shows the next step.
-    let mut said: Vec<&str> = status.migration.iter().map(|migration| migration.next_step.as_str()).collect();
-    let specific = status
-        .conditions
-        .iter()
-        .filter_map(|condition| Some((concern(condition)?, condition)))
-        .filter(is_news);
-    let mut shown = Vec::new();
-    for (mood, condition) in specific {
-        // Several conditions may have the same cause.
-        if condition.message.is_empty() || !said.contains(&&*condition.message) {
-            said.push(&condition.message);
-            shown.push((mood, condition));
-        }
-    }
-    // A summary appears only with a cause that no other line has.
-    for (mood, summary) in summaries(status).filter(is_news) {
-        if !said.iter().any(|line| line.contains(&summary.message)) {
-            said.push(&summary.message);
-            shown.insert(0, (mood, summary));
-        }
-    }
-    let line = |(mood, condition): (Mood, &Condition)| {
-        let why = if condition.message.is_empty() { &condition.reason } else { &condition.message };
-        let since = age(condition.last_transition_time.0, now);
-        (mood, format!("{} is {}: {why} ({since})", condition.type_, condition.status.to_lowercase()))
+    let open = |kind| status.condition(kind).filter(|it| status.migration.is_none() && !is_idle(it));
+    let (invalid, ready) =
+        (status.has_reason(ConditionType::Ready, Reason::Invalid), open(ConditionType::Ready));
+    let rest = ready.filter(|_| !status.problems.iter().any(|it| it.urgent || kinds::is_absence(it)));
+    let first = if invalid {
+        status.condition(ConditionType::Ready)
+    } else {
+        open(ConditionType::Progressing).or(rest)
     };
-    let refusal = status.refusal.iter().filter(|refusal| !said.iter().any(|line| line.contains(*refusal)));
-    let others = refusal
-        .map(|refusal| (Mood::Bad, format!("refused: {refusal}")))
-        .chain(status.rollout.hold.iter().map(|hold| (Mood::Busy, hold.clone())));
-    shown.into_iter().map(line).chain(requests(status, now)).chain(others).collect()
+    let backup = open(ConditionType::BackupHealthy).filter(|it| it.because(Reason::BackupPending));
+    let lines = [first, open(ConditionType::ScaleAllowed)].into_iter().flatten().map(|it| it.message.clone());
+    let lines = lines.chain(backup.map(|it| format!("the backup is pending: {}", it.message)));
+    lines.map(move |line| (if invalid { Mood::Bad } else { Mood::Busy }, line))
 }
 
 /// How the member last ended, and where to look.
@@ -235,42 +233,12 @@ fn requests(status: &ZkEnsembleStatus, now: Timestamp) -> impl Iterator<Item = (
             RequestState::Refused => (Mood::Busy, "was refused"),
         };
         let colon = if request.message.is_empty() { "" } else { ": " };
-        let line =
-            format!("the request {}={} {state}{colon}{}", request.name, request.value, request.message);
+        let id = request.value.split_once('@').and_then(|(id, _)| id.parse().ok());
+        let row = status.members.iter().find(|row| Some(row.id) == id);
+        let what = row.map_or_else(|| format!("={}", request.value), |row| format!(" {}", row.name));
+        let line = format!("the request {}{what} {state}{colon}{}", request.name, request.message);
         Some((mood, line))
     })
-}
-
-/// `Degraded` and `Ready`, if they report a cause. The table of the members shows which are down or outdated.
-fn summaries(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, &Condition)> {
-    let degraded =
-        status.condition(ConditionType::Degraded).filter(|degraded| degraded.holds() == Some(true));
-    let ready = status.condition(ConditionType::Ready).filter(|ready| ready.holds() != Some(true));
-    let ready =
-        ready.map(|ready| (if ready.because(Reason::Invalid) { Mood::Bad } else { Mood::Busy }, ready));
-    let in_table = [Reason::MemberDown, Reason::MembersOutdated];
-    let all = degraded.map(|degraded| (Mood::Bad, degraded)).into_iter().chain(ready);
-    all.filter(move |(_, summary)| !in_table.iter().any(|reason| summary.because(*reason)))
-}
-
-/// How urgent a condition is. None if there is nothing to report, or if it is one of the [`summaries`].
-fn concern(condition: &Condition) -> Option<Mood> {
-    let holds = condition.holds();
-    let repeats = [ConditionType::Ready, ConditionType::Degraded, ConditionType::Stalled];
-    if repeats.into_iter().any(|kind| condition.is(kind)) {
-        return None;
-    }
-    if condition.is(ConditionType::Progressing) {
-        return (holds == Some(true) || !condition.because(Reason::RolloutComplete)).then_some(Mood::Busy);
-    }
-    if condition.is(ConditionType::ReconciliationPaused) {
-        return (holds == Some(true)).then_some(Mood::Busy);
-    }
-    match holds {
-        Some(true) => None,
-        Some(false) => Some(Mood::Bad),
-        None => Some(Mood::Busy),
-    }
 }
 
 #[cfg(test)]
@@ -339,32 +307,10 @@ mod tests {
     fn a_resource_that_cannot_be_read_is_told_of_whatever_its_other_conditions_say() {
         let mut ensemble = ensemble("Complete", &[("Available", "True"), ("Ready", "False")]);
         let status = ensemble.status.as_mut().expect("a status");
-        status.conditions[1].reason = "Invalid".to_owned();
-        assert_eq!(concerns(status), [(Mood::Bad, "Ready is false: Invalid (5 s)".to_owned())]);
+        (status.conditions[1].reason, status.conditions[1].message) =
+            ("Invalid".into(), "spec.x is new".into());
+        assert_eq!(concerns(status), [(Mood::Bad, "spec.x is new".to_owned())]);
         assert_eq!(of(&ensemble), (Mood::Bad, "invalid"));
-    }
-
-    /// Fault: `kubectl zk status` and the page lacked the remedy for a lost node, which only the summaries have.
-    #[test]
-    fn a_cause_that_only_the_summaries_know_is_shown_once() {
-        let shown = |reason: &str, conditions: &[_]| {
-            let mut status = ensemble("", conditions).status.expect("a status");
-            for condition in &mut status.conditions {
-                (condition.reason, condition.message) = (reason.to_owned(), "do this".to_owned());
-            }
-            concerns(&status).into_iter().map(|(_, line)| line).collect::<Vec<_>>()
-        };
-        let (ready, degraded) = (("Ready", "False"), ("Degraded", "True"));
-        assert_eq!(shown("NodeLost", &[ready, degraded]), ["Degraded is true: do this (5 s)"]);
-        assert_eq!(shown("MemberNotReady", &[ready]), ["Ready is false: do this (5 s)"]);
-        assert_eq!(
-            shown("MemberNotReady", &[ready, ("Available", "False")]),
-            ["Available is false: do this (5 s)"]
-        );
-        assert_eq!(shown("MemberDown", &[ready, degraded]), [""; 0]);
-        for reason in ["ResyncFailed", "SecretMissing", "AReasonOfALaterOperator"] {
-            assert_eq!(shown(reason, &[degraded]), ["Degraded is true: do this (5 s)"]);
-        }
     }
 
     /// Fault: a request for a new volume waited, and neither `kubectl zk status` nor the page showed it.
@@ -373,22 +319,18 @@ mod tests {
         let status = "{ leader: zoo-0, requests: [{ name: replace, value: 2@T, state: Refused, message: it expired }, \
                       { name: fence, state: Done }, { name: recover, state: Refused }] }";
         let shown = concerns(&zk_crd::strict::sample(status).expect("a status"));
-        assert_eq!(shown, [(Mood::Busy, "the request replace=2@T was refused: it expired".to_owned())]);
+        assert_eq!(shown, [(Mood::Busy, "The request replace=2@T was refused: it expired".to_owned())]);
     }
 
+    /// Fault: a cause that only a condition had was in no problem, and so in no log.
     #[test]
-    fn what_is_as_it_should_be_is_no_concern() {
-        let told = |kind, status| concerns(&ensemble("", &[(kind, status)]).status.expect("a status"));
-        assert_eq!(told("StorageHealthy", "True"), []);
-        assert_eq!(told("ReconciliationPaused", "False"), []);
-        assert_eq!(told("Degraded", "False"), []);
-        assert_eq!(
-            told("StorageHealthy", "False"),
-            [(Mood::Bad, "StorageHealthy is false: R (5 s)".to_owned())]
-        );
-        assert_eq!(
-            told("EpochFilesHealthy", "Unknown"),
-            [(Mood::Busy, "EpochFilesHealthy is unknown: R (5 s)".to_owned())]
-        );
+    fn a_cause_that_several_conditions_have_is_one_problem_with_their_words() {
+        let conditions = [("Progressing", "False"), ("Degraded", "True"), ("Stalled", "True")];
+        let mut status = ensemble("", &conditions).status.expect("a status");
+        for condition in &mut status.conditions {
+            (condition.reason, condition.message) = ("RolloutStalled".to_owned(), "do this".to_owned());
+        }
+        kinds::complete(&mut status, None, now());
+        assert_eq!(concerns(&status), [(Mood::Busy, "Do this (0 s).".to_owned())]);
     }
 }

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use zk_crd::{MemberStatus, Phase, ZkEnsemble};
 use zk_plain::{Plain, table};
 
-use super::wording::{shortened, with_pod_names};
+use super::wording::shortened;
 use super::{missed, summary};
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
@@ -37,6 +37,12 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     // Writing to a String cannot fail.
     let _ = write!(text, "{namespace}/{}: ", ensemble.name());
     let missed = missed::changes(ensemble, pods, now);
+    let mut concerns = summary::concerns(&status, &ensemble.in_namespace("kubectl"), now);
+    // A new ensemble has no figures that help.
+    if !ensemble.has_begun() && status.migration.is_none() && !status.problems.is_empty() && missed.is_empty()
+    {
+        figures = vec![concerns.remove(0).1];
+    }
     let _ = if missed.is_empty() {
         let separator = if figures.is_empty() { "" } else { "; " };
         writeln!(text, "{}{separator}{}", summary::of(ensemble, now).1, Plain(&figures.join(", ")))
@@ -46,14 +52,14 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     if status.observed_generation < ensemble.metadata.generation {
         let _ = writeln!(text, "  {OUTDATED}");
     }
-    for (_, concern) in summary::concerns(&status, &ensemble.in_namespace("kubectl"), now) {
+    for (_, concern) in concerns {
         let _ = writeln!(text, "  {concern}");
     }
     for (name, value) in summary::data(&status) {
         let _ = writeln!(text, "  {}: {}", name.to_lowercase(), Plain(&value));
     }
     if let Some(step) = status.rollout.last_step.as_ref().filter(|_| status.rollout.phase == Phase::Waiting) {
-        let _ = writeln!(text, "  last step: {}", Plain(&with_pod_names(step, &status)));
+        let _ = writeln!(text, "  last step: {}", Plain(step));
     }
     // Such a command can discard data, and the operator chose it before the pods changed.
     if let Some(next) = status.next_command.as_ref().filter(|_| missed.is_empty()) {
@@ -118,10 +124,10 @@ mod tests {
     fn an_ensemble_is_told_in_a_sentence_what_is_wrong_and_a_table() {
         let zoo = zk_crd::strict::sample(
             "{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: { name: zoo, namespace: prod }, spec: {}, status: {
-                synced: 2, leader: zoo-2, version: 0.1.0, disk: 41%, memory: 7%, rollout: { phase: Waiting, lastStep: restart member 3 },
+                synced: 2, leader: zoo-2, version: 0.1.0, disk: 41%, memory: 7%, rollout: { phase: Waiting, lastStep: restart zoo-2 },
                 conditions: [
                   { type: Available, status: 'True', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z },
-                  { type: QuorumSynced, status: 'False', reason: R, message: 'voters [1] are not synced', lastTransitionTime: 2026-01-01T00:00:00Z }],
+                  { type: Progressing, status: 'True', reason: R, message: 'zoo-0 is not back yet', lastTransitionTime: 2026-01-01T00:00:00Z }],
                 members: [
                   { id: 1, name: zoo-0, state: not answering, revision: abc, restarts: 12 },
                   { id: 3, name: zoo-2, role: leader, joined: true, state: in sync, revision: abc, epoch: 4, zxid: '0x400000001', lag: 0, disk: 41% }] } }",
@@ -129,7 +135,7 @@ mod tests {
         .expect("an ensemble");
         let expected = "\
 prod/zoo: serving, changing; 2 of 3 voters synced, leader zoo-2, version 0.1.0, fullest disk 41%, memory for data 7%
-  QuorumSynced is false: voters zoo-0 are not synced (2 min)
+  zoo-0 is not back yet
   last step: restart zoo-2
 MEMBER  ID  ROLE    EPOCH  ZXID         LAG  DISK  REVISION  RESTARTS  NODE  STATE
 zoo-0   1   -       -      -            -    -     abc       12        -     not answering

@@ -145,13 +145,13 @@ impl Local {
 
     /// Checks that since the last edit `members` were restarted one by one, and the leader last, after it had handed over.
     pub(crate) fn check_leader_last(&self, members: usize) {
-        let mut steps = self.lines_with(" member ");
-        steps.retain(|line| line.contains("] restart member ") || line.contains("] hand over from member "));
+        let mut steps = self.lines_with("] ");
+        steps.retain(|line| line.contains("] restart ") || line.contains("] hand over from "));
         assert_eq!(steps.len(), members + 1, "{steps:#?}");
         let (handover, last) = (&steps[members - 1], &steps[members]);
-        let leader = handover.split("hand over from member ").nth(1).and_then(|rest| rest.split(' ').next());
+        let leader = handover.split("hand over from ").nth(1).and_then(|rest| rest.split(' ').next());
         let leader = leader.unwrap_or_else(|| panic!("no member handed over before the end: {steps:#?}"));
-        assert!(last.contains(&format!("restart member {leader}: ")), "{steps:#?}");
+        assert!(last.contains(&format!("restart {leader}: ")), "{steps:#?}");
     }
 
     /// The pid of the member's latest process.

@@ -35,12 +35,12 @@ impl Fake {
             Step::Initialize { member, beside, .. } => {
                 match beside {
                     Some(beside) => {
-                        assert!(self.members[beside].store.has_data(), "oracle: {step}: it has no data")
+                        assert!(self.members[beside].store.has_data(), "oracle: {step:?}: it has no data")
                     }
                     None => self.check_nothing_exists(),
                 }
                 let store = &mut self.member(member.0).store;
-                assert!(store.no_history, "oracle: {step}: it has a history");
+                assert!(store.no_history, "oracle: {step:?}: it has a history");
                 (store.no_history, store.empty) = (false, true);
                 let empty = self.stores().filter(|(_, store)| store.empty).count();
                 assert!(
@@ -57,14 +57,14 @@ impl Fake {
             Step::Promote { member, members, version } => {
                 assert!(
                     matches!(self.origin.old_voters, OldVoters::Stopped | OldVoters::LastLingers),
-                    "oracle: {step}: the old voters go on"
+                    "oracle: {step:?}: the old voters go on"
                 );
                 self.membership.get_or_insert_with(|| Membership::read(members, *version));
                 let store = &mut self.member(member.0).store;
-                assert!(store.fenced.is_some(), "oracle: {step}: it is not fenced");
+                assert!(store.fenced.is_some(), "oracle: {step:?}: it is not fenced");
                 store.promoted = true;
             }
-            other => panic!("oracle: {other}: the ensemble has not begun"),
+            other => panic!("oracle: {other:?}: the ensemble has not begun"),
         }
     }
 

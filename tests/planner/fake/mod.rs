@@ -355,7 +355,7 @@ impl Fake {
 
     /// The members restarted, in order.
     pub(crate) fn restarted(&self) -> Vec<u64> {
-        let restarts = self.log.iter().filter_map(|line| line.strip_prefix("restart member "));
+        let restarts = self.log.iter().filter_map(|line| line.strip_prefix("restart zoo-"));
         restarts.map(|rest| rest.split(':').next().expect("an id").parse().expect("an id")).collect()
     }
 
@@ -521,7 +521,7 @@ impl Fake {
 
     /// No step is asked for again and again without effect.
     fn check_progress(&mut self, planned: &Plan) {
-        let text: Vec<String> = planned.steps.iter().map(ToString::to_string).collect();
+        let text: Vec<String> = planned.steps.iter().map(|step| step.describe(&planned.names)).collect();
         let text = text.join("; ");
         let again = !text.is_empty() && text == self.repeated.0 && self.refusals == 0;
         self.repeated = (text, if again { self.repeated.1 + 1 } else { 0 });

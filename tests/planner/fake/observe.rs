@@ -10,6 +10,10 @@ use zk_plan::{
 
 use super::{Fake, FakeMember, State};
 
+pub(super) fn layout() -> Layout {
+    Layout::Machine { base_port: 2181, root: "/zoo".to_owned(), secrets: "/secrets".to_owned() }
+}
+
 impl Fake {
     /// What an adapter would see now.
     pub(crate) fn observe(&mut self) -> Observed {
@@ -19,8 +23,7 @@ impl Fake {
         // As adapters do: they look up only Secrets that members need.
         let asked = secrets_of(&self.ensemble).into_iter().map(str::to_owned);
         let missing_secrets = asked.filter(|secret| self.missing_secrets.contains(secret)).collect();
-        let layout =
-            Layout::Machine { base_port: 2181, root: "/zoo".to_owned(), secrets: "/secrets".to_owned() };
+        let layout = layout();
         let stored = self.stores().filter(|(_, store)| store.has_data());
         let stored = (self.local && self.recorded.is_none())
             .then(|| stored.map(|(id, _)| layout.address("zoo", id).name).collect());

@@ -30,7 +30,7 @@ impl Fake {
                     "voter {id} stops before the observers"
                 );
             }
-            self.log.push(format!("stop member {id}"));
+            self.log.push(format!("stop zoo-{id}"));
             self.down_by_us.remove(&id);
             let member = self.member(id.0);
             member.leaving = true;

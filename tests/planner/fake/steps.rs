@@ -16,7 +16,7 @@ impl Fake {
             self.refusals -= 1;
             return;
         }
-        self.log.push(step.to_string());
+        self.log.push(step.describe(&super::observe::layout().names("zoo")));
         if self.recorded.is_none() {
             return self.begin(step);
         }
@@ -37,7 +37,7 @@ impl Fake {
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
             Step::Move { member, .. } => self.relocate(*member),
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
-                panic!("oracle: {step}: the ensemble has begun")
+                panic!("oracle: {step:?}: the ensemble has begun")
             }
             Step::Purge { member, .. } => self.disks.purging.push(*member),
             Step::Heal { member, alone } => {

@@ -59,7 +59,9 @@ fn pod(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Value {
     // From this stage on, every member has TLS on its admin port.
     let stage = Stage::of(&blueprint.revision);
     let tls = quorum_secret(ensemble, stage).filter(|_| stage.tls >= Level::Preferred);
-    let voters = blueprint.members.voters.iter().map(|id| blueprint.layout.address(ensemble.name(), *id));
+    // A resync takes the vote of a member for a while. That must not restart the agent.
+    let ids: std::collections::BTreeSet<_> = blueprint.members.ids().filter(|id| !id.ordinal().1).collect();
+    let voters = ids.into_iter().map(|id| blueprint.layout.address(ensemble.name(), id));
     let task = Task {
         ensemble: ensemble.name().to_owned(),
         uid: ensemble.metadata.uid.clone().unwrap_or_default(),
